@@ -135,11 +135,17 @@ static bool fetch_file(const struct plan *plan, const char *path, struct spool *
 
 enum sync { SYNC_REFUSED, SYNC_FULL, SYNC_CONTINUES };
 
-/* Passes the empty lines that a server sends each second while it prepares its data. */
+/* Passes the empty lines that a server sends each second while it prepares its data, and keeps the other streams alive.
+ * The waiting connection must stay silent, because Redis begins only when it has been idle for
+ * repl-diskless-sync-delay. */
 static void await_line(struct remote *remote, struct remotes streams)
 {
-    for (struct text next; (next = remote_peek(remote, 1)).size > 0 && next.bytes[0] == '\n'; remote_pass(remote, 1))
-        remotes_keep_alive(streams);
+    for (struct text next; (next = remote_peek(remote, 1)).size > 0 && next.bytes[0] == '\n'; remote_pass(remote, 1)) {
+        report_progress("Waiting for the snapshot of %s", remote->name);
+        for (size_t i = 0; i < streams.count; i++)
+            if (&streams.list[i] != remote)
+                remotes_keep_alive((struct remotes){&streams.list[i], 1});
+    }
 }
 
 /* Asks for the stream behind a place, or with an empty history for all data. Updates the place. If the server refuses,

@@ -428,6 +428,17 @@ def await_followed(origin, mover):
     assert mover.poll() is None, mover.communicate()[0]
 
 
+def a_source_that_delays_its_snapshot_is_followed():
+    """By default, Redis begins a snapshot only when a waiting replica has sent nothing for some seconds."""
+    origin = start_server("redis7", "--repl-diskless-sync-delay", "3")
+    origin("SET", "color", "blue")
+    mover = start_following(origin)
+    await_followed(origin, mover)
+    move("--switch", origin.url, node.url)
+    assert "Waiting for the snapshot of" in await_end(mover, 0)
+    assert node("GET", "color") == b"blue"
+
+
 def a_restore_of_expiring_fields_is_followed():
     for kind in ("redis8", "valkey9"):
         origin = start_server(kind)

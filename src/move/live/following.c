@@ -30,7 +30,8 @@ bool following_lose_turn(struct following *following)
 {
     following->has_seen_progress |= !following->plan->lacks_source;
     following->has_lost_turn = following->target.failed = true;
-    return error_raise(following->err, &NETWORK_ERROR, "Another mover has changed the target");
+    return error_raise(following->err, &NETWORK_ERROR,
+                       "Another mover, such as that of --switch, has changed the target");
 }
 
 static bool has_bookmark(struct remote *target, const char *text)
