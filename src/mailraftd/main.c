@@ -348,6 +348,10 @@ static int print_lone_config(const struct config *config, struct json_object *ob
         fprintf(stderr, "mailraftd: warning: %s\n", err.message);
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
         json_object_object_del(object, "take_over");
+    if (config_secret_is_given(&config->password))
+        fputs("mailraftd: warning: add cluster.secret to this config. Otherwise other users of this machine can get "
+              "around the password at the port for peers\n",
+              stderr);
     return print_config(object);
 }
 

@@ -293,12 +293,18 @@ def a_value_that_has_another_effect_gets_a_warning() -> None:
     subprocess.run([SOURCE / "test/cluster/certificates", ".", "1"], check=True)
     usual = "requirepass sesame\ntls-port 7000\ntls-cert-file node1.crt\ntls-key-file node1.key\ntls-auth-clients no\n"
     for line in "maxmemory 0", "maxmemory 00GB", "databases 16", "bind 127.0.0.1 -::1", "tls-protocols TLSv1.2 TLSv1.3":
-        assert "warning" not in run("--print-config", "-", text=usual + line).stderr, line
+        result = run("--check", "-", text=usual + line)
+        assert result.returncode == 0 and "warning" not in result.stderr, result
     for line in ("maxmemory 0.5gb", "maxmemory 0x1000000", "databases 1", "enable-debug-command local",
                  "bind 127.0.0.1 -192.0.2.99", "tls-protocols TLSv1.1 TLSv1.2", "tls-auth-clients optional",
                  "client-output-buffer-limit normal 0 0 0 --maxmemory 1gb"):
         result = run("--print-config", "-", text=usual + line)
         assert result.returncode == 0 and f"warning: standard input:6: {line.split()[0]}" in result.stderr, result
+
+
+def a_printed_config_with_a_password_is_told_to_get_a_secret() -> None:
+    assert "add cluster.secret" in run("--print-config", "--requirepass", "sesame").stderr
+    assert run("--print-config").stderr == ""
 
 
 def a_command_with_the_empty_name_is_unknown_everywhere() -> None:
