@@ -11,7 +11,7 @@ TOOL_SECTIONS = The tool mailraft|The checklist|The folders of mailraft init|$(D
 MAN1_SECTIONS = Copying|Append-only files|Following a live Redis|The options of the mover
 MAN8_PAGES    = command-line redis-server install upgrading
 MAN8_SECTIONS = Command line|A lone node|The directives|The data of a Redis|The service|Stopping and upgrading
-MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
+MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them|Changing a password
 # $(call manual,PAGE,SUMMARY,SOURCES,SECTIONS) makes a man page from these sections of these pages of conf/manual.
 manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
              -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)

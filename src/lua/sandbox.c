@@ -254,6 +254,8 @@ static void measure_json(lua_State *lua, int depth, size_t *bytes)
     }
 }
 
+/* Calls cjson. An abort waits for the end of encode, and for the growth of one table in decode. With crafted keys, that
+ * can triple a script's time. */
 static int call_cjson(lua_State *lua, struct text input)
 {
     lua_pushvalue(lua, lua_upvalueindex(1));

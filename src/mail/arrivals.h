@@ -40,7 +40,8 @@ void arrivals_free(struct arrivals *arrivals);
 
 /* Waits until there are fewer than ARRIVALS_STRANGERS_MAX strangers. If there are too many, shuts down the oldest one
  * from the host with the most strangers. A member needs several round trips to prove who it is, and a flood from
- * another host must not push it out meanwhile. Returns false after arrivals_shut(). */
+ * another host must not push it out meanwhile. A flood from many hosts still can, and only a firewall stops that.
+ * Returns false after arrivals_shut(). */
 bool arrivals_await_room(struct arrivals *arrivals);
 
 /* Starts a thread for a new connection, which calls main with its arrival. Takes the stream, and closes it if the

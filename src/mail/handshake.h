@@ -3,12 +3,14 @@
  *
  * Proofs:    if the connection has TLS, or both ends have a secret, two verdicts follow the hellos. The
  *            caller sends its own first, so that a stranger who connects gets nothing to guess the secret with.
+ *            A stranger at a member's address does get a proof and can test guesses, so the secret must be random.
  *
  *                 0  u8        1: the other end's certificate names another host; 2: its proof is wrong; 0: all is well
  *                 1  32 bytes  with 0 and a secret: the sender's proof. Otherwise zeros
  *
  *            A proof covers both challenges, both ids, the direction and the TLS connection. So it is of no use on
- *            another connection. Without TLS, nothing protects the messages that follow.
+ *            another connection. Without TLS, nothing protects the messages that follow: that stranger can pass
+ *            the call on to a member, and then speak in the caller's name.
  * Changes:   a secret may have several values, and the ends need one in common. If both hellos count their values, the
  *            caller's good verdict goes on with a proof for each further value. The acceptor answers with one proof,
  *            for a value that the caller has proved. An older program gets only the proof for the first value. */

@@ -57,10 +57,9 @@ static void print_report(const struct node_settings *node, const char *backup, b
             "Nothing was changed. To make node %d the only member of a new cluster, repeat the command with --yes.\n",
             node->id);
     else
-        printf(
-            "Node %d is now the only member of a new cluster: cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 "\n"
-            "Start it as usual. Then start each other node with an empty data_dir, and add it: redis-cli RAFT ADD ID\n",
-            node->id, id_format(report->founded.uuid.bytes, uuid), report->founded.index, report->founded.term);
+        printf("Node %d is now the only member of a new cluster: cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 "\n"
+               "Start it as usual. Then start each other node with an empty data_dir, and add it: mailraft add ID\n",
+               node->id, id_format(report->founded.uuid.bytes, uuid), report->founded.index, report->founded.term);
 }
 
 /* Returns the name that the backup has in the data folder, which is one of `names`, or NULL. Compares files and not

@@ -347,7 +347,8 @@ static void read_in_turn(struct connection *connection)
         reading_read(connection);
 }
 
-/* Stops watching for input while reading is paused. The session still learns if the client hangs up. */
+/* Stops watching for input while reading is paused. The session still learns if the client hangs up, unless the client
+ * has filled the socket's buffers: its FIN then waits behind them. */
 static void put_off_input(struct connection *connection, uint32_t events)
 {
     watch(connection, connection->watched & ~(EPOLLIN | (events & EPOLLRDHUP)));

@@ -26,7 +26,8 @@
  * return. */
 #define READS_MAX 4
 
-/* OpenSSL parses a stranger's handshake, and keeps the results. Its own limits allow 3 MiB or 0.1 s for each. */
+/* OpenSSL parses a stranger's handshake, and keeps the results. Its own limits allow 3 MiB or 0.1 s for each.
+ * With ours, an unfinished handshake takes about 50 KiB, and a hostile one up to 400 KiB. */
 #define HELLO_BYTES_MAX 8192        /* in all, if we ask for a second hello */
 #define NAMES_BYTES_MAX 1024        /* of a list of names in a hello. Parsed, it takes up to 50 times as much */
 #define CHAIN_BYTES_MAX (16 * 1024) /* of a client's certificates */

@@ -98,6 +98,7 @@ static bool take_lone(struct survey *survey, struct facts facts)
     if (facts.is_sentinel)
         return error_raise(survey->err, &SERVER_ERROR, "%s is a Sentinel. Name the source's master with --master",
                            shard.name);
+    /* A replica that has not yet noticed the loss of its primary passes this check. */
     if (facts.doubt != NULL && !survey->plan->takes_incomplete)
         return error_raise(survey->err, &NETWORK_ERROR,
                            "%s is a replica that %s, so it may lack data. Name the primary, or use --incomplete",

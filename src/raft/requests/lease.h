@@ -12,7 +12,8 @@
  * Hand-over: promises do not hold against a successor that the leader has told to stand. That message may arrive at any
  *            time, so its sender never has a lease again in this term: it has stepped down, or it stops (transfer.h).
  * Clocks:    the lease uses the boot clock, so it runs out while the machine is suspended. Promises use the monotonic
- *            clock, because a promise that lasts longer is safe. */
+ *            clock, because a promise that lasts longer is safe. A hypervisor that stops or moves these clocks breaks
+ *            the lease, and no node can notice that. */
 #ifndef RAFT_LEASE_H
 #define RAFT_LEASE_H
 

@@ -32,7 +32,7 @@ void narrows_begin(struct sim *sim, raft_id id, raft_id peer)
     }
 }
 
-/* This is the manual's 5 seconds with the default timeout of 300 ms. */
+/* This is the README's 5 seconds with the default timeout of 300 ms. */
 int64_t narrows_recovery_us(int64_t timeout_us)
 {
     return 2000000 + 10 * timeout_us;
