@@ -44,7 +44,7 @@ struct member_status {
     int64_t round_trip_us;   /* ... this fast ... */
     int64_t silent_us;       /* ... and this long ago */
 
-    channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/report/links.h) */
+    channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/repair/links.h) */
 };
 
 /* Facts about a server for health checks and metrics. */

@@ -7,7 +7,7 @@
 #include "raft/inbox.h"
 #include "raft/machine/install.h"
 #include "raft/requests/lease.h"
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 #include "raft/members/membership.h"
 #include "raft/members/namesakes.h"
 #include "raft/requests/proposals.h"

@@ -16,7 +16,7 @@
 #include "raft/heartbeat.h"
 #include "raft/machine/install.h"
 #include "raft/invariants.h"
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 #include "raft/members/membership.h"
 #include "raft/members/namesakes.h"
 #include "raft/peers.h"

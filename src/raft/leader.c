@@ -11,7 +11,7 @@
 #include "raft/machine/install.h"
 #include "raft/members/joining.h"
 #include "raft/requests/lease.h"
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 #include "raft/members/membership.h"
 #include "raft/requests/proposals.h"
 #include "raft/quorum.h"

@@ -3,7 +3,7 @@
 #include "raft/report/evidence.h"
 #include "raft/requests/forward.h"
 #include "raft/members/joining.h"
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 #include "raft/members/membership.h"
 #include "raft/replication.h"
 #include "raft/members/roster.h"

@@ -6,7 +6,7 @@
 #include "base/letter.h"
 #include "raft/report/fitness.h"
 #include "raft/machine/install.h"
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 #include "raft/progress.h"
 
 struct server;

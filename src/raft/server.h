@@ -55,11 +55,11 @@
 #include "raft/raft_log.h"
 #include "raft/repair/digest.h"
 #include "raft/repair/healing.h"
+#include "raft/repair/links.h"
 #include "raft/repair/scrub.h"
 #include "raft/report/catchup.h"
 #include "raft/report/evidence.h"
 #include "raft/report/fitness.h"
-#include "raft/report/links.h"
 #include "raft/report/publish.h"
 #include "raft/requests/backlog.h"
 #include "raft/requests/cluster_time.h"
@@ -243,7 +243,7 @@ struct server {
     struct compaction compaction;
     struct installing installing;
 
-    /* ---- repair/: damage, wrong data and full disks ---- */
+    /* ---- repair/: damage, wrong data, full disks and stuck links ---- */
 
     bool parted;                     /* our data differs from that of the majority, and we wait for the leader's */
     enum mailraft_room room;         /* of our own disk (room.h) ... */
@@ -253,13 +253,13 @@ struct server {
     struct healing healing;
     struct scrub scrub;
     struct digests digests;
+    struct probing probing; /* links.h */
 
     /* ---- report/: what operators are told ---- */
 
     struct diary diary;
     struct evidence evidence;
     struct lost_folders lost_folders; /* fitness.h */
-    struct probing probing;           /* links.h */
     struct catchup catchup;
     struct publishing publishing;
 };

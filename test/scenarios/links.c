@@ -1,4 +1,4 @@
-/* Scenarios with links that half work, and with links that are only slow (raft/report/links.h). */
+/* Scenarios with links that half work, and with links that are only slow (raft/repair/links.h). */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "raft/report/reports.h"
 
 #include "raft/report/fitness.h"
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 #include "raft/report/publish.h"
 
 static struct letter *write_diary(const struct server *server, const struct message *request)

@@ -1,4 +1,4 @@
-/* narrows.h - draws links that half work, and says what the nodes must make of them (raft/report/links.h). */
+/* narrows.h - draws links that half work, and says what the nodes must make of them (raft/repair/links.h). */
 #ifndef SIM_NARROWS_H
 #define SIM_NARROWS_H
 

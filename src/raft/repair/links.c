@@ -1,4 +1,4 @@
-#include "raft/report/links.h"
+#include "raft/repair/links.h"
 
 #include "raft/quorum.h"
 #include "raft/transfer.h"
