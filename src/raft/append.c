@@ -51,10 +51,10 @@ static void acknowledge(struct server *server, raft_id to, const struct link *li
     struct message answer = {.curr_term = server->current_term,
                              .entries_appended = true,
                              .match_index = acknowledgeable(server),
-                             .room = server->room,
+                             .room = server->room.own,
                              .loading = server_loads(server),
                              .is_damaged = healing_is_due(server),
-                             .wants_snapshot = server->parted,
+                             .wants_snapshot = server->digests.parted,
                              .round = round,
                              .digest = digest_newest(server)};
     name_request(&answer, link);
@@ -78,7 +78,7 @@ static bool contradicts(struct server *server, raft_index index)
     bool committed = index <= server->commit_index;
     if (!committed && index > server->proven_index)
         return false;
-    if (server_may_warn(server, &server->nonsense_due_us))
+    if (server_may_warn(server, &server->warnings.nonsense_us))
         log_error(server->log,
                   "Refused REQUEST_APPEND_ENTRIES of %d: it contradicts the %s entry %" PRIu64 " of term %" PRIu64,
                   server->message->server_id, committed ? "committed" : "proven", index,
@@ -101,7 +101,7 @@ bool append_are_valid(struct server *server, const struct batch *entries)
     for (size_t i = 0; i < entries->count; i++) {
         const struct entry *entry = entries->list[i];
         if (entry->index != ++expected || entry->term < term || entry->term > request->curr_term || !is_valid(entry)) {
-            if (server_may_warn(server, &server->nonsense_due_us))
+            if (server_may_warn(server, &server->warnings.nonsense_us))
                 log_error(server->log, "Refused %s of %d: its entry %" PRIu64 " is not valid",
                           message_type_name(request->type_of_message), request->server_id, entry->index);
             return false;

@@ -25,26 +25,26 @@ static bool is_logged(const struct server *server)
 static void begin(struct server *server)
 {
     proposals_release_impatient(server);
-    server->phase = ENTERING;
+    server->campaign.phase = ENTERING;
     server->campaign.began_us = server->now_us;
     server->campaign.rounds_failed = 0;
-    server->granted = 0;
-    server->refused = 0;
+    server->campaign.granted = 0;
+    server->campaign.refused = 0;
 }
 
 static void end(struct server *server)
 {
-    server->transfer = false;
+    server->campaign.transfer = false;
 }
 
 /* ---- Asking ---- */
 
 static void begin_round(struct server *server, enum campaign_phase phase)
 {
-    server->phase = phase;
-    server->campaign_round++;
-    server->granted = quorum_counts(server, server->self) ? 1ULL << server->self : 0;
-    server->refused = 0;
+    server->campaign.phase = phase;
+    server->campaign.round++;
+    server->campaign.granted = quorum_counts(server, server->self) ? 1ULL << server->self : 0;
+    server->campaign.refused = 0;
     server->campaign.round_lost = false;
     server->campaign.false_alarm = false;
     timer_start_round(server);
@@ -59,11 +59,11 @@ static void ask(struct server *server, enum message_type type, raft_term term)
                                   .curr_term = term,
                                   .last_log_index = raft_log_last_index(&server->raft_log),
                                   .last_log_term = raft_log_last_term(&server->raft_log),
-                                  .transfer = server->transfer,
+                                  .transfer = server->campaign.transfer,
                                   .has_all = healing_has_all(server),
                                   .has_whole_term = healing_has_whole_term(server),
                                   .data_id = quorum_data_id(server, i),
-                                  .round = server->campaign_round};
+                                  .round = server->campaign.round};
         if (i != server->self && quorum_is_voter(server, i))
             server_send(server, server->peers[i].id, &request);
     }
@@ -72,23 +72,25 @@ static void ask(struct server *server, enum message_type type, raft_term term)
 /* "Increment currentTerm, vote for self." Both are on the disk before any other member hears of them. */
 static void stand(struct server *server, const char *why)
 {
-    server->phase = STANDING;
+    server->campaign.phase = STANDING;
     server_save_ballot(server, server->current_term + 1, server->settings.id, "%s", why);
 }
 
 static void count_pre_votes(struct server *server)
 {
-    if (!quorum_has(server, server->granted))
+    if (!quorum_has(server, server->campaign.granted))
         return;
     char why[60];
-    snprintf(why, sizeof why, "pre-vote won %d/%d", __builtin_popcountll(server->granted), quorum_voters(server));
+    snprintf(why, sizeof why, "pre-vote won %d/%d", __builtin_popcountll(server->campaign.granted),
+             quorum_voters(server));
     stand(server, why);
 }
 
 static void count_votes(struct server *server)
 {
-    if (quorum_has(server, server->granted))
-        server_transition(server, LEADER, "votes %d/%d", __builtin_popcountll(server->granted), quorum_voters(server));
+    if (quorum_has(server, server->campaign.granted))
+        server_transition(server, LEADER, "votes %d/%d", __builtin_popcountll(server->campaign.granted),
+                          quorum_voters(server));
 }
 
 static void ask_pre_votes(struct server *server)
@@ -100,7 +102,7 @@ static void ask_pre_votes(struct server *server)
 
 static void ask_votes(struct server *server)
 {
-    log_info(server->log, "Candidate! cause=\"%s\" last_log=%" PRIu64 "@%" PRIu64, server->wanted_cause,
+    log_info(server->log, "Candidate! cause=\"%s\" last_log=%" PRIu64 "@%" PRIu64, server->saving.cause,
              raft_log_last_index(&server->raft_log), raft_log_last_term(&server->raft_log));
     begin_round(server, VOTING);
     ask(server, REQUEST_VOTE, server->current_term);
@@ -110,20 +112,21 @@ static void ask_votes(struct server *server)
 /* Takes the next step of the round, if it needs no letter. */
 static void go_on(struct server *server)
 {
-    if (server->phase == ENTERING && server->transfer)
+    if (server->campaign.phase == ENTERING && server->campaign.transfer)
         stand(server, "told to take over");
-    else if (server->phase == ENTERING)
+    else if (server->campaign.phase == ENTERING)
         ask_pre_votes(server);
-    else if (server->phase == STANDING && !server->waiting)
+    else if (server->campaign.phase == STANDING && !server->waiting)
         ask_votes(server);
 }
 
 /* Returns whether too few members can still grant. A member that has no connection to us is not expected to answer. */
 static bool is_lost(const struct server *server)
 {
-    peer_set hopes = server->granted;
+    peer_set hopes = server->campaign.granted;
     for (int i = 0; i < server->peer_count; i++)
-        if (server->peers[i].connected[CHANNEL_URGENT] && quorum_counts(server, i) && (server->refused >> i & 1U) == 0)
+        if (server->peers[i].connected[CHANNEL_URGENT] && quorum_counts(server, i) &&
+            (server->campaign.refused >> i & 1U) == 0)
             hopes |= 1ULL << i;
     return !quorum_has(server, hopes);
 }
@@ -136,9 +139,9 @@ static void note_answer(struct server *server, const char *what)
     vote_log(server, is_logged(server) ? LOG_INFO : LOG_DEBUG, "Reading mail from", server->message->server_id, what,
              server->message);
     if (server->message->vote_granted && quorum_counts(server, position))
-        server->granted |= voter;
+        server->campaign.granted |= voter;
     else
-        server->refused |= voter;
+        server->campaign.refused |= voter;
     if (!server->campaign.round_lost && is_lost(server)) {
         server->campaign.round_lost = true;
         timer_round_lost(server);
@@ -157,7 +160,7 @@ static bool is_false_alarm(const struct server *server)
 static void handle_pre_vote(struct server *server)
 {
     const struct message *answer = server->message;
-    if (server->phase != PRE_VOTING || answer->round != server->campaign_round)
+    if (server->campaign.phase != PRE_VOTING || answer->round != server->campaign.round)
         return; /* an answer to an earlier round */
     note_answer(server, "pre-vote");
     if (answer->vote_granted)
@@ -170,7 +173,7 @@ static void handle_pre_vote(struct server *server)
 
 static void handle_vote(struct server *server)
 {
-    if (server->phase != VOTING || server->message->round != server->campaign_round)
+    if (server->campaign.phase != VOTING || server->message->round != server->campaign.round)
         return;
     note_answer(server, "vote");
     count_votes(server);
@@ -193,7 +196,7 @@ static void handle_request_vote(struct server *server)
  * the leader lives. */
 static bool is_of_the_silent_leader(const struct server *server)
 {
-    return server->leader_silent && server->message->server_id == server->leader_id &&
+    return server->hint.leader_silent && server->message->server_id == server->leader_id &&
            server->letter->link.channel == CHANNEL_BULK;
 }
 
@@ -218,9 +221,9 @@ static void handle_message(struct server *server)
         server_transition(server, FOLLOWER, "%d leads our term", server->message->server_id);
         break;
     case TIMEOUT_NOW:
-        if (server->message->server_id == server->leader_id && server->phase == PRE_VOTING) {
-            server->transfer = true;
-            server->phase = ENTERING;
+        if (server->message->server_id == server->leader_id && server->campaign.phase == PRE_VOTING) {
+            server->campaign.transfer = true;
+            server->campaign.phase = ENTERING;
         }
         break;
     case RESPONSE_APPEND_ENTRIES: /* late */
@@ -241,7 +244,7 @@ static void log_summary(struct server *server)
     char missing[MEMBERS_MAX * 12] = "";
     size_t used = 0;
     for (int i = 0; i < server->peer_count; i++)
-        if (quorum_is_voter(server, i) && ((server->granted | server->refused) >> i & 1U) == 0)
+        if (quorum_is_voter(server, i) && ((server->campaign.granted | server->campaign.refused) >> i & 1U) == 0)
             used += (size_t)snprintf(missing + used, sizeof missing - used, "%s%d", used > 0 ? "," : "",
                                      server->peers[i].id);
     log_info(server->log, "Still no leader rounds=%d not_reached=%s", server->campaign.rounds_failed,
@@ -261,14 +264,14 @@ static void start_over(struct server *server)
     server->campaign.rounds_failed++;
     if (is_logged(server))
         log_info(server->log, "Pre-vote! cause=\"%s, %s granted %d/%d\" term_wanted=%" PRIu64,
-                 server->campaign.round_lost && server->hint_span_us > 0 ? "round lost" : "election timeout",
-                 server->phase == VOTING ? "votes" : "pre-votes", __builtin_popcountll(server->granted),
-                 quorum_voters(server), server->current_term + 1);
+                 server->campaign.round_lost && server->hint.span_us > 0 ? "round lost" : "election timeout",
+                 server->campaign.phase == VOTING ? "votes" : "pre-votes",
+                 __builtin_popcountll(server->campaign.granted), quorum_voters(server), server->current_term + 1);
     else
         log_summary(server);
     timer_round_failed(server);
-    server->transfer = false;
-    server->phase = ENTERING;
+    server->campaign.transfer = false;
+    server->campaign.phase = ENTERING;
 }
 
 void campaign(struct server *server)

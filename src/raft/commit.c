@@ -144,8 +144,8 @@ void commit_load(struct server *server, struct snapshot *snapshot)
     server->handed_index = snapshot->index;
     server->applied_index = 0;
     server->handing.read_number = 0;
-    server->wall_offset_us = snapshot->wall_offset_us;
-    server->loads++;
+    server->time.wall_offset_us = snapshot->wall_offset_us;
+    server->machine.loads++;
     server_drop_parts(server);
     applier_load(server->applier, snapshot);
 }
@@ -154,13 +154,13 @@ void commit_applied(struct server *server)
 {
     const struct letter *letter = server->letter;
     server->handing.applying_bytes -= letter->applied.entry_bytes;
-    server->loads -= letter->applied.loads;
-    if (server->loads > 0) /* what was applied until now will be replaced by a snapshot */
+    server->machine.loads -= letter->applied.loads;
+    if (server->machine.loads > 0) /* what was applied until now will be replaced by a snapshot */
         return;
     assert(letter->applied.index > server->applied_index && letter->applied.index <= server->handed_index);
     server->applied_index = letter->applied.index;
-    server->machine_deadline_us = letter->applied.deadline_us;
-    server->machine_bytes = letter->applied.memory_bytes;
+    server->machine.deadline_us = letter->applied.deadline_us;
+    server->machine.bytes = letter->applied.memory_bytes;
     digest_applied(server);
     tags_fence(server);
     hand_over_all(server);

@@ -9,7 +9,7 @@ void entries_put(struct server *server, struct entry *entry)
     bool replaces = entry->index <= raft_log_last_index(&server->raft_log);
     bool is_config = entry->kind == ENTRY_CONFIG;
     cluster_time_entry(&server->time, entry->time_us);
-    entry_wall_offset(entry, &server->wall_offset_us);
+    entry_wall_offset(entry, &server->time.wall_offset_us);
     raft_log_append(&server->raft_log, entry);
     if (replaces || is_config) /* a replaced entry may have been the newest CONFIG */
         membership_adopt(server);

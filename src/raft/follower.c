@@ -24,7 +24,7 @@ static bool is_second_leader(struct server *server)
     const struct message *request = server->message;
     if (server->leader_id == NO_ONE || server->leader_id == request->server_id)
         return false;
-    if (server_may_warn(server, &server->nonsense_due_us))
+    if (server_may_warn(server, &server->warnings.nonsense_us))
         log_error(server->log, "Two leaders in term %" PRIu64 ": %d and %d; REQUEST_APPEND_ENTRIES of %d refused",
                   server->current_term, server->leader_id, request->server_id, request->server_id);
     return true;
@@ -44,9 +44,9 @@ static void hear_leader(struct server *server)
         lease_promise(server);
         digest_heard(server);
         healing_heard(server);
-        server->leader_round_trip_us = server->message->round_trip_max_us;
+        server->hint.round_trip_us = server->message->round_trip_max_us;
     }
-    if (is_heartbeat || !server->leader_silent)
+    if (is_heartbeat || !server->hint.leader_silent)
         timer_leader_spoke(server);
 }
 
@@ -71,7 +71,7 @@ static void answer_append(struct server *server)
 
 static bool must_stand_back(const struct server *server)
 {
-    return server->parted &&
+    return server->digests.parted &&
            server->now_us - server->heard_us < PARTED_TIMEOUTS * server->settings.election_timeout_max_us;
 }
 
@@ -83,7 +83,7 @@ static bool may_stand(struct server *server)
                  (server->now_us - server->unsaved_since_us) / 1000);
     else if (server_machine_hangs(server))
         log_info(server->log, "Not standing cause=\"the state machine has not answered for %" PRId64 " ms\"",
-                 (server->now_us - server->machine_call_us) / 1000);
+                 (server->now_us - server->machine.call_us) / 1000);
     else if (server_loads(server))
         log_info(server->log, "Not standing cause=\"the state machine loads a snapshot\"");
     else if (healing_has_debt(server))
@@ -102,7 +102,7 @@ static void take_over(struct server *server)
 {
     if (server->message->server_id != server->leader_id || !may_stand(server))
         return;
-    server->transfer = true;
+    server->campaign.transfer = true;
     server_transition(server, CANDIDATE, "leader %d hands over", server->leader_id);
 }
 
@@ -153,16 +153,16 @@ static void become_candidate(struct server *server)
     if (await_promise(server))
         return;
     if (!may_stand(server)) {
-        server->leader_silent = true; /* clients must not wait for this leader */
+        server->hint.leader_silent = true; /* clients must not wait for this leader */
         proposals_release_impatient(server);
         rescue_ask(server);
-        if (server->excluded) /* no log will tell us their outcome */
+        if (server->membership.excluded) /* no log will tell us their outcome */
             proposals_abandon(server);
         timer_restart(server);
         return;
     }
     double heard_ms = (double)(server->now_us - server->heard_us) / 1000;
-    if (server->leader_id != NO_ONE && server->leader_silent)
+    if (server->leader_id != NO_ONE && server->hint.leader_silent)
         server_transition(server, CANDIDATE, "leader %d closed its connection", server->leader_id);
     else if (server->leader_id != NO_ONE)
         server_transition(server, CANDIDATE, "election timeout, leader %d heard %.1f ms ago", server->leader_id,

@@ -20,14 +20,14 @@ void heartbeat_begin(struct server *server)
 {
     server->heartbeats.earlier_rounds = server->heartbeats.round;
     server->heartbeats.round_marks_set = 0;
-    server->clients_room = MAILRAFT_ROOM_ENOUGH;
+    server->room.clients = MAILRAFT_ROOM_ENOUGH;
     server->heartbeats.due_us = server->now_us;
     for (int i = 0; i < server->peer_count; i++) {
         server->peers[i].has_answered = false;
         server->peers[i].answered_round = server->heartbeats.earlier_rounds;
         server->peers[i].answered_sent_us = server->now_us;
         server->peers[i].round_trip_us = 0;
-        server->peers[i].room = server->room; /* until it answers */
+        server->peers[i].room = server->room.own; /* until it answers */
     }
 }
 

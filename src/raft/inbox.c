@@ -4,35 +4,13 @@
 
 #include "base/clock.h"
 #include "raft/append.h"
-#include "raft/requests/backlog.h"
-#include "raft/report/catchup.h"
-#include "raft/members/changes.h"
-#include "raft/commit.h"
-#include "raft/machine/compaction.h"
-#include "raft/requests/dispatch.h"
-#include "raft/report/evidence.h"
-#include "raft/requests/forward.h"
-#include "raft/repair/healing.h"
-#include "raft/heartbeat.h"
-#include "raft/machine/install.h"
+#include "raft/housekeeping.h"
 #include "raft/invariants.h"
-#include "raft/repair/links.h"
-#include "raft/members/membership.h"
-#include "raft/members/namesakes.h"
-#include "raft/peers.h"
-#include "raft/requests/proposals.h"
-#include "raft/report/publish.h"
-#include "raft/requests/reads.h"
+#include "raft/members/changes.h"
+#include "raft/repair/rescue.h"
 #include "raft/replication.h"
 #include "raft/report/reports.h"
-#include "raft/repair/rescue.h"
-#include "raft/repair/room.h"
-#include "raft/members/roster.h"
-#include "raft/requests/route.h"
-#include "raft/repair/scrub.h"
-#include "raft/requests/tags.h"
-#include "raft/transfer.h"
-#include "raft/machine/trials.h"
+#include "raft/requests/dispatch.h"
 #include "raft/vote.h"
 
 /* ---- Terms ---- */
@@ -41,18 +19,18 @@
 static void adopt_ballot(struct server *server)
 {
     const struct letter *letter = server->letter;
-    assert(server->waiting && letter->number == server->ballot_number);
-    bool raised = server->wanted.term > server->current_term;
+    assert(server->waiting && letter->number == server->saving.number);
+    bool raised = server->saving.ballot.term > server->current_term;
     server->waiting = false;
-    server->current_term = server->wanted.term;
-    server->voted_for = server->wanted.voted_for;
-    server->ballot_sync_us = letter->took_us;
+    server->current_term = server->saving.ballot.term;
+    server->voted_for = server->saving.ballot.voted_for;
+    server->saving.sync_us = letter->took_us;
     if (raised) {
         server->leader_id = NO_ONE;
         server->proven_index = 0;
         server->answer_owed = false;
         log_set_state(server->log, server->current_term, ROLE_NAMES[server->role]);
-        log_info(server->log, "Current Term: %" PRIu64 " cause=\"%s\"", server->current_term, server->wanted_cause);
+        log_info(server->log, "Current Term: %" PRIu64 " cause=\"%s\"", server->current_term, server->saving.cause);
     }
     if (server->voted_for != NO_ONE && server->voted_for != server->settings.id)
         log_info(server->log, "Voted for %d in current term %" PRIu64, server->voted_for, server->current_term);
@@ -108,7 +86,7 @@ static void refuse_stale(struct server *server)
 static bool is_refusal_from_below(const struct server *server)
 {
     const struct message *message = server->message;
-    return server->role == CANDIDATE && !message->vote_granted && message->round == server->campaign_round &&
+    return server->role == CANDIDATE && !message->vote_granted && message->round == server->campaign.round &&
            (message->type_of_message == RESPONSE_PRE_VOTE || message->type_of_message == RESPONSE_VOTE) &&
            message->curr_term < server->current_term;
 }
@@ -173,12 +151,12 @@ static bool is_acceptable(struct server *server, const struct message *message)
 {
     int sender = server_find(server, message->server_id);
     if (sender < 0 || sender == server->self || !membership_is_same_cluster(server, sender)) {
-        if (server_may_warn(server, &server->stranger_due_us))
+        if (server_may_warn(server, &server->warnings.stranger_us))
             log_warn(server->log, "Dropped mail of %d, which is no other member", message->server_id);
         return false;
     }
     if (message->curr_term > server->current_term && message->curr_term - server->current_term > TERM_LEAP_MAX) {
-        if (server_may_warn(server, &server->leap_due_us))
+        if (server_may_warn(server, &server->warnings.leap_us))
             log_warn(server->log, "Dropped %s of %d: its term %" PRIu64 " is out of reach",
                      message_type_name(message->type_of_message), message->server_id, message->curr_term);
         return false;
@@ -232,6 +210,22 @@ static void take_request(struct server *server)
         reads_take(server);
 }
 
+static bool is_full(const struct server *server)
+{
+    return raft_log_unsaved_bytes(&server->raft_log) >= REPLICATION_GATHER_BYTES || forward_is_full(server);
+}
+
+/* Takes the present command or query, and a few more of its kind. They share one pass through the checks of
+ * inbox_take(). */
+static void take_requests(struct server *server)
+{
+    enum letter_kind kind = server->letter->kind;
+    do {
+        take_request(server);
+        inbox_drop(server);
+    } while (!is_full(server) && (server->letter = pile_take_another(server->pile, LANE_CLIENTS, kind)) != NULL);
+}
+
 static void note_saved(struct server *server)
 {
     const struct letter *letter = server->letter;
@@ -246,15 +240,8 @@ static void note_saved(struct server *server)
         return;
     }
     replication_count(server);
-    if (server->successor_id != 0)
+    if (server->handover.successor_id != 0)
         transfer_go_on(server);
-}
-
-static void note_uuid(struct server *server)
-{
-    char text[ID_TEXT_MAX];
-    server->cluster_uuid = server->letter->cluster_uuid;
-    log_info(server->log, "The cluster is born cluster_uuid=%s", id_format(server->cluster_uuid.bytes, text));
 }
 
 /* A leader hands leadership over first. A second request stops the node at once. */
@@ -274,33 +261,28 @@ static void stop(struct server *server)
 
 static enum mail open_letter(struct server *server)
 {
-    const struct letter *letter = server->letter;
-    switch (letter->kind) {
+    switch (server->letter->kind) {
     case LETTER_MESSAGE:
         return open_message(server);
+    case LETTER_PROPOSE:
+    case LETTER_READ:
+        take_requests(server);
+        break;
+    case LETTER_REPLICAS:
+    case LETTER_ADMIN:
+        take_request(server);
+        break;
     case LETTER_CONNECTED:
     case LETTER_DISCONNECTED:
     case LETTER_REACHED:
     case LETTER_LOST:
         peers_note(server);
         break;
-    case LETTER_NAMESAKE:
-        namesakes_note(server);
-        break;
-    case LETTER_FLOWING:
-        if (letter->link.peer == server->leader_id) /* large entries may be arriving */
-            server->forwarding.log_moved_us = server->now_us;
-        route_flows(server);
-        dispatch_flows(server);
-        break;
     case LETTER_BALLOT_SAVED:
         adopt_ballot(server);
         break;
     case LETTER_ENTRIES_SAVED:
         note_saved(server);
-        break;
-    case LETTER_UUID_SAVED:
-        note_uuid(server);
         break;
     case LETTER_ENTRIES_READ:
         healing_read(server);
@@ -311,73 +293,14 @@ static enum mail open_letter(struct server *server)
     case LETTER_APPLIED:
         commit_applied(server);
         break;
-    case LETTER_SNAPSHOT_SAVED:
-        if (letter->saved.received)
-            install_saved(server);
-        else
-            compaction_saved(server);
-        break;
-    case LETTER_SNAPSHOT_BAD:
-        healing_found_in_snapshot(server, letter->number, letter->error);
-        break;
-    case LETTER_SCRUBBED:
-        scrub_answered(server);
-        break;
-    case LETTER_PART_READ:
-        install_read(server);
-        break;
-    case LETTER_PART_SAVED:
-        install_saved_part(server);
-        break;
-    case LETTER_REPLICAS:
-    case LETTER_ADMIN:
-        take_request(server);
-        break;
-    case LETTER_TRIED:
-        trials_tried(server);
-        break;
-    case LETTER_OWN_ANSWERS:
-        tags_answered_many(server);
-        break;
-    case LETTER_REPLY:
-        if (letter->reply.link.peer != 0)
-            dispatch_reply(server);
-        else if (letter->number != 0)
-            tags_answered(server);
-        else
-            trials_settle(server);
-        break;
-    case LETTER_STATUS_WANTED:
-        route_tell(server);
-        break;
-    case LETTER_SAVE_WANTED:
-        compaction_ask(server);
-        break;
-    case LETTER_FETCH:
-        keeper_fetch(server->keeper, letter->number, &letter->fetch);
-        break;
-    case LETTER_DIARIES_WANTED:
-        reports_gather_diaries(server);
-        break;
-    case LETTER_CLIENTS_WANTED:
-        reports_gather_clients(server);
-        break;
-    case LETTER_CLIENTS_LISTED:
-        reports_send_clients(server, letter->link.peer, letter->number, &server->letter->large);
-        break;
-    case LETTER_HISTORY:
-        server->history = letter->history;
-        break;
-    case LETTER_ROOM:
-        room_note(server);
-        break;
     case LETTER_FAILED: /* we must not promise what may be lost */
-        server_fail(server, letter->error);
+        server_fail(server, server->letter->error);
         break;
     case LETTER_STOP:
         stop(server);
         break;
-    default: /* the node takes the other kinds, before the server starts and after it has stopped */
+    default:
+        housekeeping_open_letter(server);
         break;
     }
     return MAIL_CHANGED;
@@ -399,7 +322,7 @@ static enum lane lanes_open(const struct server *server)
     bool full =
         server->proposals.pending_bytes > AHEAD_BYTES_MAX || log->window_bytes > log->cache_bytes + AHEAD_BYTES_MAX;
     if (server->role != LEADER)
-        full = server->route.open && server->forwarding.bytes > FORWARD_WINDOW_BYTES;
+        full = server->routing.route.open && server->forwarding.bytes > FORWARD_WINDOW_BYTES;
     return full ? LANE_INNER : LANE_CLIENTS;
 }
 
@@ -421,11 +344,6 @@ static bool has_gathered(const struct server *server)
 {
     return raft_log_unsaved_bytes(&server->raft_log) > 0 || reads_want_round(server) || forward_has_gathered(server) ||
            dispatch_has_gathered(server) || trials_are_due(server);
-}
-
-static bool is_full(const struct server *server)
-{
-    return raft_log_unsaved_bytes(&server->raft_log) >= REPLICATION_GATHER_BYTES || forward_is_full(server);
 }
 
 #define FAST_SYNC_US 500
@@ -466,7 +384,7 @@ static int64_t wait_until(const struct server *server, int64_t deadline_us)
         return server->finish_us;
     if (server->stop_phase != RUNNING)
         return leads_on && deadline_us < server->stop_deadline_us ? deadline_us : server->stop_deadline_us;
-    return server->waiting ? server->ballot_due_us : deadline_us;
+    return server->waiting ? server->saving.due_us : deadline_us;
 }
 
 /* A node that stops first answers what it can still answer, because clients may repeat a request without an answer. */
@@ -479,21 +397,11 @@ static bool has_finished(const struct server *server)
     return answered && server->now_us >= server->finish_us;
 }
 
-static void look_at_route(struct server *server)
-{
-    forward_expire(server);
-    bool changed = route_update(server);
-    if (changed)
-        forward_leave_behind(server);
-    if (changed || server->members_changed)
-        route_tell(server);
-}
-
 static enum mail meet_deadline(struct server *server)
 {
     if (server->stop_phase == RUNNING && server->waiting) { /* the disk hangs */
-        server->ballot_due_us = CLOCK_NEVER;
-        look_at_route(server);
+        server->saving.due_us = CLOCK_NEVER;
+        housekeeping_look_at_route(server);
         return MAIL_CHANGED;
     }
     if (server->stop_phase == RUNNING)
@@ -513,46 +421,21 @@ void inbox_drop(struct server *server)
     server->message = NULL;
 }
 
-/* Takes the present command or query, and a few more of its kind. They share one pass through the checks of
- * inbox_take(). */
-static enum mail take_requests(struct server *server)
-{
-    enum letter_kind kind = server->letter->kind;
-    do {
-        take_request(server);
-        inbox_drop(server);
-    } while (!is_full(server) && (server->letter = pile_take_another(server->pile, LANE_CLIENTS, kind)) != NULL);
-    return MAIL_CHANGED;
-}
-
 enum mail inbox_take(struct server *server, int64_t deadline_us)
 {
     inbox_drop(server);
     server_check(server);
-    evidence_review(server);
-    namesakes_go_on(server);
-    catchup_go_on(server);
-    int64_t probe_us = links_go_on(server);
-    if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
-        look_at_route(server);
-    trials_check(server);
-    backlog_report(server);
-    healing_go_on(server);
-    compaction_go_on(server);
-    roster_sweep(server);
+    int64_t wake_us = housekeeping_before_wait(server);
     if (has_finished(server)) {
         inbox_flush(server);
         server->stop_phase = STOPPED;
         return MAIL_CHANGED;
     }
-    int64_t until_us = wait_until(server, deadline_us), scrub_us = scrub_go_on(server);
-    int64_t wake_us = clock_earlier(clock_earlier(scrub_us, probe_us), publish_status(server));
+    int64_t until_us = wait_until(server, deadline_us);
     server->letter = take_letter(server, until_us, wake_us);
-    server_watch_machine(server);
-    evidence_watch(server);
-    if (server->letter == NULL)
-        return wake_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
-    publish_letter(server);
-    bool is_request = server->letter->kind == LETTER_PROPOSE || server->letter->kind == LETTER_READ;
-    return is_request ? take_requests(server) : open_letter(server);
+    housekeeping_after_wait(server);
+    if (server->letter != NULL)
+        return open_letter(server);
+    bool only_woke = wake_us <= server->now_us && server->now_us < until_us;
+    return only_woke ? MAIL_CHANGED : meet_deadline(server);
 }

@@ -10,13 +10,14 @@ static void check_role(const struct server *server)
     assert(server->leader_id == NO_ONE || server_find(server, server->leader_id) >= 0);
     if (server->role != LEADER) {
         assert(server->leader_id != server->settings.id);
-        assert(server->role != CANDIDATE || server->phase != VOTING || server->voted_for == server->settings.id);
+        assert(server->role != CANDIDATE || server->campaign.phase != VOTING ||
+               server->voted_for == server->settings.id);
         return;
     }
     assert(!server->waiting);
     assert(server->voted_for == server->settings.id);
     assert(server->leader_id == server->settings.id);
-    assert(server->configuration.index > server->term_begin_index || quorum_has(server, server->granted));
+    assert(server->configuration.index > server->term_begin_index || quorum_has(server, server->campaign.granted));
     for (int i = 0; i < server->peer_count; i++)
         if (i != server->self)
             progress_check(&server->peers[i].progress, raft_log_last_index(&server->raft_log));
@@ -48,7 +49,7 @@ static void check_trials(const struct server *server)
 void server_check(const struct server *server)
 {
     assert(server->letter == NULL);
-    assert(!server->waiting || server->wanted.term >= server->current_term);
+    assert(!server->waiting || server->saving.ballot.term >= server->current_term);
     check_role(server);
     check_log(server);
     check_trials(server);

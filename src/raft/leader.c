@@ -33,8 +33,8 @@
 static void begin(struct server *server)
 {
     server->leader_id = server->settings.id;
-    server->leader_silent = false;
-    server->hint_span_us = 0;
+    server->hint.leader_silent = false;
+    server->hint.span_us = 0;
     lease_drop(server);
     heartbeat_begin(server);
     replication_begin(server);
@@ -45,7 +45,7 @@ static void end(struct server *server)
 {
     reads_abandon(server);
     healing_led(server);
-    server->successor_id = 0;
+    server->handover.successor_id = 0;
     server->led_us = heartbeat_quorum_us(server);
     server->leader_id = NO_ONE;
     timer_restart(server);
@@ -56,7 +56,7 @@ static void end(struct server *server)
 /* Election safety (section 5.2) says that no other node can lead our term. */
 static void refuse_second_leader(struct server *server)
 {
-    if (server_may_warn(server, &server->nonsense_due_us))
+    if (server_may_warn(server, &server->warnings.nonsense_us))
         log_error(server->log, "Two leaders in term %" PRIu64 ": we and %d; REQUEST_APPEND_ENTRIES refused",
                   server->current_term, server->message->server_id);
     append_refuse(server);
@@ -143,7 +143,7 @@ static bool check_machine(struct server *server)
     if (!server_machine_hangs(server))
         return true;
     server_transition(server, FOLLOWER, "the state machine has not answered for %" PRId64 " ms",
-                      (server->now_us - server->machine_call_us) / 1000);
+                      (server->now_us - server->machine.call_us) / 1000);
     proposals_release_impatient(server);
     return false;
 }
@@ -152,7 +152,7 @@ static bool check_machine(struct server *server)
  * entries are on their way, it needs none. */
 static int64_t machine_due_us(const struct server *server)
 {
-    int64_t last_us = server->time.entry_time_us, due_us = server->machine_deadline_us;
+    int64_t last_us = server->time.entry_time_us, due_us = server->machine.deadline_us;
     if (due_us == MAILRAFT_NO_DEADLINE || server->stop_phase != RUNNING || server->trials.exclusive ||
         server->applied_index < raft_log_last_index(&server->raft_log))
         return CLOCK_NEVER;
@@ -167,7 +167,7 @@ static void append_time(struct server *server)
 {
     if (server->stop_phase != RUNNING || server->trials.exclusive || !membership_is_born(server))
         return;
-    int64_t moved_us = clock_wall_us() - cluster_time_now(&server->time, server->now_us) - server->wall_offset_us;
+    int64_t moved_us = clock_wall_us() - cluster_time_now(&server->time, server->now_us) - server->time.wall_offset_us;
     if (machine_due_us(server) <= server->now_us || moved_us >= WALL_MOVED_US || moved_us <= -WALL_MOVED_US)
         entries_append_time(server, ENTRY_TIME);
 }

@@ -55,7 +55,7 @@ bool quorum_may_rely_on(const struct server *server, int position, raft_index in
 {
     const struct peer *peer = &server->peers[position];
     return server_keeps_up(server, position) && peer->progress.match_index >= index && !peer->parted &&
-           !peer->is_damaged && peer->room <= server->clients_room;
+           !peer->is_damaged && peer->room <= server->room.clients;
 }
 
 bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index)

@@ -214,7 +214,7 @@ bool replication_is_of_the_past(const struct server *server)
 static void complain(struct server *server, const char *what)
 {
     const struct message *answer = server->message;
-    if (!server_may_warn(server, &server->nonsense_due_us))
+    if (!server_may_warn(server, &server->warnings.nonsense_us))
         return;
     log_error(server->log,
               "Ignored RESPONSE_APPEND_ENTRIES of %d: it %s match_index=%" PRIu64 " rejected_index=%" PRIu64
@@ -306,7 +306,7 @@ static void note_need(const struct server *server, struct peer *peer, int64_t se
 {
     struct progress *progress = &peer->progress;
     bool is_late = progress->match_index <= server->commit_index;
-    bool may_rest = peer->id != server->successor_id && server->clients_room == MAILRAFT_ROOM_ENOUGH;
+    bool may_rest = peer->id != server->handover.successor_id && server->room.clients == MAILRAFT_ROOM_ENOUGH;
     progress->late_answers = is_late && may_rest ? progress->late_answers + 1 : 0;
     progress->rest_until_us = progress->late_answers >= REPLICATION_LATE_ANSWERS ? sent_us + REPLICATION_REST_US : 0;
 }

@@ -3,26 +3,10 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/memory.h"
 #include "base/random.h"
-#include "raft/commit.h"
-#include "raft/machine/compaction.h"
-#include "raft/requests/dispatch.h"
-#include "raft/requests/forward.h"
-#include "raft/repair/healing.h"
+#include "raft/housekeeping.h"
 #include "raft/inbox.h"
-#include "raft/requests/lease.h"
-#include "raft/members/membership.h"
-#include "raft/members/namesakes.h"
-#include "raft/requests/proposals.h"
-#include "raft/requests/reads.h"
 #include "raft/roles.h"
-#include "raft/members/roster.h"
-#include "raft/requests/route.h"
-#include "raft/repair/scrub.h"
-#include "raft/requests/tags.h"
-#include "raft/timer.h"
-#include "raft/machine/trials.h"
 
 /* An older program could not apply all entries of the log, and its data would part from the others'. */
 static bool check_features(const struct server *server, struct mailraft_error *err)
@@ -67,16 +51,6 @@ static bool read_log(struct server *server, const struct snapshot *snapshot, str
     return check_features(server, err);
 }
 
-/* The state begins with the newest snapshot. All its entries are committed. */
-static void begin_with_snapshot(struct server *server, struct snapshot *snapshot)
-{
-    compaction_begin(server, snapshot);
-    if (snapshot->index == 0)
-        return;
-    membership_take_uuid(server, &snapshot->cluster_uuid);
-    commit_load(server, snapshot);
-}
-
 bool server_init(struct server *server, const struct node_settings *settings, const struct server_tools *tools,
                  struct storage_opened *opened, struct mailraft_error *err)
 {
@@ -93,16 +67,13 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     server->current_term = opened->ballot.term;
     server->voted_for = opened->ballot.voted_for;
     server->cluster_uuid = opened->cluster_uuid;
-    server->ballot_sync_us = opened->sync_us;
+    server->saving.sync_us = opened->sync_us;
     server->role = FOLLOWER;
     server->leader_id = NO_ONE;
-    server->machine_deadline_us = MAILRAFT_NO_DEADLINE;
     server->unsaved_since_us = CLOCK_NEVER;
-    server->forwarding.due_us = CLOCK_NEVER;
-    server->campaign_round = (uint64_t)random_between(1, INT64_MAX / 2);
+    server->campaign.round = (uint64_t)random_between(1, INT64_MAX / 2);
     server->now_us = clock_now_us();
-    roster_begin(server);
-    slots_init(&server->forwarding.requests, sizeof(struct forwarded));
+    housekeeping_init(server);
     raft_log_init(&server->raft_log, opened, settings->log_cache_bytes);
     if (!read_log(server, &opened->snapshot, err)) {
         raft_log_fini(&server->raft_log);
@@ -111,46 +82,19 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");
-    healing_begin(server, opened);
-    scrub_begin(server);
-    lease_promise(server);
+    healing_begin(server, opened); /* if the log has lost entries, we must not vote as if we had never had them */
+    lease_promise(server);         /* we may have promised a lease just before the restart */
     timer_begin(server, lease_promise_left_us(server));
-    membership_compare(server);
-    membership_warn(server);
-    begin_with_snapshot(server, &opened->snapshot);
-    namesakes_begin(server);
+    housekeeping_begin(server, &opened->snapshot);
     return true;
-}
-
-/* Refuses the requests of clients that are still on the pile. */
-static void refuse_mail(struct server *server)
-{
-    inbox_drop(server);
-    while ((server->letter = pile_try(server->pile, LANE_CLIENTS, &server->now_us)) != NULL) {
-        enum letter_kind kind = server->letter->kind;
-        if (kind == LETTER_PROPOSE || kind == LETTER_READ || kind == LETTER_REPLICAS || kind == LETTER_ADMIN)
-            route_refuse(server, &server->letter->proposer);
-        inbox_drop(server);
-    }
 }
 
 void server_fini(struct server *server)
 {
-    proposals_abandon(server);
-    reads_abandon(server);
-    trials_fini(server);
+    housekeeping_fini(server);
     server_drop_parts(server);
-    forward_fini(server);
-    dispatch_fini(server);
-    tags_fini(server);
-    refuse_mail(server);
-    memory_free(server->proposals.pending);
-    buffer_fini(&server->proposals.command);
     entry_block_drop(server->entry_block);
-    diary_fini(&server->diary);
-    remnant_fini(&server->healing.remnant);
     raft_log_fini(&server->raft_log);
-    inbox_drop(server);
 }
 
 void server_run(struct server *server)

@@ -17,7 +17,8 @@ static void log_transition(const struct server *server, enum role from, const ch
         break;
     case CANDIDATE:
         log_info(server->log, "%s STATE: %s -> CANDIDATE cause=\"%s\" term_wanted=%" PRIu64,
-                 server->transfer ? "Hand-over!" : "Pre-vote!", ROLE_NAMES[from], cause, server->current_term + 1);
+                 server->campaign.transfer ? "Hand-over!" : "Pre-vote!", ROLE_NAMES[from], cause,
+                 server->current_term + 1);
         break;
     case LEADER:
         log_info(server->log, "Leader! STATE: %s -> LEADER cause=\"%s\" took_ms=%.1f", ROLE_NAMES[from], cause,
@@ -72,14 +73,14 @@ void server_save_ballot(struct server *server, raft_term term, raft_id voted_for
     assert(term > server->current_term || server->voted_for == NO_ONE); /* one vote a term */
     va_list arguments;
     va_start(arguments, cause);
-    vsnprintf(server->wanted_cause, sizeof server->wanted_cause, cause, arguments);
+    vsnprintf(server->saving.cause, sizeof server->saving.cause, cause, arguments);
     va_end(arguments);
-    server->wanted = (struct ballot){.term = term, .voted_for = voted_for};
+    server->saving.ballot = (struct ballot){.term = term, .voted_for = voted_for};
     server->waiting = true;
-    server->ballot_asked_us = server->now_us;
-    server->ballot_due_us = server->now_us + server->settings.disk_stall_us;
+    server->saving.asked_us = server->now_us;
+    server->saving.due_us = server->now_us + server->settings.disk_stall_us;
     server_save_entries(server); /* they are durable before the new term is, unless the disk has no room for them */
-    scribe_save_ballot(server->scribe, ++server->ballot_number, server->wanted);
+    scribe_save_ballot(server->scribe, ++server->saving.number, server->saving.ballot);
 }
 
 uint64_t server_read_entries(struct server *server, const struct run *place, size_t bytes_max)
@@ -103,21 +104,21 @@ bool server_disk_hangs(const struct server *server)
 void server_watch_machine(struct server *server)
 {
     uint64_t calls = applier_calls(server->applier);
-    if (calls == server->machine_calls)
+    if (calls == server->machine.calls)
         return;
-    server->machine_calls = calls;
-    server->machine_call_us = server->now_us;
+    server->machine.calls = calls;
+    server->machine.call_us = server->now_us;
 }
 
 bool server_machine_hangs(const struct server *server)
 {
-    return server->machine_calls % 2 == 1 &&
-           server->now_us - server->machine_call_us >= server->settings.machine_stall_us;
+    return server->machine.calls % 2 == 1 &&
+           server->now_us - server->machine.call_us >= server->settings.machine_stall_us;
 }
 
 bool server_loads(const struct server *server)
 {
-    return server->loads > 0;
+    return server->machine.loads > 0;
 }
 
 /* ---- Peers ---- */

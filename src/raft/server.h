@@ -29,8 +29,9 @@
  *            the scribe's letters, storage failures and stop requests. So the server sends nothing to other members,
  *            and logs nothing about the new term. If a message caused the change, server_keep_mail() puts it back on
  *            the pile, and it is handled again afterwards.
- * Indexes:   applied_index <= handed_index <= commit_index <= the log's last index. inbox_take() asserts this. The
- *            commit index goes back in one case: when damage cuts the log (healing.h). */
+ * Indexes:   applied_index <= handed_index <= commit_index <= the log's last index. inbox_take() asserts this.
+ * Additions: all that the paper lacks is in the subfolders, and keeps its state in one struct each. The main loop calls
+ *            them through housekeeping.h. A rule on which safety depends is called where it acts. */
 #ifndef RAFT_SERVER_H
 #define RAFT_SERVER_H
 
@@ -56,6 +57,7 @@
 #include "raft/repair/digest.h"
 #include "raft/repair/healing.h"
 #include "raft/repair/links.h"
+#include "raft/repair/room.h"
 #include "raft/repair/scrub.h"
 #include "raft/report/catchup.h"
 #include "raft/report/evidence.h"
@@ -70,6 +72,8 @@
 #include "raft/requests/route.h"
 #include "raft/requests/tags.h"
 #include "raft/settings.h"
+#include "raft/timer.h"
+#include "raft/transfer.h"
 #include "storage/log_reader.h"
 #include "storage/scribe.h"
 #include "storage/snapshot_keeper.h"
@@ -84,13 +88,35 @@ enum campaign_phase {
     VOTING      /* asking for votes */
 };
 
-/* How the rounds of a candidate have gone, for its timer and its log lines. */
+/* A candidate's present round, and how the earlier ones have gone. */
 struct campaign {
-    int64_t began_us;       /* when we stopped being a follower */
-    bool false_alarm;       /* a refusal in this round has ended the hint (timer.h) */
-    bool round_lost;        /* this round cannot be won any more */
-    int rounds_failed;      /* in a row, since we became a candidate */
-    int64_t summary_due_us; /* when the next line about failed rounds may be logged */
+    enum campaign_phase phase;
+    bool transfer;             /* the leader told us to take over: no pre-vote, and our vote requests say so */
+    uint64_t round;            /* numbers each round of pre-votes or votes; answers echo it. It starts at random, so
+                                * that an answer to an earlier process of ours never fits */
+    peer_set granted, refused; /* members that have answered in this round */
+    int64_t began_us;          /* when we stopped being a follower */
+    bool false_alarm;          /* a refusal in this round has ended the hint (timer.h) */
+    bool round_lost;           /* this round cannot be won any more */
+    int rounds_failed;         /* in a row, since we became a candidate */
+    int64_t summary_due_us;    /* when the next line about failed rounds may be logged */
+};
+
+/* A term and vote on their way to the disk. */
+struct saving {
+    struct ballot ballot; /* the term and vote that will take effect */
+    char cause[200];      /* for the log line */
+    uint64_t number;      /* of the last request to the scribe */
+    int64_t asked_us;     /* when that was sent */
+    int64_t due_us;       /* when the disk counts as hanging, so that clients must not rely on the route */
+    int64_t sync_us;      /* how long the last ballot took to become durable */
+};
+
+/* When the next warning of each kind may be logged (server_may_warn). */
+struct warnings {
+    int64_t stranger_us; /* mail of a node that is no member */
+    int64_t leap_us;     /* a term that is out of reach */
+    int64_t nonsense_us; /* what no correct member says */
 };
 
 /* How far this node has come in stopping. The phase only moves down this list. */
@@ -116,7 +142,8 @@ struct server {
     struct raft_log raft_log; /* log[]; it knows itself how much of it is durable */
 
     /* Volatile state. */
-    raft_index commit_index;  /* highest entry known to be on a majority; only grows; lost at restart */
+    raft_index commit_index;  /* highest entry known to be on a majority; lost at restart; falls only if damage cuts the
+                               * log (healing.h) */
     raft_index applied_index; /* lastApplied: last entry that the applier has applied */
 
     /* Volatile state on leaders: nextIndex[] and matchIndex[] are in the `progress` of each peer. */
@@ -140,13 +167,8 @@ struct server {
     const struct message *message;
 
     /* A term and vote on their way to the disk. */
-    bool waiting;
-    struct ballot wanted;    /* the term and vote that will take effect */
-    char wanted_cause[200];  /* for the log line */
-    uint64_t ballot_number;  /* of the last request to the scribe */
-    int64_t ballot_asked_us; /* when that was sent */
-    int64_t ballot_due_us;   /* waiting: when the disk counts as hanging, so that clients must not rely on the route */
-    int64_t ballot_sync_us;  /* how long the last ballot took to become durable */
+    bool waiting; /* see above */
+    struct saving saving;
 
     /* Entries on their way to the disk, and to the state machine. */
     int64_t unsaved_since_us; /* since when the scribe owes an answer about entries; CLOCK_NEVER: it owes none */
@@ -158,26 +180,16 @@ struct server {
     raft_index proven_index; /* last entry that leader_id has proven to match its log; 0 with each term */
     bool answer_owed;        /* entries came that are not acknowledged yet ... */
     struct link append_link; /* ... over this connection */
-
-    /* The hint of a closed connection (timer.h). */
-    bool leader_silent;           /* the leader's connection closed or its time ran out, and it has not spoken since */
-    int64_t hint_span_us;         /* early standing is drawn from 0 to this; 0: no hint */
-    int64_t leader_round_trip_us; /* slowest round trip to a follower, as the last heartbeat said */
+    struct hint hint;        /* timer.h */
 
     /* Candidate. */
-    enum campaign_phase phase;
-    bool transfer;             /* the leader told us to take over: no pre-vote, and our vote requests say so */
-    uint64_t campaign_round;   /* numbers each round of pre-votes or votes; answers echo it. It starts at random, so
-                                * that an answer to an earlier process of ours never fits */
-    peer_set granted, refused; /* members that have answered in this round */
     struct campaign campaign;
 
     /* Leader. */
     struct heartbeats heartbeats;    /* heartbeat.h */
     raft_index term_begin_index;     /* first entry of our term */
     struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
-    raft_id successor_id;            /* of a planned hand-over (transfer.h); 0: none is planned */
-    int64_t successor_due_us;        /* when we stop waiting for it */
+    struct handover handover;        /* transfer.h */
 
     /* ---- The node around the server ---- */
 
@@ -192,10 +204,7 @@ struct server {
     struct mailbox *mailbox;
     struct data_id data_id; /* of our data folder */
 
-    /* When the next warning of each kind may be logged (server_may_warn). */
-    int64_t stranger_due_us; /* mail of a node that is no member */
-    int64_t leap_due_us;     /* a term that is out of reach */
-    int64_t nonsense_due_us; /* what no correct member says */
+    struct warnings warnings;
 
     /* Stopping. */
     enum stop_phase stop_phase;
@@ -210,20 +219,13 @@ struct server {
     struct configuration configuration;
     uint32_t format;                  /* of the newest CONFIG entry that is known to be committed */
     struct cluster_uuid cluster_uuid; /* as on disk, where it is written when entry 1 is committed; zeros: not yet */
-    bool excluded;                    /* no entry of our log after membership.excluded_index has added us */
-    int64_t sweep_us;                 /* when to look again for peers that can be forgotten (roster.h) */
     struct membership membership;
     struct namesakes namesakes;
 
     /* ---- requests/: what clients ask ---- */
 
-    struct route route;               /* of this node's clients to the leader */
-    uint64_t view;                    /* number of the route; 0: none yet */
-    bool members_changed;             /* since the watcher was last told */
-    raft_term refused_term;           /* the leader of this term has refused what came over the route */
-    struct mailraft_buffer answering; /* empty: memory for the body of a FORWARDED (dispatch.h) */
+    struct routing routing; /* route.h */
     struct cluster_time time;
-    int64_t wall_offset_us; /* wall clock minus cluster time, as the newest no-op or TIME entry says */
     struct proposals proposals;
     struct reads reads;
     struct read_lease lease;
@@ -233,23 +235,14 @@ struct server {
 
     /* ---- machine/: the state machine and its snapshots ---- */
 
-    uint64_t machine_calls;        /* applier_calls() */
-    int64_t machine_call_us;       /* when that number was seen first */
-    int64_t machine_deadline_us;   /* cluster time at which the state machine wants an entry */
-    size_t machine_bytes;          /* memory of the state machine's state */
-    unsigned loads;                /* how many snapshots the applier must still load; applied_index waits for them */
-    struct history_status history; /* as the archivist has reported it last */
+    struct machine_news machine; /* applier.h */
     struct trials trials;
     struct compaction compaction;
     struct installing installing;
 
     /* ---- repair/: damage, wrong data, full disks and stuck links ---- */
 
-    bool parted;                     /* our data differs from that of the majority, and we wait for the leader's */
-    enum mailraft_room room;         /* of our own disk (room.h) ... */
-    int64_t room_since_us;           /* ... and since when */
-    enum mailraft_room clients_room; /* leader: what clients may write ... */
-    int64_t clients_room_since_us;   /* ... and when that last changed; 0: never */
+    struct room room;
     struct healing healing;
     struct scrub scrub;
     struct digests digests;

@@ -1,6 +1,7 @@
 #include "raft/timer.h"
 
 #include "base/random.h"
+#include "raft/server.h"
 
 static void set_deadline(struct server *server, int64_t wait_us)
 {
@@ -36,7 +37,7 @@ void timer_restart(struct server *server)
  * stands, and the wait is still short beside a timeout. */
 static int64_t first_span(const struct server *server)
 {
-    int64_t step_us = server->ballot_sync_us + server->leader_round_trip_us;
+    int64_t step_us = server->saving.sync_us + server->hint.round_trip_us;
     int64_t step_us_max = server->settings.election_timeout_min_us / 4;
     if (step_us < 1000)
         step_us = 1000;
@@ -49,9 +50,9 @@ void timer_leader_closed(struct server *server)
 {
     if (!server->settings.fast_failover)
         return;
-    server->leader_silent = true;
-    server->hint_span_us = first_span(server);
-    int64_t wait_us = random_between(0, server->hint_span_us);
+    server->hint.leader_silent = true;
+    server->hint.span_us = first_span(server);
+    int64_t wait_us = random_between(0, server->hint.span_us);
     log_info(server->log, "Leader %d closed its connection wait_ms=%.1f", server->leader_id, (double)wait_us / 1000);
     if (server->now_us + wait_us < server->election_deadline_us)
         set_deadline(server, wait_us);
@@ -60,14 +61,14 @@ void timer_leader_closed(struct server *server)
 void timer_leader_spoke(struct server *server)
 {
     server->heard_us = server->now_us;
-    server->leader_silent = false;
-    server->hint_span_us = 0;
+    server->hint.leader_silent = false;
+    server->hint.span_us = 0;
     timer_restart(server);
 }
 
 void timer_start_round(struct server *server)
 {
-    int64_t span_us = server->hint_span_us;
+    int64_t span_us = server->hint.span_us;
     if (span_us == 0)
         set_deadline(server, draw_timeout(server));
     else /* one span for the answers to arrive, and up to two more so that candidates differ */
@@ -76,15 +77,15 @@ void timer_start_round(struct server *server)
 
 void timer_round_failed(struct server *server)
 {
-    server->hint_span_us *= 2;
-    if (server->hint_span_us > server->settings.election_timeout_min_us)
-        server->hint_span_us = 0; /* from here on, the ordinary timeout is shorter */
+    server->hint.span_us *= 2;
+    if (server->hint.span_us > server->settings.election_timeout_min_us)
+        server->hint.span_us = 0; /* from here on, the ordinary timeout is shorter */
 }
 
 void timer_round_lost(struct server *server)
 {
-    if (server->hint_span_us > 0)
-        set_deadline(server, random_between(0, 2 * server->hint_span_us));
+    if (server->hint.span_us > 0)
+        set_deadline(server, random_between(0, 2 * server->hint.span_us));
 }
 
 void timer_await_promise(struct server *server, int64_t left_us)
@@ -102,18 +103,18 @@ void timer_voter_promised(struct server *server, int64_t left_ms)
 
 void timer_yield(struct server *server)
 {
-    if (server->role != FOLLOWER || server->hint_span_us == 0)
+    if (server->role != FOLLOWER || server->hint.span_us == 0)
         return;
-    int64_t wait_us = server->hint_span_us + random_between(0, server->hint_span_us);
+    int64_t wait_us = server->hint.span_us + random_between(0, server->hint.span_us);
     if (server->now_us + wait_us > server->election_deadline_us)
         set_deadline(server, wait_us);
 }
 
 void timer_false_alarm(struct server *server)
 {
-    if (server->hint_span_us == 0)
+    if (server->hint.span_us == 0)
         return;
-    server->hint_span_us = 0;
+    server->hint.span_us = 0;
     server->campaign.false_alarm = true;
     timer_restart(server);
 }
@@ -123,6 +124,6 @@ void timer_rival_is_behind(struct server *server)
     if (server->role != CANDIDATE || !server->campaign.false_alarm)
         return;
     server->campaign.false_alarm = false;
-    server->hint_span_us = first_span(server);
-    set_deadline(server, random_between(0, server->hint_span_us));
+    server->hint.span_us = first_span(server);
+    set_deadline(server, random_between(0, server->hint.span_us));
 }

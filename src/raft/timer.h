@@ -9,7 +9,16 @@
 #ifndef RAFT_TIMER_H
 #define RAFT_TIMER_H
 
-#include "raft/server.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+struct server;
+
+struct hint {
+    bool leader_silent;    /* the leader's connection closed or its time ran out, and it has not spoken since */
+    int64_t span_us;       /* early standing is drawn from 0 to this; 0: no hint */
+    int64_t round_trip_us; /* slowest round trip to a follower, as the last heartbeat said */
+};
 
 /* Starts the first timeout. A lone node has no leader to wait for, so it stands as soon as its promise has ended. */
 void timer_begin(struct server *server, int64_t promise_left_us);

@@ -2,6 +2,7 @@
 
 #include "raft/report/evidence.h"
 #include "raft/quorum.h"
+#include "raft/server.h"
 
 /* A successor must be connected, count, have no stuck link with us, and have answered within the minimum election
  * timeout. */
@@ -58,7 +59,7 @@ bool transfer_is_fit(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     return position != server->self && quorum_counts(server, position) && server_keeps_up(server, position) &&
-           !peer->parted && !peer->is_damaged && peer->room <= server->clients_room &&
+           !peer->parted && !peer->is_damaged && peer->room <= server->room.clients &&
            peer->id != server->configuration.leaving_id;
 }
 
@@ -70,8 +71,8 @@ raft_id transfer_best(const struct server *server)
 
 void transfer_plan(struct server *server, raft_id successor_id)
 {
-    server->successor_id = successor_id;
-    server->successor_due_us = server->now_us + server->settings.election_timeout_max_us;
+    server->handover.successor_id = successor_id;
+    server->handover.due_us = server->now_us + server->settings.election_timeout_max_us;
     server->heartbeats.due_us = server->now_us; /* even in an idle cluster, an answer then lets us go on */
 }
 
@@ -79,15 +80,15 @@ void transfer_plan(struct server *server, raft_id successor_id)
 static bool must_leave(const struct server *server)
 {
     const struct configuration *configuration = &server->configuration;
-    return server->excluded || (server_is_settled(server) && configuration->joining_id == 0 &&
-                                configuration->leaving_id == server->settings.id);
+    return server->membership.excluded || (server_is_settled(server) && configuration->joining_id == 0 &&
+                                           configuration->leaving_id == server->settings.id);
 }
 
 /* Hands over when the successor has our whole log, and all of it is committed. */
 static void go_on_as_planned(struct server *server)
 {
     raft_index last = raft_log_last_index(&server->raft_log);
-    const struct peer *next = &server->peers[server_find(server, server->successor_id)];
+    const struct peer *next = &server->peers[server_find(server, server->handover.successor_id)];
     if (next->progress.match_index < last || server->commit_index < last || !next->connected[CHANNEL_URGENT])
         return;
     tell_to_stand(server, next->id);
@@ -96,12 +97,12 @@ static void go_on_as_planned(struct server *server)
 
 bool transfer_check(struct server *server)
 {
-    if (server->successor_id == 0 || server->stop_phase != RUNNING || server->now_us < server->successor_due_us)
+    if (server->handover.successor_id == 0 || server->stop_phase != RUNNING || server->now_us < server->handover.due_us)
         return true;
     const struct peer *other = find_best(server, may_take_over);
     if (other != NULL && other->progress.match_index == raft_log_last_index(&server->raft_log))
         tell_to_stand(server, other->id);
-    server_transition(server, FOLLOWER, "%d was not ready to take over in time", server->successor_id);
+    server_transition(server, FOLLOWER, "%d was not ready to take over in time", server->handover.successor_id);
     return false;
 }
 
@@ -110,20 +111,20 @@ bool transfer_check(struct server *server)
 /* Equal logs fill equal disks at almost the same time. So an answer counts only if we asked after our disk was full. */
 static bool has_more_room(const struct server *server, const struct peer *peer)
 {
-    return peer->room < server->room && peer->answered_sent_us > server->room_since_us;
+    return peer->room < server->room.own && peer->answered_sent_us > server->room.own_since_us;
 }
 
 static void go_on_if_forced(struct server *server)
 {
-    bool yields = server->parted || server->room != MAILRAFT_ROOM_ENOUGH;
+    bool yields = server->digests.parted || server->room.own != MAILRAFT_ROOM_ENOUGH;
     bool wanted = server->stop_phase == HANDING_OVER || (yields && server->stop_phase == RUNNING);
     const struct peer *next = wanted ? find_best(server, may_take_over) : NULL;
     if (next == NULL || next->progress.match_index < raft_log_last_index(&server->raft_log))
         return;
-    if (server->stop_phase == RUNNING && !server->parted && !has_more_room(server, next))
+    if (server->stop_phase == RUNNING && !server->digests.parted && !has_more_room(server, next))
         return;
     tell_to_stand(server, next->id);
-    if (server->parted)
+    if (server->digests.parted)
         server_transition(server, FOLLOWER, "our data is wrong");
     else if (server->stop_phase == RUNNING)
         server_transition(server, FOLLOWER, "the disk of %d has more room than ours", next->id);
@@ -144,9 +145,10 @@ bool transfer_begin(struct server *server)
 
 void transfer_go_on(struct server *server)
 {
-    if (server->stop_phase == RUNNING && server->successor_id == 0 && must_leave(server) && transfer_best(server) != 0)
+    if (server->stop_phase == RUNNING && server->handover.successor_id == 0 && must_leave(server) &&
+        transfer_best(server) != 0)
         transfer_plan(server, transfer_best(server));
-    if (server->stop_phase == RUNNING && server->successor_id != 0)
+    if (server->stop_phase == RUNNING && server->handover.successor_id != 0)
         go_on_as_planned(server);
     else
         go_on_if_forced(server);

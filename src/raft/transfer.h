@@ -9,7 +9,15 @@
 #ifndef RAFT_TRANSFER_H
 #define RAFT_TRANSFER_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* A planned hand-over. */
+struct handover {
+    raft_id successor_id; /* 0: none is planned */
+    int64_t due_us;       /* when we stop waiting for it */
+};
 
 /* Starts HANDING_OVER. Returns false if no follower could take over now. */
 bool transfer_begin(struct server *server);

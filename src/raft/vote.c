@@ -14,7 +14,7 @@ bool vote_leader_lives(const struct server *server)
     int64_t timeout_us = server->settings.election_timeout_min_us;
     if (server->role == LEADER)
         return server->stop_phase != HANDED_OVER && server->now_us - heartbeat_quorum_us(server) < timeout_us;
-    return server->leader_id != NO_ONE && !server->leader_silent && server->now_us - server->heard_us < timeout_us;
+    return server->leader_id != NO_ONE && !server->hint.leader_silent && server->now_us - server->heard_us < timeout_us;
 }
 
 /* Section 5.4.1: "If the logs have last entries with different terms, then the log with the later term is more

@@ -510,7 +510,7 @@ static void check_reach(struct sim *sim, bool is_cut_short)
 {
     sim_run_us(sim, 22 * SECOND);
     for (int life = 0; life < 2; life++) {
-        struct history_status history = sim_server(sim, 1)->history;
+        struct history_status history = sim_server(sim, 1)->compaction.history;
         struct archive_survey survey = kill_and_survey(sim, 1);
         cr_assert_eq(history.oldest_us, sim->chosen[survey.first - 1].entry->time_us);
         cr_assert_eq(history.bytes, survey.retired_bytes);
@@ -553,7 +553,7 @@ Test(archives, a_history_that_has_given_way_to_the_log_is_cut_short)
     struct caller *caller = caller_open(sim, 1);
     write_many(sim, WRITES);
     sim_disk_fill(sim, 1, true);
-    while (sim_server(sim, 1)->room == MAILRAFT_ROOM_ENOUGH)
+    while (sim_server(sim, 1)->room.own == MAILRAFT_ROOM_ENOUGH)
         caller_ask(caller, "INCR count");
     caller_close(caller);
     sim_run_us(sim, SECOND);
@@ -567,9 +567,9 @@ Test(archives, a_damaged_snapshot_does_not_count_as_the_oldest_moment)
     struct sim *sim = open_cluster(1, HOUR, 8 * REPACKED);
     write_many(sim, WRITES);
     sim_run_us(sim, 22 * SECOND);
-    int64_t oldest_us = sim_server(sim, 1)->history.oldest_us;
+    int64_t oldest_us = sim_server(sim, 1)->compaction.history.oldest_us;
     damage_oldest_snapshot(sim);
-    cr_assert_gt(sim_server(sim, 1)->history.oldest_us, oldest_us);
+    cr_assert_gt(sim_server(sim, 1)->compaction.history.oldest_us, oldest_us);
     sim_free(sim);
 }
 

@@ -171,10 +171,10 @@ Test(elections, one_voter_is_no_majority_of_four_or_five_however_often_it_answer
         struct sim *sim = stage_open(count);
         stage_pre_candidate(sim);
         answer_thrice(sim, RESPONSE_PRE_VOTE, 2);
-        cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+        cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
         cr_assert_eq(stage_server(sim)->current_term, 0);
         answer_thrice(sim, RESPONSE_PRE_VOTE, 4);
-        cr_assert_eq(stage_server(sim)->phase, VOTING);
+        cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
         answer_thrice(sim, RESPONSE_VOTE, 3);
         cr_assert_eq(stage_server(sim)->role, CANDIDATE);
         answer_thrice(sim, RESPONSE_VOTE, 4);

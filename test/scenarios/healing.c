@@ -797,7 +797,7 @@ Test(healing, a_full_disk_does_not_give_up_the_entries_behind_a_hole_while_there
     sim_restart(trio.sim, trio.third);
     expect_no_leader(&trio);
     cr_assert_eq(hands_last_index(trio.sim, trio.second), lost - 1);
-    sim_server(trio.sim, trio.second)->room = MAILRAFT_ROOM_SHORT;
+    sim_server(trio.sim, trio.second)->room.own = MAILRAFT_ROOM_SHORT;
     expect_no_leader(&trio);
     cr_assert(sim_disk_exists(trio.sim, trio.second, path));
     hands_close(trio.sim);

@@ -53,7 +53,7 @@ static void assert_writes_until(struct sim *sim, raft_id id, int64_t deadline_us
 
 static bool serves(struct sim *sim, raft_id id)
 {
-    return sim_server(sim, id)->route.open;
+    return sim_server(sim, id)->routing.route.open;
 }
 
 static bool has_logged(struct sim *sim, raft_id id, const char *event, raft_id from, raft_id to, enum channel channel)

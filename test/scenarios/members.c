@@ -27,7 +27,7 @@ static raft_id make_spare(struct sim *sim)
     raft_id spare = hands_next(sim_leader(sim), 1, 3);
     order(sim, 0, spare);
     sim_run_us(sim, SECOND);
-    cr_assert(sim_server(sim, spare)->excluded);
+    cr_assert(sim_server(sim, spare)->membership.excluded);
     return spare;
 }
 
@@ -46,7 +46,7 @@ Test(members, a_removed_node_stands_if_only_it_has_the_entry_that_removes_it)
     await(sim, &sim->lineup, 1, 1);
     cr_assert_eq(sim->leaders[hands_term(sim, leaves)], leaves);
     sim_run_us(sim, SECOND);
-    cr_assert(sim_server(sim, leaves)->excluded);
+    cr_assert(sim_server(sim, leaves)->membership.excluded);
     hands_write(sim, stays, "add 1");
     hands_close(sim);
 }
@@ -129,6 +129,6 @@ Test(members, a_node_that_was_added_again_ignores_late_news_of_its_removal)
     sim_run_us(sim, SECOND);
     cr_assert_gt(hands_kept(), 0);
     hands_deliver_kept(sim);
-    cr_assert_not(sim_server(sim, spare)->excluded);
+    cr_assert_not(sim_server(sim, spare)->membership.excluded);
     hands_close(sim);
 }

@@ -23,7 +23,7 @@ static struct sim *open_in_role(enum stand stand)
     if (stand == ASKS_FOR_VOTES) {
         struct message vote = stage_vote(sim, RESPONSE_PRE_VOTE, 2, 2, true);
         sim_deliver(sim, 1, &vote);
-        cr_assert_eq(stage_server(sim)->phase, VOTING);
+        cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     }
     if (stand == LEADS)
         stage_elect(sim);
@@ -207,7 +207,7 @@ Test(naive_loop, a_letter_that_changes_the_role_is_handled_and_answered_only_onc
             struct sim *sim = open_in_role((enum stand)stand);
             const struct server *server = stage_server(sim);
             raft_term term = server->current_term + (raft_term)letter->beyond;
-            uint64_t ballots = server->ballot_number;
+            uint64_t ballots = server->saving.number;
             struct message request = stage_request_vote(sim, 3, term);
             request.type_of_message = letter->type;
             request.transfer = true; /* so that the living leader is no reason to refuse */
@@ -217,7 +217,7 @@ Test(naive_loop, a_letter_that_changes_the_role_is_handled_and_answered_only_onc
                 sim_deliver(sim, 1, &request);
                 cr_assert_eq(server->current_term, term);
                 cr_assert_eq(answers_to(sim, 3, letter->type + 1), 1);
-                cr_assert_eq(server->ballot_number - ballots, (uint64_t)letter->beyond);
+                cr_assert_eq(server->saving.number - ballots, (uint64_t)letter->beyond);
                 cr_assert_leq(sim_log_count(sim, 1, EVENT_LEADER_TO_FOLLOWER) +
                                   sim_log_count(sim, 1, EVENT_CANDIDATE_TO_FOLLOWER),
                               1);

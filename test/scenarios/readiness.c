@@ -192,7 +192,7 @@ static bool leads(struct sim *sim, raft_id id)
 
 static bool is_ready(struct sim *sim, raft_id id)
 {
-    return sim_server(sim, id)->route.open && !namesakes_forbid_readiness(sim_server(sim, id));
+    return sim_server(sim, id)->routing.route.open && !namesakes_forbid_readiness(sim_server(sim, id));
 }
 
 static void assert_state(struct sim *sim, raft_id asked, raft_id id, const char *state)

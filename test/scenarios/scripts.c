@@ -61,7 +61,7 @@ Test(scripts, slow_ones_in_a_row_do_not_keep_a_key_from_expiring)
         caller_say(readers[i % 2], "EVAL \"return 1\" 0");
         cr_assert_str_eq(caller_wait(readers[(i + 1) % 2]), "1");
     }
-    cr_assert_eq(sim_server(sim, sim_leader(sim))->machine_deadline_us, MAILRAFT_NO_DEADLINE, "the key is gone");
+    cr_assert_eq(sim_server(sim, sim_leader(sim))->machine.deadline_us, MAILRAFT_NO_DEADLINE, "the key is gone");
     cr_assert_str_eq(caller_ask(other, "EXISTS lock"), "0");
     caller_close(readers[0]);
     caller_close(readers[1]);

@@ -54,7 +54,7 @@ static bool is_settled(struct sim *sim, void *context)
         raft_id id = leader->settings.members.list[i].id;
         const struct server *server = sim_server(sim, id);
         if (sim_lives(sim, id) && (server == NULL || server->leader_id != leader->settings.id ||
-                                   server->current_term != leader->current_term || !server->route.open ||
+                                   server->current_term != leader->current_term || !server->routing.route.open ||
                                    server->commit_index != leader->commit_index))
             return false;
     }

@@ -110,7 +110,7 @@ static uint64_t log_bytes(void)
 /* Returns how large the log may be if it waits for nobody. */
 static uint64_t usual_log_bytes(void)
 {
-    return leader()->machine_bytes / 2 + 2 * SEGMENT_BYTES;
+    return leader()->machine.bytes / 2 + 2 * SEGMENT_BYTES;
 }
 
 Test(slow_follower, catches_up_with_one_snapshot_if_its_link_is_twice_as_fast_as_the_writes)
@@ -138,7 +138,7 @@ Test(slow_follower, catches_up_with_one_snapshot_although_small_writes_are_mostl
         write_for(SECOND, 30000);
         most = log_bytes() > most ? log_bytes() : most;
     }
-    cr_assert_gt(most, 3 * leader()->machine_bytes);
+    cr_assert_gt(most, 3 * leader()->machine.bytes);
     cr_assert_eq(snapshots_sent(), 1, "%s", sim_log_text(scene.sim, scene.leader));
     end();
 }
@@ -148,12 +148,12 @@ Test(slow_follower, holds_only_so_much_of_the_log_if_its_link_is_slower_than_the
     begin(100000);
     int64_t rate = 400000, written = 0;
     for (uint64_t before = 0; log_bytes() >= before || before < usual_log_bytes(); written += rate) {
-        cr_assert_lt((uint64_t)written, 3 * leader()->machine_bytes);
+        cr_assert_lt((uint64_t)written, 3 * leader()->machine.bytes);
         before = log_bytes();
         write_for(SECOND, rate);
     }
     cr_assert(follower()->install.sending);
-    cr_assert_gt((uint64_t)written, 3 * leader()->machine_bytes / 2);
+    cr_assert_gt((uint64_t)written, 3 * leader()->machine.bytes / 2);
     cr_assert_lt(log_bytes(), usual_log_bytes());
     for (int seconds = 0; snapshots_sent() < 2 && seconds < 60; seconds++)
         sim_run_us(scene.sim, SECOND);

@@ -70,7 +70,7 @@ Test(snapshots, a_leader_whose_data_is_wrong_sends_none)
     raft_id leader = sim_leader(sim), behind = leave_behind(sim, leader);
     sim_kill(sim, hands_next(leader, 2, 3));
     sim_restart(sim, behind);
-    sim_server(sim, leader)->parted = sim_machine(sim, leader)->ghost.spoiled = true;
+    sim_server(sim, leader)->digests.parted = sim_machine(sim, leader)->ghost.spoiled = true;
     sim_run_us(sim, SECOND);
     cr_assert_not(sim_log_has(sim, behind, "Got a snapshot"));
     hands_close(sim);

@@ -297,7 +297,7 @@ static struct sim *cluster_with_snapshots(void)
 static void log_until_full(struct sim *sim, raft_id leader)
 {
     sim_disk_fill(sim, leader, true);
-    for (int i = 0; sim_server(sim, leader)->clients_room != MAILRAFT_ROOM_LAST; i++) {
+    for (int i = 0; sim_server(sim, leader)->room.clients != MAILRAFT_ROOM_LAST; i++) {
         cr_assert_lt(i, 100);
         struct caller *caller = caller_open(sim, leader);
         caller_say(caller, "DEL none");
@@ -345,7 +345,7 @@ Test(storage, a_restart_on_a_full_disk_keeps_the_file_that_was_made_ahead)
     raft_id old = sim_leader(sim);
     fill_all(sim, true);
     replace_leader(sim);
-    cr_assert_eq(sim_server(sim, old)->room, MAILRAFT_ROOM_ENOUGH);
+    cr_assert_eq(sim_server(sim, old)->room.own, MAILRAFT_ROOM_ENOUGH);
     sim_free(sim);
 }
 

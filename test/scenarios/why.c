@@ -326,15 +326,15 @@ Test(why, a_node_without_a_leader_knows_who_cannot_help)
     sim_run_us(sim, 2 * SECOND);
     assert_state(sim, 1, 2, "connected");
     struct server *server = sim_server(sim, 1), *other = sim_server(sim, 2);
-    other->room = MAILRAFT_ROOM_SHORT;
+    other->room.own = MAILRAFT_ROOM_SHORT;
     sim_run_us(sim, SECOND);
     assert_state(sim, 1, 2, "disk-full");
     assert_says(ask(sim, 1, "RAFT WHY"), "finds that node 2 has a full disk.");
-    other->parted = true; /* no time passes while these two are set, because the checker knows better */
+    other->digests.parted = true; /* no time passes while these two are set, because the checker knows better */
     cr_assert_str_eq(state_after_answer(server, other), "wrong-data");
     other->healing.log_index = 1;
     cr_assert_str_eq(state_after_answer(server, other), "damaged");
-    other->parted = false;
+    other->digests.parted = false;
     other->healing.log_index = 0;
     sim_pause(sim, 2);
     sim_run_us(sim, SECOND);

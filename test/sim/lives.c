@@ -561,7 +561,7 @@ raft_id sim_leader(struct sim *sim)
 
         if (server == NULL)
             continue;
-        living += !server->excluded;
+        living += !server->membership.excluded;
         if (server->role == LEADER && (leader == NULL || server->current_term > leader->current_term))
             leader = server;
     }

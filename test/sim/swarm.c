@@ -183,7 +183,7 @@ static bool all_know_their_place(struct sim *sim, void *context)
             bring_in_touch(sim, sim->machines[i]);
         const struct server *server = sim_server(sim, sim->machines[i]->id);
 
-        if (server == NULL || server->excluded == is_member(sim, i))
+        if (server == NULL || server->membership.excluded == is_member(sim, i))
             return false;
     }
     return changes_have_ended(sim, NULL);
@@ -289,7 +289,7 @@ static bool all_have_room(struct sim *sim, void *context)
     for (int i = 0; i < sim->machine_count; i++) {
         const struct server *server = sim_server(sim, sim->machines[i]->id);
 
-        if (server != NULL && server->room != MAILRAFT_ROOM_ENOUGH)
+        if (server != NULL && server->room.own != MAILRAFT_ROOM_ENOUGH)
             return false;
     }
     return true;
@@ -595,7 +595,7 @@ static void check_half_broken(struct swarm *swarm)
     sim_run_us(sim, narrows_recovery_us(swarm->timeout_us));
     uint64_t elections = sim->elections;
     for (int i = 0; i < swarm->count; i++)
-        if (!swarm->left_out[i] && !sim_server(sim, sim->machines[i]->id)->route.open)
+        if (!swarm->left_out[i] && !sim_server(sim, sim->machines[i]->id)->routing.route.open)
             sim_fail("the links of node %d half work, and node %d does not go on", victim->id, sim->machines[i]->id);
     check_serves(swarm);
     if (sim->elections != elections)

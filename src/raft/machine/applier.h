@@ -27,6 +27,15 @@
 
 struct applier;
 
+/* What the server's thread knows of the state machine. */
+struct machine_news {
+    uint64_t calls;      /* applier_calls() */
+    int64_t call_us;     /* when that number was seen first */
+    int64_t deadline_us; /* cluster time at which the state machine wants an entry */
+    size_t bytes;        /* memory of its state */
+    unsigned loads;      /* how many snapshots the applier must still load; applied_index waits for them */
+};
+
 /* Starts the thread, or raises SERVER_ERROR. Uses the settings' machine, data_dir, watcher and shortcut. Without a
  * machine, entries are only counted. answers: the server's pile. All are borrowed until applier_join(). */
 struct applier *applier_start(const struct node_settings *settings, struct snapshot_keeper *keeper,

@@ -27,9 +27,9 @@ static int place(const struct server *server)
 
 static uint64_t waste_bytes_max(const struct server *server)
 {
-    uint64_t least = server->settings.snapshot_log_bytes, quarter = server->machine_bytes / 4;
+    uint64_t least = server->settings.snapshot_log_bytes, quarter = server->machine.bytes / 4;
     uint64_t bytes = quarter > least ? quarter : least;
-    if (server->room != MAILRAFT_ROOM_ENOUGH && bytes > server->settings.segment_bytes)
+    if (server->room.own != MAILRAFT_ROOM_ENOUGH && bytes > server->settings.segment_bytes)
         return server->settings.segment_bytes; /* the log can hardly grow now, so it would never reach the limit */
     uint64_t members = (uint64_t)server->configuration.members.count;
     return bytes + bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / members;
@@ -48,8 +48,8 @@ uint64_t compaction_bytes_after(const struct server *server, raft_index index)
 static uint64_t waste_bytes(const struct server *server)
 {
     const struct compaction *compaction = &server->compaction;
-    bool shrunk = server->machine_bytes < compaction->state_bytes;
-    return compaction->log_bytes + (shrunk ? compaction->state_bytes - server->machine_bytes : 0);
+    bool shrunk = server->machine.bytes < compaction->state_bytes;
+    return compaction->log_bytes + (shrunk ? compaction->state_bytes - server->machine.bytes : 0);
 }
 
 void compaction_begin(struct server *server, const struct snapshot *newest)
@@ -107,7 +107,7 @@ bool compaction_may_retry(const struct server *server)
 /* Returns why this node cannot write a snapshot now, or NULL. */
 static const char *find_obstacle(const struct server *server, const struct entry *config)
 {
-    if (server->parted)
+    if (server->digests.parted)
         return "our data is wrong";
     if (server_loads(server))
         return "the state machine loads a snapshot";
@@ -139,7 +139,7 @@ void compaction_save(struct server *server)
                                   .cluster_uuid = server->cluster_uuid,
                                   .written_us = clock_wall_us(),
                                   .config = entry_hold(config)};
-    compaction->saving_bytes = server->machine_bytes;
+    compaction->saving_bytes = server->machine.bytes;
     compaction->status.saving = true;
     compaction->status.began_us = server->now_us;
     log_info(server->log, "Writing a snapshot index=%" PRIu64 " log_bytes=%" PRIu64, snapshot->index,
@@ -174,7 +174,7 @@ static void note_advance(struct server *server)
 static bool catches_up(const struct server *server)
 {
     return server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
-           server->room == MAILRAFT_ROOM_ENOUGH && server->now_us < server->compaction.advanced_us + STALL_US;
+           server->room.own == MAILRAFT_ROOM_ENOUGH && server->now_us < server->compaction.advanced_us + STALL_US;
 }
 
 static void save_if_asked(struct server *server)
@@ -215,7 +215,7 @@ void compaction_saved(struct server *server)
  * way. The log's padding does not count for this, because it does not travel. A small log is kept in any case. */
 static bool is_worth_holding(const struct server *server, const struct install *install, raft_index index)
 {
-    return server->raft_log.appended_bytes <= install->sent_bytes + 2 * server->machine_bytes ||
+    return server->raft_log.appended_bytes <= install->sent_bytes + 2 * server->machine.bytes ||
            compaction_bytes_after(server, index) / 8 <= server->settings.snapshot_log_bytes;
 }
 
@@ -225,7 +225,7 @@ static raft_index unneeded(const struct server *server, raft_index index)
 {
     if (index > server->handed_index)
         index = server->handed_index;
-    for (int i = 0; i < server->peer_count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
+    for (int i = 0; i < server->peer_count && server->room.own == MAILRAFT_ROOM_ENOUGH; i++) {
         raft_index held = install_held_index(server, i);
         if (held > 0 && held >= raft_log_base_index(&server->raft_log) && held < index &&
             is_worth_holding(server, &server->peers[i].install, held))
@@ -240,7 +240,7 @@ static uint64_t first_needed_file(const struct server *server, raft_index index)
     const struct catalog *catalog = &server->raft_log.catalog;
     const struct run *next = catalog_find(catalog, index + 1);
     uint64_t file = next != NULL ? next->file : server->compaction.last_file, bytes = 0;
-    uint64_t keep_bytes = server->room == MAILRAFT_ROOM_ENOUGH ? server->settings.log_keep_bytes : 0;
+    uint64_t keep_bytes = server->room.own == MAILRAFT_ROOM_ENOUGH ? server->settings.log_keep_bytes : 0;
     for (size_t i = catalog->count; i > 0 && bytes < keep_bytes; i--) {
         bytes += catalog->list[i - 1].bytes;
         if (catalog->list[i - 1].file < file)
@@ -281,9 +281,9 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
 static void spare_room(struct server *server)
 {
     uint64_t *spare = &server->compaction.spare_bytes, step = server->settings.segment_bytes / 4;
-    if (server->machine_bytes <= *spare + step && server->machine_bytes + step >= *spare)
+    if (server->machine.bytes <= *spare + step && server->machine.bytes + step >= *spare)
         return;
-    *spare = server->machine_bytes;
+    *spare = server->machine.bytes;
     scribe_spare(server->scribe, *spare);
 }
 
@@ -291,7 +291,7 @@ void compaction_go_on(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
     save_if_asked(server);
-    if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->parted)
+    if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->digests.parted)
         return;
     spare_room(server);
     if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)

@@ -39,6 +39,7 @@ struct compaction {
     int64_t cut_us;                /* when to look again for files of the log that can go */
     uint64_t first_file;           /* all files of the log before this one were removed */
     uint64_t last_file;            /* the file with the newest frame; 0: not known */
+    struct history_status history; /* as the archivist has reported it last */
 };
 
 /* Prepares the struct at the start of the node. newest: the snapshot in the data folder; index 0: none. */

@@ -83,7 +83,8 @@ static void send(struct server *server, int position, const char *cause)
     struct install *install = &peer->install;
     if (!server_is_answered(server, position))
         install->silent_us = server->now_us;
-    if (server->parted || peer->reached[CHANNEL_CLIENTS] == 0 || (install->sending && !is_lost(server, position)))
+    if (server->digests.parted || peer->reached[CHANNEL_CLIENTS] == 0 ||
+        (install->sending && !is_lost(server, position)))
         return;
     if (!install->sending && !has_needed(server, install)) {
         write_another(server);
@@ -111,7 +112,7 @@ void install_heal(struct server *server)
 {
     int position = server_find(server, server->message->server_id);
     struct install *install = &server->peers[position].install;
-    if (!server->message->wants_snapshot || server->parted || server->commit_index < server->term_begin_index)
+    if (!server->message->wants_snapshot || server->digests.parted || server->commit_index < server->term_begin_index)
         return; /* before the first commit of our term, the follower may know of more commits than we do */
     if (!install->sending && install->needed_index == 0)
         want_new(server, install);
@@ -134,7 +135,7 @@ void install_read(struct server *server)
         return;
     struct install *install = &peer->install;
     install->read_number = 0;
-    if (server->parted) /* our snapshot may be wrong, too, and two wrong nodes could outvote the right one */
+    if (server->digests.parted) /* our snapshot may be wrong, too, and two wrong nodes could outvote the right one */
         return;
     if (part->index == 0) { /* a newer snapshot has replaced it, or the newest one cannot be read */
         check_own(server);
@@ -263,8 +264,8 @@ void install_take(struct server *server)
         return;
     server->installing.link = server->letter->link;
     raft_index newest = server->compaction.status.index;
-    if (!server->parted && (part.index <= newest ||
-                            (part.index <= server->commit_index && part.index <= server->raft_log.durable_index))) {
+    if (!server->digests.parted && (part.index <= newest || (part.index <= server->commit_index &&
+                                                             part.index <= server->raft_log.durable_index))) {
         note_proven(server, part.index);
         answer(server, &part, part.index, false);
         return;
@@ -309,7 +310,7 @@ static void take(struct server *server, struct snapshot *snapshot)
         return;
     if (!known)
         replace_log(server, snapshot);
-    if (!known || server->parted || snapshot->index > server->handed_index) {
+    if (!known || server->digests.parted || snapshot->index > server->handed_index) {
         digest_forget(server);
         commit_load(server, snapshot);
     }

@@ -27,7 +27,7 @@ static size_t bytes_max_in_parts(const struct server *server)
 /* Our own disk counts, too, because the leader of that time may have handed over. */
 static bool was_short_lately(const struct server *server)
 {
-    int64_t ours_us = server->room_since_us, clients_us = server->clients_room_since_us;
+    int64_t ours_us = server->room.own_since_us, clients_us = server->room.clients_since_us;
     int64_t changed_us = ours_us > clients_us ? ours_us : clients_us;
     return changed_us != 0 && server->now_us - changed_us < PAUSE_US;
 }
@@ -35,7 +35,7 @@ static bool was_short_lately(const struct server *server)
 size_t trial_log_plan(struct server *server)
 {
     struct trial_log *log = &server->trials.log;
-    log->has_parts = server->format >= FORMAT_TAGS && server->clients_room == MAILRAFT_ROOM_ENOUGH;
+    log->has_parts = server->format >= FORMAT_TAGS && server->room.clients == MAILRAFT_ROOM_ENOUGH;
     log->bytes_max = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES - TRIAL_TAIL_BYTES;
     if (log->has_parts && !was_short_lately(server) && bytes_max_in_parts(server) > log->bytes_max)
         log->bytes_max = bytes_max_in_parts(server);
@@ -47,7 +47,7 @@ size_t trial_log_plan(struct server *server)
 static size_t logged_bytes_max(const struct server *server, const struct letter *command)
 {
     size_t short_bytes = server->settings.entry_bytes_max / SHORT_SHARE;
-    if (server->clients_room != MAILRAFT_ROOM_ENOUGH)
+    if (server->room.clients != MAILRAFT_ROOM_ENOUGH)
         return short_bytes > SHORT_LEAST ? short_bytes : SHORT_LEAST;
     return command->has_only_read ? server->settings.entry_bytes_max / READ_SHARE : server->trials.log.bytes_max;
 }
@@ -81,7 +81,7 @@ static const struct letter *next_tagged(const struct letter *command)
  * because reads must go on. */
 static bool must_log(const struct server *server)
 {
-    return next_tagged(server->trials.tried.first) != NULL && server->clients_room == MAILRAFT_ROOM_ENOUGH;
+    return next_tagged(server->trials.tried.first) != NULL && server->room.clients == MAILRAFT_ROOM_ENOUGH;
 }
 
 bool trial_log_begin(struct server *server, struct mailraft_buffer *effects)
@@ -180,7 +180,7 @@ static bool check_parts(struct server *server)
 {
     if (server->trials.log.part_index != raft_log_last_index(&server->raft_log)) /* a CONFIG entry has voided them */
         return false;
-    if (server->clients_room == MAILRAFT_ROOM_ENOUGH)
+    if (server->room.clients == MAILRAFT_ROOM_ENOUGH)
         return true;
     give_up_for_room(server);
     return false;

@@ -65,8 +65,8 @@ void trials_begin(struct server *server)
         return;
     struct letter *letter = letter_new(LETTER_TRY);
     letter->trial.given = (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
-                                                  .wall_offset_us = server->wall_offset_us,
-                                                  .room = server->clients_room,
+                                                  .wall_offset_us = server->time.wall_offset_us,
+                                                  .room = server->room.clients,
                                                   .effects_bytes_max = trial_log_plan(server)};
     server->trials.first_number = server->trials.waiting.first->number;
     while (is_next_ready(server)) {
@@ -89,7 +89,7 @@ void trials_begin(struct server *server)
 /* If the disks are full, nothing can conflict, and a script that reads must not wait for a commit. */
 static bool takes_writes(const struct server *server)
 {
-    return server->clients_room != MAILRAFT_ROOM_LAST;
+    return server->room.clients != MAILRAFT_ROOM_LAST;
 }
 
 int64_t trials_next_us(const struct server *server)
@@ -305,7 +305,7 @@ void trials_settle(struct server *server)
     trials->conflicts = holds ? 0 : trials->conflicts + 1;
     for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
         laps_add(&command->proposer.stopwatch.laps, &letter->reply.stopwatch.laps);
-    if (letter->reply.outcome == OUTCOME_UNCERTAIN || server->parted)
+    if (letter->reply.outcome == OUTCOME_UNCERTAIN || server->digests.parted)
         tell_uncertain(&trials->tried, letter->reply.index);
     else if (holds)
         applier_reply_tried(&trials->tried, letter->reply.index);

@@ -75,9 +75,9 @@ static bool check_new_node(const struct server *server, struct inquiry *inquiry)
                       "the cluster's log has format %" PRIu32 ": upgrade node %d, or remove its feature_level_max",
                       server->configuration.format, id);
     uint64_t memory_bytes = server->peers[position].hello.memory_bytes_max;
-    if (memory_bytes != 0 && memory_bytes < server->machine_bytes)
+    if (memory_bytes != 0 && memory_bytes < server->machine.bytes)
         return object(inquiry, NEVER, "the data takes %zu bytes, but max_memory_bytes of node %d is %" PRIu64,
-                      server->machine_bytes, id, memory_bytes);
+                      server->machine.bytes, id, memory_bytes);
     return membership_is_same_cluster(server, position) ||
            object(inquiry, NEVER, "node %d belongs to another cluster; start it with an empty data_dir", id);
 }
@@ -251,7 +251,7 @@ static void transfer(struct server *server, struct inquiry *inquiry)
         admin->id = transfer_best(server);
     if (admin->id == server->settings.id) {
         admin->stage = ADMIN_DONE;
-    } else if (server->successor_id == 0 && check_successor(server, inquiry) && pass(inquiry)) {
+    } else if (server->handover.successor_id == 0 && check_successor(server, inquiry) && pass(inquiry)) {
         transfer_plan(server, admin->id);
         admin->stage = ADMIN_BEGUN;
     }

@@ -136,7 +136,7 @@ static struct data_id due_data_id(struct server *server, int position)
  * (Ongaro's correction of 2015). Otherwise two leaders could each commit a change that the other does not know. */
 bool joining_may_change(const struct server *server)
 {
-    return server->role == LEADER && server->stop_phase == RUNNING && server->successor_id == 0 &&
+    return server->role == LEADER && server->stop_phase == RUNNING && server->handover.successor_id == 0 &&
            server_is_settled(server) &&
            raft_log_term_at(&server->raft_log, server->commit_index) == server->current_term;
 }

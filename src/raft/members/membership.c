@@ -82,7 +82,7 @@ static void log_missing(const struct server *server)
 
 const char *membership_obstacle(struct server *server)
 {
-    if (server->excluded || (!quorum_is_voter(server, server->self) && !is_being_removed(server)))
+    if (server->membership.excluded || (!quorum_is_voter(server, server->self) && !is_being_removed(server)))
         return "we are not a voter";
     if (membership_is_outsider(server))
         return "our data folder is new to the cluster";
@@ -118,13 +118,13 @@ static void exclude(struct server *server, raft_index index, raft_term term)
     if (is_after(server->configuration.index, server->configuration.term, index, term) ||
         !is_after(index, term, server->membership.excluded_index, server->membership.excluded_term))
         return;
-    if (!server->excluded && membership_is_born(server))
+    if (!server->membership.excluded && membership_is_born(server))
         log_warn(server->log, "This node was removed from the cluster: it serves no clients, and can be stopped");
-    else if (!server->excluded)
+    else if (!server->membership.excluded)
         log_warn(server->log, "This node is not a member yet; to add it, tell a member: %s %d",
                  wording_get()->add_in_shell, server->settings.id);
-    server->members_changed |= !server->excluded;
-    server->excluded = true;
+    server->routing.members_changed |= !server->membership.excluded;
+    server->membership.excluded = true;
     server->membership.excluded_index = index;
     server->membership.excluded_term = term;
 }
@@ -132,11 +132,11 @@ static void exclude(struct server *server, raft_index index, raft_term term)
 static void note_added(struct server *server)
 {
     turn_to(server, &server->configuration.uuid);
-    if (!server->excluded || server->peers[server->self].place < 0 ||
+    if (!server->membership.excluded || server->peers[server->self].place < 0 ||
         !is_after(server->configuration.index, server->configuration.term, server->membership.excluded_index,
                   server->membership.excluded_term))
         return;
-    server->excluded = false;
+    server->membership.excluded = false;
     log_info(server->log, "This node is a member now");
 }
 
@@ -243,7 +243,7 @@ void membership_warn(struct server *server)
 {
     struct data_id listed = quorum_data_id(server, server->self);
     enum outsider_kind news = data_id_is_none(&listed) ? OUTSIDER_NEW : OUTSIDER_LOST;
-    if (server->excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
+    if (server->membership.excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
         news <= server->membership.outsider_logged || server->healing.standing.debt.index > 0)
         return;
     server->membership.outsider_logged = news;
@@ -354,7 +354,7 @@ void membership_adopt(struct server *server)
     }
     if (newest == NULL)
         return;
-    server->members_changed = true;
+    server->routing.members_changed = true;
     mailbox_set_feature_level(server->mailbox, configuration->feature_level);
     log_configuration(server);
     note_added(server);

@@ -40,7 +40,7 @@ static enum stance own_stance(const struct server *server)
         return has_given_up(server) ? STANCE_IDLE : STANCE_FOUNDS;
     if (is_only_voter(server))
         return STANCE_SERVES_ALONE;
-    if (!server->route.open)
+    if (!server->routing.route.open)
         return STANCE_IDLE;
     return quorum_voters(server) > 1 ? STANCE_SERVES : STANCE_SERVES_ALONE;
 }
@@ -130,7 +130,7 @@ static void review_holding(struct server *server)
     if (holds_back == namesakes->holds_back)
         return;
     namesakes->holds_back = holds_back;
-    server->members_changed = true; /* so the watcher is told */
+    server->routing.members_changed = true; /* so the watcher is told */
     if (holds_back)
         log_error(server->log,
                   "Holding back: node %d has another cluster with our name; empty our data_dir and join it with "

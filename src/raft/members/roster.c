@@ -100,7 +100,7 @@ void roster_call(struct server *server, int position)
         return;
     find_hints(server, peer, &hints);
     peer->called = mailbox_call(server->mailbox, peer->id, &hints, &err);
-    if (!peer->called && server_may_warn(server, &server->stranger_due_us))
+    if (!peer->called && server_may_warn(server, &server->warnings.stranger_us))
         log_warn(server->log, "Connections have to wait: %s", err.message);
 }
 
@@ -144,10 +144,11 @@ static bool is_connected(const struct peer *peer)
 
 void roster_sweep(struct server *server)
 {
-    if (server->now_us < server->sweep_us)
+    if (server->now_us < server->membership.sweep_us)
         return;
-    server->sweep_us = server->now_us + SWEEP_US;
-    bool lost = server->excluded || server->leader_id == NO_ONE || server->leader_silent || server->role == CANDIDATE;
+    server->membership.sweep_us = server->now_us + SWEEP_US;
+    bool lost = server->membership.excluded || server->leader_id == NO_ONE || server->hint.leader_silent ||
+                server->role == CANDIDATE;
     bool seeks = lost || !server_is_settled(server) || namesakes_are_sought(server);
     if (lost || namesakes_are_sought(server))
         admit_settings(server);

@@ -22,9 +22,9 @@ struct digest digest_newest(const struct server *server)
 static void compare_with(struct server *server, struct digest right)
 {
     struct digest ours = own_digest(server, right.index);
-    if (server->parted || ours.index == 0 || ours.value == right.value)
+    if (server->digests.parted || ours.index == 0 || ours.value == right.value)
         return;
-    server->parted = true;
+    server->digests.parted = true;
     server->digests.mismatches++;
     log_error(
         server->log,
@@ -92,9 +92,9 @@ static void compare_peers(struct server *server)
 
 void digest_found_damage(struct server *server, const struct mailraft_error *damage)
 {
-    if (server->parted)
+    if (server->digests.parted)
         return;
-    server->parted = true;
+    server->digests.parted = true;
     server->digests.mismatches++;
     if (quorum_voters(server) > 1 || !quorum_counts(server, server->self)) {
         log_error(server->log, "Our data is wrong: this node serves no clients until it has the leader's cause=\"%s\"",
@@ -112,7 +112,7 @@ void digest_forget(struct server *server)
     memset(server->digests.own, 0, sizeof server->digests.own);
     server->digests.count = 0;
     server->digests.expected = (struct digest){.index = 0};
-    server->parted = false;
+    server->digests.parted = false;
 }
 
 void digest_applied(struct server *server)

@@ -27,6 +27,7 @@ struct digests {
     struct digest expected;          /* such a one, with which ours is compared when we have it */
     raft_index disagreed_index; /* leader: the entry at which no majority agreed; logged once until one agrees again */
     uint64_t mismatches;        /* how often our data was wrong, or no majority agreed */
+    bool parted;                /* our data differs from that of the majority, and we wait for the leader's */
 };
 
 /* Notes the digest of the present LETTER_APPLIED. */

@@ -25,7 +25,7 @@ bool healing_is_due(const struct server *server)
 /* A full disk needs the room to pay the debt. But only a leader certainly has all entries that matter. */
 bool healing_keeps_remnant(const struct server *server)
 {
-    return server->healing.remnant.exists && (server->room == MAILRAFT_ROOM_ENOUGH || !vote_leader_lives(server));
+    return server->healing.remnant.exists && (server->room.own == MAILRAFT_ROOM_ENOUGH || !vote_leader_lives(server));
 }
 
 static struct entry_id durable_end(const struct raft_log *log)
@@ -164,7 +164,7 @@ void healing_read(struct server *server)
 static bool archive_is_behind(const struct server *server)
 {
     return server->settings.history_us > 0 && server->commit_index > server->healing.standing.commit_index &&
-           server->room == MAILRAFT_ROOM_ENOUGH && server->now_us >= server->healing.noted_us + NOTE_COMMIT_US;
+           server->room.own == MAILRAFT_ROOM_ENOUGH && server->now_us >= server->healing.noted_us + NOTE_COMMIT_US;
 }
 
 /* The frames learn of a new format, and of each committed CONFIG entry (healing_has_all). */
@@ -255,7 +255,7 @@ static void write_snapshot(struct server *server)
     raft_index index = index_to_replace(healing);
     bool is_due = (index > server->compaction.status.index && server->applied_index >= index) ||
                   (healing->snapshot_index > 0 && server->applied_index >= healing->snapshot_index);
-    if (is_due && !server->parted && compaction_may_retry(server))
+    if (is_due && !server->digests.parted && compaction_may_retry(server))
         compaction_save(server);
 }
 

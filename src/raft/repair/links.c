@@ -1,6 +1,7 @@
 #include "raft/repair/links.h"
 
 #include "raft/quorum.h"
+#include "raft/server.h"
 #include "raft/transfer.h"
 
 #define STILL_US     (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
@@ -285,7 +286,7 @@ static void note_resignation(struct server *server)
 static void try_another_leader(struct server *server)
 {
     raft_id successor_id = transfer_best(server);
-    if (server->probing.resignations > 0 || server->successor_id != 0 || server->stop_phase != RUNNING ||
+    if (server->probing.resignations > 0 || server->handover.successor_id != 0 || server->stop_phase != RUNNING ||
         successor_id == 0)
         return;
     note_resignation(server);

@@ -3,12 +3,13 @@
 #include <stdio.h>
 
 #include "raft/quorum.h"
+#include "raft/server.h"
 
 /* A member that does not answer has no room for us. */
 static enum mailraft_room room_of(const struct server *server, int position)
 {
     if (position == server->self)
-        return server->room;
+        return server->room.own;
     return server_is_answered(server, position) ? server->peers[position].room : MAILRAFT_ROOM_LAST;
 }
 
@@ -21,11 +22,11 @@ static void log_decision(const struct server *server)
         if (quorum_is_voter(server, i) && room_of(server, i) != MAILRAFT_ROOM_ENOUGH)
             length += (size_t)snprintf(list + length, sizeof list - length, "%s%d", length > 0 ? "," : "",
                                        server->peers[i].id);
-    if (server->clients_room == MAILRAFT_ROOM_ENOUGH)
+    if (server->room.clients == MAILRAFT_ROOM_ENOUGH)
         log_info(server->log, "Clients can write again: enough disks have room");
     else
         log_warn(server->log, "Clients can only %s: too few disks have room short=%s",
-                 server->clients_room == MAILRAFT_ROOM_SHORT ? "read and delete" : "read", list);
+                 server->room.clients == MAILRAFT_ROOM_SHORT ? "read and delete" : "read", list);
 }
 
 void room_decide(struct server *server)
@@ -34,21 +35,21 @@ void room_decide(struct server *server)
     for (int i = 0; i < server->peer_count; i++)
         room[i] = MAILRAFT_ROOM_LAST - (int)room_of(server, i);
     int64_t reached = quorum_reached(server, room);
-    enum mailraft_room decided = server->room;
-    if (server->room != MAILRAFT_ROOM_LAST && reached != QUORUM_NONE)
+    enum mailraft_room decided = server->room.own;
+    if (server->room.own != MAILRAFT_ROOM_LAST && reached != QUORUM_NONE)
         decided = (enum mailraft_room)(MAILRAFT_ROOM_LAST - reached);
-    if (decided == server->clients_room)
+    if (decided == server->room.clients)
         return;
-    server->clients_room = decided;
-    server->clients_room_since_us = server->now_us;
+    server->room.clients = decided;
+    server->room.clients_since_us = server->now_us;
     log_decision(server);
 }
 
 void room_note(struct server *server)
 {
     const struct letter *letter = server->letter;
-    server->room = letter->room;
-    server->room_since_us = server->now_us;
+    server->room.own = letter->room;
+    server->room.own_since_us = server->now_us;
     if (letter->error != NULL)
         log_warn(server->log, "Couldn't make the log's next file ahead: %s", letter->error->message);
     if (letter->room == MAILRAFT_ROOM_ENOUGH)

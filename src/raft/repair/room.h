@@ -11,7 +11,16 @@
 #ifndef RAFT_ROOM_H
 #define RAFT_ROOM_H
 
-#include "raft/server.h"
+#include "mailraft/machine.h"
+
+struct server;
+
+struct room {
+    enum mailraft_room own;     /* of our own disk ... */
+    int64_t own_since_us;       /* ... and since when */
+    enum mailraft_room clients; /* leader: what clients may write ... */
+    int64_t clients_since_us;   /* ... and when that last changed; 0: never */
+};
 
 /* Notes the present LETTER_ROOM, which is about our own disk, and logs it. */
 void room_note(struct server *server);

@@ -67,7 +67,8 @@ static struct letter *new_step(struct server *server)
 /* An attempt that has begun goes on until the applier ends it. */
 static void scrub_memory(struct server *server)
 {
-    bool has_state = server->applied_index > 0 && !server->parted && applier_has_snapshots(server->settings.machine);
+    bool has_state =
+        server->applied_index > 0 && !server->digests.parted && applier_has_snapshots(server->settings.machine);
     bool is_checked = server->compaction.checked_us >= server->scrub.began_us;
     if (server->scrub.has_stepped || (has_state && !is_checked))
         applier_scrub(server->applier, new_step(server));

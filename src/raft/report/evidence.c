@@ -140,13 +140,13 @@ void evidence_watch(struct server *server)
         watch_waits(server);
     server->evidence.awake_us = server->now_us;
     if (letter == NULL) {
-        if (server->role == FOLLOWER && server->leader_id != NO_ONE && !server->leader_silent && !server->waiting &&
-            server->stop_phase == RUNNING && server->now_us >= server->election_deadline_us)
+        if (server->role == FOLLOWER && server->leader_id != NO_ONE && !server->hint.leader_silent &&
+            !server->waiting && server->stop_phase == RUNNING && server->now_us >= server->election_deadline_us)
             note_timeout(server);
     } else if (letter->kind == LETTER_BALLOT_SAVED) {
         diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has saved term %" PRIu64 "%s in %.1f ms",
-                  server->wanted.term, server->wanted.voted_for != NO_ONE ? " and its vote" : "",
-                  (double)(server->now_us - server->ballot_asked_us) / 1000);
+                  server->saving.ballot.term, server->saving.ballot.voted_for != NO_ONE ? " and its vote" : "",
+                  (double)(server->now_us - server->saving.asked_us) / 1000);
     } else if (letter->kind == LETTER_ENTRIES_SAVED && letter->took_us >= server->settings.disk_stall_us / 2) {
         diary_add(&server->diary, server_note(server, NOTE_SLOW_SYNC, 0, letter->took_us),
                   "ends a write to its disk after %" PRId64 " ms", letter->took_us / 1000);
@@ -234,20 +234,20 @@ void evidence_restarted(struct server *server, struct peer *peer)
 /* Returns why we give up although a majority follows us. */
 static enum resignation own_reason(const struct server *server, bool hands_over)
 {
-    bool leaves = server->excluded || server->configuration.leaving_id == server->settings.id;
+    bool leaves = server->membership.excluded || server->configuration.leaving_id == server->settings.id;
     bool stalled = server->now_us - server->evidence.stall_ended_us < server->settings.election_timeout_max_us;
     if (hands_over && server->stop_phase != RUNNING)
         return RESIGNATION_STOP;
     if (server->probing.resigned_term == server->current_term)
         return RESIGNATION_LINKS;
-    if (server->successor_id != 0 && (hands_over || server->now_us >= server->successor_due_us))
+    if (server->handover.successor_id != 0 && (hands_over || server->now_us >= server->handover.due_us))
         return leaves ? RESIGNATION_REMOVED : RESIGNATION_TRANSFER;
     if (hands_over)
-        return server->parted ? RESIGNATION_WRONG_DATA : RESIGNATION_DISK_FULL;
+        return server->digests.parted ? RESIGNATION_WRONG_DATA : RESIGNATION_DISK_FULL;
     if (server->waiting || stalled) /* a higher term has deposed us, or our other threads may have stood still, too */
         return RESIGNATION_UNKNOWN;
     if (server_disk_hangs(server))
-        return server->room == MAILRAFT_ROOM_ENOUGH ? RESIGNATION_DISK : RESIGNATION_DISK_FULL;
+        return server->room.own == MAILRAFT_ROOM_ENOUGH ? RESIGNATION_DISK : RESIGNATION_DISK_FULL;
     return server_machine_hangs(server) ? RESIGNATION_MACHINE : RESIGNATION_UNKNOWN;
 }
 

@@ -25,7 +25,7 @@ static const struct {
 static bool is_leaderless(const struct server *server)
 {
     return server->role == CANDIDATE ||
-           (server->role == FOLLOWER && (server->leader_id == NO_ONE || server->leader_silent));
+           (server->role == FOLLOWER && (server->leader_id == NO_ONE || server->hint.leader_silent));
 }
 
 /* Returns how long an election may take before we suspect that something is wrong. */
@@ -49,7 +49,7 @@ static enum fitness fitness_from(bool is_damaged, bool parted, enum mailraft_roo
 static bool have_lost_folder(const struct server *server)
 {
     struct data_id listed = quorum_data_id(server, server->self);
-    return (server->lost_folders.known_by_other_folder || !data_id_is_none(&listed)) && !server->excluded &&
+    return (server->lost_folders.known_by_other_folder || !data_id_is_none(&listed)) && !server->membership.excluded &&
            membership_is_outsider(server);
 }
 
@@ -77,8 +77,9 @@ static enum fitness fitness_of(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     if (position == server->self)
-        return have_lost_folder(server) ? FITNESS_LOST_FOLDER
-                                        : fitness_from(healing_is_due(server), server->parted, server->room);
+        return have_lost_folder(server)
+                   ? FITNESS_LOST_FOLDER
+                   : fitness_from(healing_is_due(server), server->digests.parted, server->room.own);
     if (!peer->connected[CHANNEL_URGENT])
         return namesakes_include(server, position) ? FITNESS_OTHER_CLUSTER : FITNESS_DOWN;
     if (!membership_is_same_cluster(server, position))
@@ -119,8 +120,8 @@ static bool leaves_no_majority(const struct server *server, peer_set lost)
 void fitness_tell(const struct server *server, struct message *answer)
 {
     answer->is_damaged = healing_is_due(server);
-    answer->wants_snapshot = server->parted;
-    answer->room = server->room;
+    answer->wants_snapshot = server->digests.parted;
+    answer->room = server->room.own;
 }
 
 void fitness_hear(struct server *server, struct peer *peer)

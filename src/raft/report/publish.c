@@ -30,13 +30,13 @@ static struct vitals vitals_of(const struct server *server)
     const int64_t *waits_us = server->publishing.letter_wait_us;
     int64_t heard_us = server->role == LEADER ? heartbeat_quorum_us(server) : server->heard_us;
     int64_t asked_us = server->unsaved_since_us;
-    if (server->waiting && server->ballot_asked_us < asked_us)
-        asked_us = server->ballot_asked_us;
-    bool disk_owes = asked_us != CLOCK_NEVER && server->room == MAILRAFT_ROOM_ENOUGH;
+    if (server->waiting && server->saving.asked_us < asked_us)
+        asked_us = server->saving.asked_us;
+    bool disk_owes = asked_us != CLOCK_NEVER && server->room.own == MAILRAFT_ROOM_ENOUGH;
     return (struct vitals){.trusted_until_us = heard_us + server->settings.election_timeout_max_us,
                            .disk_owes_us = disk_owes ? server->now_us - asked_us : 0,
                            .machine_hangs = server_machine_hangs(server),
-                           .room = server->room,
+                           .room = server->room.own,
                            .log_bytes = compaction_bytes_after(server, 0),
                            .digest_mismatches = server->digests.mismatches,
                            .damage_found = server->healing.found,

@@ -21,7 +21,7 @@ static bool is_committing(const struct server *server)
 static bool do_own_clients_wait(const struct server *server, bool is_busy)
 {
     if (server->role != LEADER)
-        return server->route.open &&
+        return server->routing.route.open &&
                (server->forwarding.awaiting_log > 0 || server->applied_index < server->handing.awaited_index);
     return is_busy || server->proposals.pending_count > 0 || server->applied_index < server->handing.awaited_index ||
            server->trials.term != 0 || server->trials.waiting.first != NULL;

@@ -2,7 +2,7 @@
 
 void cluster_time_begin(struct cluster_time *time, int64_t entry_time_us, int64_t now_us)
 {
-    *time = (struct cluster_time){entry_time_us, now_us, entry_time_us};
+    *time = (struct cluster_time){.heard_time_us = entry_time_us, .heard_us = now_us, .entry_time_us = entry_time_us};
 }
 
 bool cluster_time_known(const struct cluster_time *time)

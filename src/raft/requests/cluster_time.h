@@ -14,9 +14,10 @@
 #define CLUSTER_TIME_MAX (INT64_MAX - 1) /* the highest time that an entry can carry; the time stops there */
 
 struct cluster_time {
-    int64_t heard_time_us; /* the time that was last heard ... */
-    int64_t heard_us;      /* ... and when that was, by our clock */
-    int64_t entry_time_us; /* time of the newest entry, below which the time never falls; 0: there is none */
+    int64_t heard_time_us;  /* the time that was last heard ... */
+    int64_t heard_us;       /* ... and when that was, by our clock */
+    int64_t entry_time_us;  /* time of the newest entry, below which the time never falls; 0: there is none */
+    int64_t wall_offset_us; /* wall clock minus this time, as the newest no-op or TIME entry says */
 };
 
 /* Starts with the time of the log's last entry. 0: the log is empty, and the time is not known. */

@@ -38,15 +38,15 @@ static void send_answers(struct server *server, struct peer *peer)
         bool is_large = bytes->size >= REQUESTS_LARGE_BYTES;
         if (peer->hello.version_highest < VERSION_DIARIES)
             letter->reply.stopwatch.laps = (struct laps){{0}};
-        replies_put(&server->answering, &(struct reply){.outcome = letter->reply.outcome,
-                                                        .number = letter->number,
-                                                        .index = letter->reply.index,
-                                                        .leader_id = letter->reply.leader_id,
-                                                        .laps = letter->reply.stopwatch.laps,
-                                                        .bytes = bytes->bytes,
-                                                        .size = is_large ? 0 : bytes->size});
-        if (is_large || peer->answers.first == NULL || server->answering.size >= REQUESTS_GATHER_BYTES)
-            server_forward(server, peer->id, &message, &server->answering, is_large ? bytes : &none);
+        replies_put(&server->forwarding.answering, &(struct reply){.outcome = letter->reply.outcome,
+                                                                   .number = letter->number,
+                                                                   .index = letter->reply.index,
+                                                                   .leader_id = letter->reply.leader_id,
+                                                                   .laps = letter->reply.stopwatch.laps,
+                                                                   .bytes = bytes->bytes,
+                                                                   .size = is_large ? 0 : bytes->size});
+        if (is_large || peer->answers.first == NULL || server->forwarding.answering.size >= REQUESTS_GATHER_BYTES)
+            server_forward(server, peer->id, &message, &server->forwarding.answering, is_large ? bytes : &none);
     }
     peer->answers_bytes = 0;
 }
@@ -181,7 +181,7 @@ void dispatch_refuse(struct server *server)
 /* Returns whether our state machine gave this answer although our data is wrong (digest.h). */
 static bool is_wrong(const struct server *server, enum outcome outcome)
 {
-    return server->parted && (outcome == OUTCOME_APPLIED || outcome == OUTCOME_READ);
+    return server->digests.parted && (outcome == OUTCOME_APPLIED || outcome == OUTCOME_READ);
 }
 
 /* Returns whether a large answer may be left out. A member finds the answer to a tagged command in its log, if the
@@ -244,7 +244,7 @@ void dispatch_flush(struct server *server)
 
 void dispatch_fini(struct server *server)
 {
-    buffer_fini(&server->answering);
+    buffer_fini(&server->forwarding.answering);
     for (int i = 0; i < server->peer_count; i++)
         drop_answers(server, &server->peers[i]);
 }

@@ -65,19 +65,19 @@ static void gather(struct server *server, struct request request, struct mailraf
                    const struct proposer *proposer)
 {
     bool is_large = bytes->size >= REQUESTS_LARGE_BYTES;
-    if (!route_is_same(&server->route, &server->forwarding.gathered_route))
+    if (!route_is_same(&server->routing.route, &server->forwarding.gathered_route))
         forward_flush(server);
     struct forwarded forwarded = {.kind = request.kind == REQUEST_TAGGED_LOGGED ? REQUEST_TAGGED : request.kind,
                                   .proposer = *proposer,
                                   .bytes = REQUEST_HEAD_BYTES + bytes->size,
-                                  .route = server->route,
-                                  .view = server->view};
+                                  .route = server->routing.route,
+                                  .view = server->routing.view};
     server->forwarding.bytes += forwarded.bytes;
     request.number = slots_add(&server->forwarding.requests, &forwarded);
     request.bytes = bytes->bytes;
     request.size = is_large ? 0 : bytes->size;
     requests_put(&server->forwarding.gathered, &request);
-    server->forwarding.gathered_route = server->route;
+    server->forwarding.gathered_route = server->routing.route;
     if (is_large)
         send_requests(server, bytes);
 }
@@ -91,7 +91,7 @@ void forward_ask(struct server *server, enum request_kind kind)
     }
     if (kind == REQUEST_COMMAND)
         server->forwarding.patience_us = letter->patience_us;
-    if (kind == REQUEST_COMMAND && server->route.has_tags && !letter->is_once)
+    if (kind == REQUEST_COMMAND && server->routing.route.has_tags && !letter->is_once)
         kind = letter->proposer.must_log ? REQUEST_TAGGED_LOGGED : REQUEST_TAGGED;
     gather(server, (struct request){.kind = kind, .index = letter->index}, &letter->request, &letter->proposer);
 }
@@ -197,7 +197,7 @@ static bool lose_earlier(struct server *server, bool is_time_over)
     bool awaits_log = false;
     const struct forwarded *forwarded;
     for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
-        if (forwarded->route.term == server->route.term)
+        if (forwarded->route.term == server->routing.route.term)
             awaits_log |= forwarded->awaits_log;
         else if (is_time_over || forwarded->kind != REQUEST_COMMAND)
             lose_answer(server, number);
@@ -209,9 +209,9 @@ void forward_leave_behind(struct server *server)
     if (server->forwarding.bytes == 0)
         return;
     refuse_gathered(server);
-    if (server->route.open)
+    if (server->routing.route.open)
         server->forwarding.log_moved_us = server->now_us;
-    if (lose_earlier(server, false) && server->route.open && server->role != LEADER)
+    if (lose_earlier(server, false) && server->routing.route.open && server->role != LEADER)
         gather(server, (struct request){.kind = REQUEST_FENCE}, &(struct mailraft_buffer){.bytes = NULL},
                &(struct proposer){.pile = NULL});
     server->forwarding.due_us = server->now_us + server->settings.election_timeout_max_us;
@@ -246,7 +246,7 @@ static void expire_awaiting(struct server *server)
 void forward_expire(struct server *server)
 {
     expire_awaiting(server);
-    if (server->excluded && server->forwarding.awaiting_log > 0) /* we get no more entries */
+    if (server->membership.excluded && server->forwarding.awaiting_log > 0) /* we get no more entries */
         forward_distrust_log(server);
     if (server->now_us < server->forwarding.due_us)
         return;

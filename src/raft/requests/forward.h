@@ -40,6 +40,7 @@ struct forwarding {
     int64_t patience_us;             /* how long they wait for the next sign, as the latest command says; 0: for ever */
     struct mailraft_buffer gathered; /* requests that leave with the next forward_flush() ... */
     struct route gathered_route;     /* ... over this route */
+    struct mailraft_buffer answering; /* empty: memory for the body of a FORWARDED (dispatch.h) */
 };
 
 /* Answers the proposer of a waiting request, and forgets the request. Takes the bytes of the answer; NULL: none. */

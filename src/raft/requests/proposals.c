@@ -83,10 +83,10 @@ static bool prepare(struct server *server, const void *request, size_t size, str
     struct mailraft_proposal proposal = {.request = request,
                                          .size = size,
                                          .time_us = cluster_time_now(&server->time, server->now_us),
-                                         .wall_offset_us = server->wall_offset_us,
+                                         .wall_offset_us = server->time.wall_offset_us,
                                          .feature_level = server->configuration.feature_level,
-                                         .room = server->clients_room,
-                                         .memory_bytes = server->machine_bytes + server->proposals.pending_bytes,
+                                         .room = server->room.clients,
+                                         .memory_bytes = server->machine.bytes + server->proposals.pending_bytes,
                                          .memory_bytes_max = configuration_memory(&server->configuration)};
     draw_random(server, proposal.random);
     return machine->prepare(machine->context, &proposal, command);
@@ -204,7 +204,7 @@ static void answer_tried(const struct server *server, struct pending *pending)
 {
     for (struct letter *command = pending->tried.first; command != NULL; command = command->next)
         laps_add(&command->proposer.stopwatch.laps, &pending->proposer.stopwatch.laps);
-    if (server->parted)
+    if (server->digests.parted)
         give_up(pending, OUTCOME_UNCERTAIN, NO_ONE);
     else
         applier_reply_tried(&pending->tried, pending->index);

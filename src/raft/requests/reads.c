@@ -14,7 +14,8 @@ raft_index reads_index(const struct server *server)
 
 struct read_permit reads_permit(const struct server *server)
 {
-    if (server->configuration.lease_us == 0 || !route_may_lead(server) || server->excluded || server_loads(server))
+    if (server->configuration.lease_us == 0 || !route_may_lead(server) || server->membership.excluded ||
+        server_loads(server))
         return (struct read_permit){0};
     return (struct read_permit){lease_until_us(server), reads_index(server),
                                 cluster_time_now(&server->time, server->now_us) - server->now_us};

@@ -12,8 +12,8 @@
 
 static bool leads(const struct server *server)
 {
-    return server->role == LEADER && server->stop_phase == RUNNING && !server->parted && server->successor_id == 0 &&
-           server->settings.machine != NULL;
+    return server->role == LEADER && server->stop_phase == RUNNING && !server->digests.parted &&
+           server->handover.successor_id == 0 && server->settings.machine != NULL;
 }
 
 bool route_may_lead(const struct server *server)
@@ -33,10 +33,10 @@ static struct route look(const struct server *server)
 {
     struct route route = {.term = server->current_term, .leader_id = server->leader_id};
     if (server->role == LEADER) {
-        route.open = route_may_lead(server) && !server->excluded;
+        route.open = route_may_lead(server) && !server->membership.excluded;
         return route;
     }
-    if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting || server->excluded)
+    if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting || server->membership.excluded)
         return route;
     int position = server_find(server, server->leader_id);
     const struct peer *peer = &server->peers[position];
@@ -44,9 +44,9 @@ static struct route look(const struct server *server)
     route.reached = peer->reached[CHANNEL_CLIENTS];
     route.connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
     route.has_tags = server->format >= FORMAT_TAGS;
-    route.open = route.reached != 0 && route.connection != 0 && !server->leader_silent &&
-                 server->stop_phase == RUNNING && server->refused_term != server->current_term && !server->parted &&
-                 membership_is_born(server) && !links_are_stuck(server, position);
+    route.open = route.reached != 0 && route.connection != 0 && !server->hint.leader_silent &&
+                 server->stop_phase == RUNNING && server->routing.refused_term != server->current_term &&
+                 !server->digests.parted && membership_is_born(server) && !links_are_stuck(server, position);
     return route;
 }
 
@@ -70,7 +70,7 @@ static const char *state_of(const struct server *server, int position, bool conn
     if (position == server->self ? healing_is_due(server) : peer->is_damaged)
         return "damaged";
     if (position == server->self)
-        return server->room == MAILRAFT_ROOM_ENOUGH ? "ok" : "disk-full";
+        return server->room.own == MAILRAFT_ROOM_ENOUGH ? "ok" : "disk-full";
     if (!quorum_is_listed(server, position))
         return "lost-folder";
     if (peer->install.sending || peer->loading)
@@ -94,7 +94,7 @@ static void describe_member(const struct server *server, int position, struct me
     member->stuck_to = peer->links.stuck_to;
     member->stuck_from = peer->links.stuck_from;
     if (position == server->self) {
-        member->room = server->room;
+        member->room = server->room.own;
         member->has_answered = we_lead;
     } else if (we_lead) {
         member->match_index = peer->progress.match_index;
@@ -108,7 +108,7 @@ static void describe_member(const struct server *server, int position, struct me
 /* Returns when a leader last answered this node. A planned hand-over is no outage. */
 static int64_t answered_us(const struct server *server)
 {
-    if (server->successor_id != 0)
+    if (server->handover.successor_id != 0)
         return server->now_us;
     return server->led_us > server->heard_us ? server->led_us : server->heard_us;
 }
@@ -117,9 +117,9 @@ struct status *route_status(const struct server *server)
 {
     const struct members *members = &server->configuration.members;
     struct status *status = memory_new(sizeof *status);
-    *status = (struct status){.view = server->view,
-                              .open = server->route.open,
-                              .has_tags = server->route.has_tags,
+    *status = (struct status){.view = server->routing.view,
+                              .open = server->routing.route.open,
+                              .has_tags = server->routing.route.has_tags,
                               .role = ROLE_NAMES[server->role],
                               .term = server->current_term,
                               .leader_id = server->leader_id,
@@ -127,17 +127,17 @@ struct status *route_status(const struct server *server)
                               .commit_index = server->commit_index,
                               .applied_index = server->applied_index,
                               .last_index = raft_log_last_index(&server->raft_log),
-                              .memory_bytes = server->machine_bytes,
+                              .memory_bytes = server->machine.bytes,
                               .memory_bytes_max = configuration_memory(&server->configuration),
-                              .parted = server->parted,
+                              .parted = server->digests.parted,
                               .feature_level = server->configuration.feature_level,
                               .lease_us = server->configuration.lease_us,
                               .has_lease = lease_holds(server),
                               .digest = digest_newest(server),
                               .snapshot = server->compaction.status,
-                              .history = server->history,
+                              .history = server->compaction.history,
                               .vitals.cluster_uuid = server->cluster_uuid,
-                              .excluded = server->excluded,
+                              .excluded = server->membership.excluded,
                               .holds_back = server->namesakes.holds_back,
                               .joining_id = server->configuration.joining_id,
                               .leaving_id = server->configuration.leaving_id,
@@ -152,7 +152,7 @@ struct status *route_status(const struct server *server)
 
 void route_tell(struct server *server)
 {
-    server->members_changed = false;
+    server->routing.members_changed = false;
     server->publishing.due_us = 0;
     if (server->settings.watcher == NULL)
         return;
@@ -169,34 +169,34 @@ void route_tell_progress(const struct server *server)
 
 void route_flows(const struct server *server)
 {
-    if (server->role != LEADER && server->letter->link.peer == server->route.leader_id)
+    if (server->role != LEADER && server->letter->link.peer == server->routing.route.leader_id)
         route_tell_progress(server);
 }
 
 bool route_update(struct server *server)
 {
     struct route route = look(server);
-    if (server->view > 0 && route_is_same(&route, &server->route))
+    if (server->routing.view > 0 && route_is_same(&route, &server->routing.route))
         return false;
-    server->route = route;
-    server->view++;
+    server->routing.route = route;
+    server->routing.view++;
     return true;
 }
 
 void route_refused(struct server *server)
 {
-    server->refused_term = server->current_term;
+    server->routing.refused_term = server->current_term;
 }
 
 bool route_leads_here(const struct server *server)
 {
     uint64_t view = server->letter->view;
-    return route_may_lead(server) && (view == VIEW_HERE || view == server->view);
+    return route_may_lead(server) && (view == VIEW_HERE || view == server->routing.view);
 }
 
 bool route_leads_on(const struct server *server)
 {
-    return server->role != LEADER && server->route.open && server->letter->view == server->view;
+    return server->role != LEADER && server->routing.route.open && server->letter->view == server->routing.view;
 }
 
 void route_refuse(const struct server *server, const struct proposer *proposer)

@@ -24,6 +24,13 @@ struct route {
     uint64_t connection;
 };
 
+struct routing {
+    struct route route;     /* the present one */
+    uint64_t view;          /* its number; 0: none yet */
+    bool members_changed;   /* since the watcher was last told */
+    raft_term refused_term; /* the leader of this term has refused what came over the route */
+};
+
 /* Finds the present route. Returns whether it has changed. Then it has the next view. */
 bool route_update(struct server *server);
 

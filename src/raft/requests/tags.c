@@ -67,9 +67,9 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
 /* Returns whether our own answer to a command is needed, and can be trusted. */
 static bool own_answer_counts(struct server *server, uint64_t number)
 {
-    if (server->parted)
+    if (server->digests.parted)
         forward_distrust_log(server);
-    return !server->parted && slots_find(&server->forwarding.requests, number) != NULL;
+    return !server->digests.parted && slots_find(&server->forwarding.requests, number) != NULL;
 }
 
 void tags_answered(struct server *server)
@@ -116,7 +116,7 @@ void tags_fence(struct server *server)
         server->tags.applied_term = term;
     else if (named.term == 0)
         return;
-    if (server->parted) /* we may have misjudged whether a trial holds */
+    if (server->digests.parted) /* we may have misjudged whether a trial holds */
         forward_distrust_log(server);
     const struct forwarded *forwarded;
     for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)

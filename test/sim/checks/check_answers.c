@@ -32,8 +32,8 @@ static bool has_stalled(struct ghost *ghost, const struct server *server)
 void check_answers_step(struct machine *machine, const struct server *server)
 {
     struct ghost *ghost = &machine->ghost;
-    bool is_excused = server->stop_phase != RUNNING || server->loads > 0 || server->parted || server->excluded ||
-                      server->format < FORMAT_TAGS;
+    bool is_excused = server->stop_phase != RUNNING || server->machine.loads > 0 || server->digests.parted ||
+                      server->membership.excluded || server->format < FORMAT_TAGS;
     /* A node may be removed and added again between two steps. Then only this index shows it. */
     bool was_excluded =
         server->membership.excluded_index != 0 && server->membership.excluded_index != ghost->excluded_index;

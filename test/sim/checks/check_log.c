@@ -315,8 +315,8 @@ void check_vote_granted(struct machine *machine, raft_id to, const struct messag
     const struct machine *asked = sim_find_machine(the_sim, to);
     const struct server *candidate = asked != NULL ? server_of(asked) : NULL, *voter = server_of(machine);
 
-    if (candidate == NULL || candidate->role != CANDIDATE || candidate->phase != phase ||
-        candidate->campaign_round != message->round)
+    if (candidate == NULL || candidate->role != CANDIDATE || candidate->campaign.phase != phase ||
+        candidate->campaign.round != message->round)
         return;
     if (raft_log_last_term(&candidate->raft_log) < raft_log_last_term(&voter->raft_log) ||
         (raft_log_last_term(&candidate->raft_log) == raft_log_last_term(&voter->raft_log) &&

@@ -181,7 +181,7 @@ void check_digests(const struct machine *machine, const struct server *server)
 {
     if (the_sim->scripted)
         return; /* the test plays the other nodes, and may report any digest */
-    if ((server->parted && !machine->ghost.spoiled) || server->digests.disagreed_index != 0)
+    if ((server->digests.parted && !machine->ghost.spoiled) || server->digests.disagreed_index != 0)
         sim_fail("node %d finds that the nodes hold different data, but they do not", machine->id);
 }
 

@@ -160,7 +160,7 @@ void check_members_step(struct machine *machine, const struct server *server)
             check_change(machine, server);
     }
     check_newest(machine, server);
-    if (server->excluded)
+    if (server->membership.excluded)
         check_excluded(machine, server);
 }
 

@@ -175,7 +175,7 @@ bool sim_propose_anywhere(struct sim *sim, raft_id id, const char *request)
 {
     const struct server *server = sim_server(sim, id);
 
-    return propose(sim, id, request, server != NULL ? server->view : VIEW_HERE);
+    return propose(sim, id, request, server != NULL ? server->routing.view : VIEW_HERE);
 }
 
 uint64_t sim_order(struct sim *sim, raft_id id, const struct admin *order)
@@ -187,7 +187,7 @@ uint64_t sim_order(struct sim *sim, raft_id id, const struct admin *order)
     life->not_answered++;
     life_enter(sim, life);
     letter = letter_new(LETTER_ADMIN);
-    letter->view = sim_server(sim, id)->view;
+    letter->view = sim_server(sim, id)->routing.view;
     letter->proposer = (struct proposer){.pile = life->client_pile, .number = FIRST_ORDER + sim->orders};
     admin_put(&letter->request, order);
     sim_trace(sim, "order at %d: verb=%d stage=%d id=%d leaving=%d", id, order->verb, order->stage, order->id,

@@ -287,7 +287,7 @@ static bool is_a_disk_full(struct sim *sim)
     for (int i = 0; i < sim->machine_count; i++) {
         const struct server *server = sim_server(sim, sim->machines[i]->id);
 
-        if (server != NULL && server->room == MAILRAFT_ROOM_LAST)
+        if (server != NULL && server->room.own == MAILRAFT_ROOM_LAST)
             return true;
     }
     return false;
@@ -314,7 +314,7 @@ static bool oversleeps(const struct worker *worker)
     if (serving_saves_users(machine->life))
         return false;
     return server != NULL && machine->life->number == cable_life(worker->cable) && !machine->life->paused &&
-           machine->ghost.applied_index >= index && server->route.open && !server->waiting &&
+           machine->ghost.applied_index >= index && server->routing.route.open && !server->waiting &&
            server->forwarding.bytes == 0 && server->proposals.pending_count == 0 && server->trials.held.first == NULL &&
            !confirms_users(machine->life, server) &&
            machine->ghost.applied_index >=

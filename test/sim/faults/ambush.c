@@ -56,15 +56,15 @@ static void strike_fire(struct event *event)
         raft_id id = sim->machines[i]->id;
         const struct server *server = sim_server(sim, id);
 
-        if (server == NULL || server->role != FOLLOWER || !server->route.open || server->forwarding.bytes == 0)
+        if (server == NULL || server->role != FOLLOWER || !server->routing.route.open || server->forwarding.bytes == 0)
             continue;
         int64_t ways = sim_draw(sim, 1, 4);
 
         sim_trace(sim, "an ambush hits the requests that node %d has forwarded", id);
         if ((ways & 1) != 0)
-            break_way(ambush, id, server->route.leader_id);
+            break_way(ambush, id, server->routing.route.leader_id);
         if ((ways & 2) != 0)
-            break_way(ambush, server->route.leader_id, id);
+            break_way(ambush, server->routing.route.leader_id, id);
     }
 }
 

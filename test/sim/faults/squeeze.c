@@ -12,9 +12,9 @@ static bool fill(struct squeeze *squeeze, const struct server *leader)
     uint64_t limit = configuration_memory(&leader->configuration);
     char request[60];
 
-    if (limit > the_sim->memory_bytes_max || leader->machine_bytes + ROOM_BYTES_MAX > limit)
+    if (limit > the_sim->memory_bytes_max || leader->machine.bytes + ROOM_BYTES_MAX > limit)
         return false;
-    int64_t more = (int64_t)(limit - leader->machine_bytes) - sim_draw(the_sim, ROOM_BYTES_MIN, ROOM_BYTES_MAX);
+    int64_t more = (int64_t)(limit - leader->machine.bytes) - sim_draw(the_sim, ROOM_BYTES_MIN, ROOM_BYTES_MAX);
 
     sim_trace(the_sim, "a squeeze takes %" PRId64 " more bytes", more);
     snprintf(request, sizeof request, "SETRANGE squeeze %" PRId64 " x\r\n", squeeze->bytes + more);

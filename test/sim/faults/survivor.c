@@ -75,7 +75,7 @@ static void check_stays_apart(struct sim *sim, raft_id survivor, raft_id id)
     const struct server *server = sim_server(sim, id);
 
     if (server == NULL ||
-        (id == survivor ? (server->role != LEADER && !server->namesakes.holds_back) || server->excluded
+        (id == survivor ? (server->role != LEADER && !server->namesakes.holds_back) || server->membership.excluded
                         : server->current_term >= REFOUND_TERM_GAP))
         sim_fail("node %d does not keep the old cluster and the new one of node %d apart", id, survivor);
 }

@@ -17,8 +17,8 @@ static inline struct sim *open_follower(void)
     stage_server(sim)->cluster_uuid.bytes[0] = 1;
     sim_run_us(sim, 1 * US);
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 1);
-    cr_assert(stage_server(sim)->route.open);
-    cr_assert_eq(stage_server(sim)->route.leader_id, 2);
+    cr_assert(stage_server(sim)->routing.route.open);
+    cr_assert_eq(stage_server(sim)->routing.route.leader_id, 2);
     sim_forget_sent(sim, 1);
     return sim;
 }

@@ -109,7 +109,7 @@ struct message stage_vote(struct sim *sim, enum message_type type, raft_id from,
     struct message message = stage_message(type, from, term);
     message.vote_granted = granted;
     message.refusal = granted ? REFUSAL_NONE : REFUSAL_LOG_BEHIND;
-    message.round = stage_server(sim)->campaign_round;
+    message.round = stage_server(sim)->campaign.round;
     return message;
 }
 
@@ -129,7 +129,7 @@ void stage_deliver_of_stranger(struct sim *sim, const struct message *message)
 static bool asks_for_pre_votes(struct sim *sim, void *context)
 {
     (void)context;
-    return stage_server(sim)->role == CANDIDATE && stage_server(sim)->phase == PRE_VOTING;
+    return stage_server(sim)->role == CANDIDATE && stage_server(sim)->campaign.phase == PRE_VOTING;
 }
 
 static void await_candidacy(struct sim *sim)
@@ -166,7 +166,7 @@ void stage_candidate(struct sim *sim)
 {
     stage_pre_candidate(sim);
     grant(sim, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     cr_assert_eq(stage_server(sim)->current_term, 1);
 }
 
@@ -202,7 +202,7 @@ void stage_elect(struct sim *sim)
     await_candidacy(sim);
     raft_term term = stage_server(sim)->current_term + 1;
     int count = stage_server(sim)->settings.members.count;
-    for (raft_id peer = 2; stage_server(sim)->phase == PRE_VOTING && peer <= count; peer++) {
+    for (raft_id peer = 2; stage_server(sim)->campaign.phase == PRE_VOTING && peer <= count; peer++) {
         struct message vote = stage_vote(sim, RESPONSE_PRE_VOTE, peer, term, true);
         sim_deliver(sim, 1, &vote);
     }
@@ -257,21 +257,21 @@ void stage_ask_over(struct sim *sim, uint64_t view, enum letter_kind kind, uint6
 
 void stage_ask_command(struct sim *sim, uint64_t number, const char *request)
 {
-    stage_ask_over(sim, stage_server(sim)->view, LETTER_PROPOSE, number, request);
+    stage_ask_over(sim, stage_server(sim)->routing.view, LETTER_PROPOSE, number, request);
 }
 
 void stage_ask_query(struct sim *sim, uint64_t number, const char *query, bool behind)
 {
     struct letter *request = request_new(sim, LETTER_READ, query);
     request->behind = behind;
-    ask(sim, request, stage_server(sim)->view, number);
+    ask(sim, request, stage_server(sim)->routing.view, number);
 }
 
 void stage_ask_count(struct sim *sim, uint64_t number, raft_index index)
 {
     struct letter *request = request_new(sim, LETTER_REPLICAS, "");
     request->index = index;
-    ask(sim, request, stage_server(sim)->view, number);
+    ask(sim, request, stage_server(sim)->routing.view, number);
 }
 
 const char *stage_admin(struct sim *sim, struct admin *admin)
@@ -280,7 +280,7 @@ const char *stage_admin(struct sim *sim, struct admin *admin)
     int64_t now_us;
     struct letter *request = request_new(sim, LETTER_ADMIN, "");
     admin_put(&request->request, admin);
-    ask(sim, request, stage_server(sim)->view, 0);
+    ask(sim, request, stage_server(sim)->routing.view, 0);
     life_enter(sim, sim_machine(sim, 1)->life);
     struct letter *reply = pile_try(replies, LANE_INNER, &now_us);
     const struct mailraft_buffer *answer = &reply->reply.bytes;

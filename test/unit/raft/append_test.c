@@ -271,7 +271,7 @@ Test(append, refuses_a_leader_that_contradicts_itself)
 static void expect_refused(struct sim *sim, struct message message, struct batch *entries)
 {
     sim_log_clear(sim, 1);
-    stage_server(sim)->nonsense_due_us = 0; /* otherwise only one warning a second is logged */
+    stage_server(sim)->warnings.nonsense_us = 0; /* otherwise only one warning a second is logged */
     stage_append(sim, message, entries);
     cr_assert(sim_log_has(sim, 1, "Refused REQUEST_APPEND_ENTRIES of 2: its entry "));
     cr_assert_str_eq(stage_log(sim), LOG);
@@ -551,6 +551,6 @@ Test(append, takes_the_offset_of_the_wall_clock_from_a_no_op)
     batch_add(entries, entry_new(ENTRY_COMMAND, TERM, 8, 7, "12345678", 8));
     batch_add(entries, entry_new(ENTRY_TIME, TERM, 9, 7, NULL, 0));
     stage_append(sim, request(6, 4, 0), entries);
-    cr_assert_eq(stage_server(sim)->wall_offset_us, 10000);
+    cr_assert_eq(stage_server(sim)->time.wall_offset_us, 10000);
     stage_close(sim);
 }

@@ -102,7 +102,7 @@ Test(candidate, ignores_pre_votes_of_another_round)
     struct message vote = stage_vote(sim, RESPONSE_PRE_VOTE, 2, 1, true);
     vote.round++;
     sim_deliver(sim, 1, &vote);
-    cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
     stage_close(sim);
 }
 
@@ -154,7 +154,7 @@ Test(candidate, ignores_votes_of_earlier_terms_and_rounds_and_of_strangers)
     sim_run_us(sim, 300 * US);
     sim_forget_sent(sim, 1);
     peer_grants(sim, 2, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     struct message vote = stage_vote(sim, RESPONSE_VOTE, 2, 4, true);
     sim_deliver(sim, 1, &vote);
     vote = stage_vote(sim, RESPONSE_VOTE, 2, 5, true);
@@ -329,7 +329,7 @@ Test(candidate, asks_for_pre_votes_again_after_a_failed_hand_over)
     struct sim *sim = stage_open(3);
     stage_follower(sim);
     stage_deliver(sim, TIMEOUT_NOW, 2, 1);
-    cr_assert_eq(stage_server(sim)->phase, VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     sim_forget_sent(sim, 1);
     sim_run_us(sim, 300 * US);
     cr_assert_eq(stage_expect(sim, 3, REQUEST_PRE_VOTE).curr_term, 3);

@@ -69,7 +69,7 @@ Test(commit, applies_committed_entries_in_order)
     commit(sim, 2);
     expect_applied(2);
     cr_assert_eq(stage_server(sim)->applied_index, 2);
-    cr_assert_eq(stage_server(sim)->machine_bytes, 17);
+    cr_assert_eq(stage_server(sim)->machine.bytes, 17);
     commit(sim, 5);
     expect_applied(5);
     cr_assert_eq(stage_server(sim)->applied_index, 5);

@@ -49,9 +49,9 @@ Test(digest, of_the_majority_is_right)
     leader_agrees(sim, 1, digest_newest(stage_server(sim)).value);
     leader_agrees(sim, 2, 5); /* of an entry that this node has not applied */
     leader_agrees(sim, 3, 5); /* a newer one must not replace it, if the node is always late */
-    cr_assert_not(stage_server(sim)->parted);
+    cr_assert_not(stage_server(sim)->digests.parted);
     leader_adds(sim, 2, 2 * SECOND);
-    cr_assert(stage_server(sim)->parted);
+    cr_assert(stage_server(sim)->digests.parted);
     cr_assert(sim_log_has(sim, 1, "Our data is wrong"));
     stage_close(sim);
 }
@@ -100,7 +100,7 @@ Test(digest, that_a_majority_shares_is_sent_to_all)
     sim_forget_sent(sim, 1);
     sim_run_us(sim, 50 * US);
     cr_assert_eq(stage_expect(sim, 3, REQUEST_APPEND_ENTRIES).digest.value, digest.value);
-    cr_assert_not(stage_server(sim)->parted);
+    cr_assert_not(stage_server(sim)->digests.parted);
     stage_close(sim);
 }
 
@@ -111,7 +111,7 @@ Test(digest, that_differs_makes_a_leader_hand_over)
     digest.value++;
     for (raft_id peer = 2; peer <= 4; peer++)
         peer_reports(sim, peer, digest);
-    cr_assert(stage_server(sim)->parted);
+    cr_assert(stage_server(sim)->digests.parted);
     cr_assert(sim_log_has(sim, 1, "Handing over to"));
     cr_assert_eq(stage_server(sim)->role, FOLLOWER);
     stage_close(sim);
@@ -151,7 +151,7 @@ Test(digest, that_no_majority_shares_is_logged_once)
     for (raft_id peer = 2; peer <= 5; peer++)
         peer_reports(sim, peer, (struct digest){digest.index, (uint64_t)peer});
     cr_assert_eq(sim_log_count(sim, 1, "The nodes hold different data"), 1);
-    cr_assert_not(stage_server(sim)->parted);
+    cr_assert_not(stage_server(sim)->digests.parted);
     cr_assert_eq(stage_server(sim)->role, LEADER);
     stage_close(sim);
 }

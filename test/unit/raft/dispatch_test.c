@@ -122,7 +122,7 @@ Test(dispatch, takes_requests_although_a_later_leader_does_not_know_of_the_birth
     stage_meet_all(sim);
     stage_elect(sim);
     sim_forget_sent(sim, 1);
-    cr_assert_not(stage_server(sim)->route.open, "its own clients wait until an entry is committed");
+    cr_assert_not(stage_server(sim)->routing.route.open, "its own clients wait until an entry is committed");
     forward(sim, 3, 2, REQUEST_COMMAND, 7, "add 5");
     cr_assert_str_eq(answered_to(sim, 3), "", "it is logged");
     stage_acknowledge(sim, 2, 2, 5);
@@ -292,7 +292,7 @@ Test(dispatch, asks_the_machine_nothing_for_a_member_for_which_too_many_bytes_wa
 Test(dispatch, answers_as_uncertain_if_our_data_is_wrong)
 {
     struct sim *sim = open_leader();
-    ((struct server *)stage_server(sim))->parted = true;
+    ((struct server *)stage_server(sim))->digests.parted = true;
     put_reply(sim, 7, 1);
     cr_assert_eq(last_outcome(sim, 3, 7), OUTCOME_UNCERTAIN);
     stage_close(sim);

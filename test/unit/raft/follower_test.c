@@ -44,11 +44,11 @@ Test(follower, does_not_take_late_entries_for_a_sign_that_its_leader_lives)
     stage_meet_all(sim);
     stage_follower(sim);
     sim_close_peer(sim, 1, 2);
-    cr_assert(stage_server(sim)->leader_silent);
+    cr_assert(stage_server(sim)->hint.leader_silent);
     int64_t deadline_us = stage_server(sim)->election_deadline_us;
     stage_append(sim, stage_message(REQUEST_APPEND_ENTRIES, 2, 1), stage_terms(1, "1"));
     cr_assert_str_eq(stage_log(sim), "1");
-    cr_assert(stage_server(sim)->leader_silent);
+    cr_assert(stage_server(sim)->hint.leader_silent);
     cr_assert_eq(stage_server(sim)->election_deadline_us, deadline_us);
     stage_close(sim);
 }

@@ -36,9 +36,9 @@ Test(forward, refuses_a_request_that_names_no_route)
 Test(forward, refuses_a_request_over_an_earlier_route)
 {
     struct sim *sim = open_follower();
-    uint64_t view = stage_server(sim)->view;
+    uint64_t view = stage_server(sim)->routing.view;
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 3, 2);
-    cr_assert_gt(stage_server(sim)->view, view);
+    cr_assert_gt(stage_server(sim)->routing.view, view);
     stage_ask_over(sim, view, LETTER_PROPOSE, 1, "add 1");
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=3");
     cr_assert_str_eq(forwarded_to(sim, 3), "");
@@ -157,11 +157,11 @@ Test(forward, closes_the_route_if_the_leader_refuses_a_request)
     forwarded_to(sim, 2);
     answer(sim, 2, 1, numbers[0], OUTCOME_NOT_EXECUTED, 0, "");
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=-1");
-    cr_assert_not(stage_server(sim)->route.open);
+    cr_assert_not(stage_server(sim)->routing.route.open);
     stage_ask_command(sim, 2, "add 1");
     cr_assert_str_eq(stage_reply(sim), "2 NOT_EXECUTED 0 leader=2");
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 3, 2);
-    cr_assert(stage_server(sim)->route.open, "another member leads");
+    cr_assert(stage_server(sim)->routing.route.open, "another member leads");
     stage_close(sim);
 }
 
@@ -171,10 +171,10 @@ Test(forward, keeps_the_route_open_if_a_request_of_an_earlier_term_is_refused)
     stage_ask_command(sim, 1, "add 1");
     forwarded_to(sim, 2);
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 2);
-    cr_assert(stage_server(sim)->route.open);
+    cr_assert(stage_server(sim)->routing.route.open);
     answer(sim, 2, 2, numbers[0], OUTCOME_NOT_EXECUTED, 0, "");
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=-1");
-    cr_assert(stage_server(sim)->route.open, "2 has refused nothing in its new term");
+    cr_assert(stage_server(sim)->routing.route.open, "2 has refused nothing in its new term");
     stage_close(sim);
 }
 
@@ -185,7 +185,7 @@ Test(forward, keeps_the_route_open_if_another_entry_took_the_place_of_a_command)
     forwarded_to(sim, 2);
     answer(sim, 2, 1, numbers[0], OUTCOME_NOT_EXECUTED, 7, "");
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 7 leader=-1");
-    cr_assert(stage_server(sim)->route.open);
+    cr_assert(stage_server(sim)->routing.route.open);
     stage_close(sim);
 }
 
@@ -197,7 +197,7 @@ Test(forward, keeps_the_route_open_if_an_answer_is_uncertain)
     forwarded_to(sim, 2);
     answer(sim, 2, 1, numbers[0], OUTCOME_UNCERTAIN, 0, "");
     cr_assert_str_eq(stage_reply(sim), "1 UNCERTAIN 0");
-    cr_assert(stage_server(sim)->route.open);
+    cr_assert(stage_server(sim)->routing.route.open);
     stage_close(sim);
 }
 
@@ -208,20 +208,20 @@ Test(forward, gives_requests_up_if_one_of_their_connections_closes)
         stage_ask_command(sim, 1, "add 1");
         stage_ask_query(sim, 2, "get", true);
         forwarded_to(sim, 2);
-        uint64_t command = numbers[0], view = stage_server(sim)->view;
+        uint64_t command = numbers[0], view = stage_server(sim)->routing.view;
         if (direction == 0)
             sim_lose_peer(sim, 1, 2, CHANNEL_CLIENTS);
         else
             sim_close_channel(sim, 1, 2, CHANNEL_CLIENTS);
         cr_assert_str_eq(stage_reply(sim), "1 UNCERTAIN 0");
         cr_assert_str_eq(stage_reply(sim), "2 NOT_EXECUTED 0 leader=-1");
-        cr_assert_not(stage_server(sim)->route.open);
+        cr_assert_not(stage_server(sim)->routing.route.open);
         if (direction == 0)
             sim_reach_peer(sim, 1, 2, CHANNEL_CLIENTS);
         else
             sim_open_channel(sim, 1, 2, CHANNEL_CLIENTS);
-        cr_assert(stage_server(sim)->route.open);
-        cr_assert_gt(stage_server(sim)->view, view);
+        cr_assert(stage_server(sim)->routing.route.open);
+        cr_assert_gt(stage_server(sim)->routing.view, view);
         answer(sim, 2, 1, command, OUTCOME_APPLIED, 7, "5");
         cr_assert_str_eq(stage_reply(sim), "", "the command was given up");
         stage_close(sim);
@@ -240,7 +240,7 @@ Test(forward, waits_for_a_deposed_leaders_answer_to_a_command)
     cr_assert_str_eq(stage_reply(sim), "");
     answer(sim, 2, 1, command, OUTCOME_NOT_EXECUTED, 3, "");
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 3 leader=-1");
-    cr_assert(stage_server(sim)->route.open, "the refusal says nothing about the new leader");
+    cr_assert(stage_server(sim)->routing.route.open, "the refusal says nothing about the new leader");
     stage_close(sim);
 }
 

@@ -132,12 +132,12 @@ Test(inbox, saves_a_higher_term_together_with_the_vote_in_it)
         if (role == AS_LEADER)
             sim_run_us(sim, 200 * US); /* nobody answers for the minimum timeout */
         sim_forget_sent(sim, 1);
-        uint64_t saves = stage_server(sim)->ballot_number;
+        uint64_t saves = stage_server(sim)->saving.number;
         struct message request = stage_request_vote(sim, 3, 40);
         sim_deliver(sim, 1, &request);
         cr_assert(stage_expect(sim, 3, RESPONSE_VOTE).vote_granted);
         stage_expect_silence(sim);
-        cr_assert_eq(stage_server(sim)->ballot_number, saves + 1, "one write is enough");
+        cr_assert_eq(stage_server(sim)->saving.number, saves + 1, "one write is enough");
         cr_assert_eq(sim_log_count(sim, 1, "Voted for 3 in current term 40"), 1);
         stage_close(sim);
     }
@@ -152,13 +152,13 @@ Test(inbox, counts_a_refusal_of_a_voter_in_a_lower_term)
     refusal.refusal = REFUSAL_LEADER_LIVES;
     refusal.refusal_detail = 9;
     sim_deliver(sim, 1, &refusal);
-    cr_assert_eq(stage_server(sim)->refused, 1U << 2, "member 3 has refused its pre-vote");
+    cr_assert_eq(stage_server(sim)->campaign.refused, 1U << 2, "member 3 has refused its pre-vote");
     cr_assert(sim_log_has(sim, 1, "Reading mail from 3 pre-vote granted: 0 reason=\"heard the leader 9 ms ago\""));
     peer_grants(sim, 2, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     refusal = stage_vote(sim, RESPONSE_VOTE, 3, 7, false);
     sim_deliver(sim, 1, &refusal);
-    cr_assert_eq(stage_server(sim)->refused, 1U << 2, "member 3 has refused its vote");
+    cr_assert_eq(stage_server(sim)->campaign.refused, 1U << 2, "member 3 has refused its vote");
     cr_assert_eq(stage_server(sim)->current_term, 8);
     stage_close(sim);
 }

@@ -227,11 +227,11 @@ Test(membership, is_not_decided_by_another_cluster)
     notice.prev_index = notice.prev_term = 9;
     notice.cluster_uuid.bytes[0] = 0xee;
     sim_deliver(sim, 1, &notice);
-    cr_assert(stage_server(sim)->excluded);
+    cr_assert(stage_server(sim)->membership.excluded);
     leader_lists(sim, 1, 3);
-    cr_assert_not(stage_server(sim)->excluded, "an earlier entry of our own cluster adds us");
+    cr_assert_not(stage_server(sim)->membership.excluded, "an earlier entry of our own cluster adds us");
     sim_deliver(sim, 1, &notice);
-    cr_assert_not(stage_server(sim)->excluded);
+    cr_assert_not(stage_server(sim)->membership.excluded);
     stage_close(sim);
 }
 
@@ -244,9 +244,9 @@ Test(membership, is_decided_by_another_uuid_while_our_birth_may_have_failed)
     leader_lists(sim, 1, 3);
     sim_run_us(sim, 2 * stage_server(sim)->settings.election_timeout_max_us);
     sim_deliver(sim, 1, &notice);
-    cr_assert(stage_server(sim)->excluded);
+    cr_assert(stage_server(sim)->membership.excluded);
     leader_commits(sim, 1);
-    cr_assert_not(stage_server(sim)->excluded, "the birth has succeeded after all");
+    cr_assert_not(stage_server(sim)->membership.excluded, "the birth has succeeded after all");
     stage_close(sim);
 }
 

@@ -99,9 +99,9 @@ Test(peers, are_taken_for_silent_if_they_lead_and_their_urgent_connection_closes
     stage_follower(sim);
     sim_close_channel(sim, 1, 2, CHANNEL_BULK);
     sim_close_channel(sim, 1, 3, CHANNEL_URGENT);
-    cr_assert_not(stage_server(sim)->leader_silent);
+    cr_assert_not(stage_server(sim)->hint.leader_silent);
     sim_close_channel(sim, 1, 2, CHANNEL_URGENT);
-    cr_assert(stage_server(sim)->leader_silent);
+    cr_assert(stage_server(sim)->hint.leader_silent);
     stage_close(sim);
 }
 

@@ -19,9 +19,9 @@ Test(quorum, does_not_count_votes_of_a_folder_that_is_not_listed)
     leader_lists(sim, 1, 2);
     stage_pre_candidate(sim);
     peer_grants(sim, 3, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
     peer_grants(sim, 2, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     peer_grants(sim, 3, RESPONSE_VOTE);
     cr_assert_eq(stage_server(sim)->role, CANDIDATE);
     peer_grants(sim, 2, RESPONSE_VOTE);
@@ -37,7 +37,7 @@ Test(quorum, does_not_count_votes_of_a_member_without_a_data_id)
     *sim_introduction(sim, 1, 3) = (struct introduction){.rejoin_empty = false};
     stage_pre_candidate(sim);
     peer_grants(sim, 3, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
     stage_close(sim);
 }
 
@@ -49,7 +49,7 @@ Test(quorum, does_not_count_votes_of_a_member_that_came_back_with_another_folder
     peer_comes_back_empty(sim, 3, false);
     stage_pre_candidate(sim);
     peer_grants(sim, 3, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
     stage_close(sim);
 }
 
@@ -109,9 +109,9 @@ Test(quorum, is_every_member_for_a_birth_of_all)
     struct sim *sim = open_with_birth_all();
     stage_pre_candidate(sim);
     peer_grants(sim, 2, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
     peer_grants(sim, 3, RESPONSE_PRE_VOTE);
-    cr_assert_eq(stage_server(sim)->phase, VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, VOTING);
     peer_grants(sim, 2, RESPONSE_VOTE);
     cr_assert_eq(stage_server(sim)->role, CANDIDATE);
     peer_grants(sim, 3, RESPONSE_VOTE);
@@ -126,7 +126,7 @@ Test(quorum, is_a_majority_again_after_a_birth_of_all)
     struct sim *sim = open_with_birth_all();
     leader_lists(sim, 1, 3);
     stage_elect(sim);
-    cr_assert_eq(stage_server(sim)->granted, 0x3, "two of three members have granted their votes");
+    cr_assert_eq(stage_server(sim)->campaign.granted, 0x3, "two of three members have granted their votes");
     stage_close(sim);
 }
 

@@ -268,7 +268,7 @@ Test(reads, are_refused_when_leadership_ends)
 Test(reads, are_refused_over_another_route)
 {
     struct sim *sim = open_leader();
-    uint64_t view = stage_server(sim)->view;
+    uint64_t view = stage_server(sim)->routing.view;
     stage_ask_over(sim, view - 1, LETTER_READ, 1, "get");
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=-1");
     stage_ask_over(sim, view + 1, LETTER_PROPOSE, 2, "add 1");

@@ -15,7 +15,7 @@ static void peer_has(struct sim *sim, raft_id peer, enum mailraft_room room)
 
 static void expect_room(struct sim *sim, enum mailraft_room expected)
 {
-    cr_assert_eq(stage_server(sim)->clients_room, expected);
+    cr_assert_eq(stage_server(sim)->room.clients, expected);
 }
 
 Test(room, of_a_majority_decides_what_clients_can_write)
@@ -55,7 +55,7 @@ Test(room, of_a_follower_is_told_to_the_leader)
 {
     struct sim *sim = stage_open(3);
     stage_follower(sim);
-    stage_server(sim)->room = MAILRAFT_ROOM_SHORT;
+    stage_server(sim)->room.own = MAILRAFT_ROOM_SHORT;
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 1);
     cr_assert_eq(stage_expect(sim, 2, RESPONSE_APPEND_ENTRIES).room, MAILRAFT_ROOM_SHORT);
     stage_close(sim);
@@ -65,8 +65,8 @@ Test(room, is_a_reason_to_hand_over_if_a_follower_has_more)
 {
     struct sim *sim = stage_open(3);
     stage_leader(sim);
-    stage_server(sim)->room = MAILRAFT_ROOM_SHORT;
-    stage_server(sim)->room_since_us = stage_server(sim)->now_us;
+    stage_server(sim)->room.own = MAILRAFT_ROOM_SHORT;
+    stage_server(sim)->room.own_since_us = stage_server(sim)->now_us;
     peer_has(sim, 2, MAILRAFT_ROOM_SHORT);
     peer_has(sim, 3, MAILRAFT_ROOM_ENOUGH);
     cr_assert_not(sim_log_has(sim, 1, "Handing over"), "it answers a question from before");

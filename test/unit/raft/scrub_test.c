@@ -198,7 +198,7 @@ Test(scrub, lets_a_follower_with_wrong_data_ask_for_a_snapshot)
     stage_follower(sim);
     leader_lists(sim, 1, 3);
     state.is_damaged = true;
-    for (int i = 0; !stage_server(sim)->parted; i++) {
+    for (int i = 0; !stage_server(sim)->digests.parted; i++) {
         cr_assert_lt(i, 100);
         leader_commits(sim, 1);
         sim_run_us(sim, 20 * US);

@@ -128,7 +128,7 @@ Test(tags, a_node_with_wrong_data_gives_no_answer_of_its_own)
 {
     struct tag tag;
     struct sim *sim = open_waiting(&tag);
-    stage_server(sim)->parted = true;
+    stage_server(sim)->digests.parted = true;
     commit_command(sim, "add 5", tag);
     cr_assert_str_eq(stage_reply(sim), "");
     commit_time(sim, 2);

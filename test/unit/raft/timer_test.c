@@ -102,9 +102,9 @@ Test(timer, ends_early_if_the_leader_closes_its_connection)
 Test(timer, bounds_the_early_wait_by_the_minimum_timeout)
 {
     struct sim *sim = follower_with(true);
-    stage_server(sim)->ballot_sync_us = 3600 * 1000 * (int64_t)US; /* the last sync took an hour */
+    stage_server(sim)->saving.sync_us = 3600 * 1000 * (int64_t)US; /* the last sync took an hour */
     sim_disconnect_peer(sim, 1, 2, 77, 1);
-    cr_assert_eq(stage_server(sim)->hint_span_us, 150 * US);
+    cr_assert_eq(stage_server(sim)->hint.span_us, 150 * US);
     stage_close(sim);
 }
 
@@ -116,11 +116,11 @@ Test(timer, goes_on_if_the_closed_connection_is_not_the_leaders_present_one)
     sim_disconnect_peer(sim, 1, 2, 77, 1); /* number 2 has replaced it */
     sim_disconnect_peer(sim, 1, 2, 66, 9); /* of an earlier process of the leader */
     sim_disconnect_peer(sim, 1, 3, 55, 1); /* 3 does not lead */
-    cr_assert_eq(stage_server(sim)->hint_span_us, 0);
-    cr_assert_not(stage_server(sim)->leader_silent);
+    cr_assert_eq(stage_server(sim)->hint.span_us, 0);
+    cr_assert_not(stage_server(sim)->hint.leader_silent);
     cr_assert_gt(wait_us(sim), 100 * US);
     sim_disconnect_peer(sim, 1, 2, 77, 2);
-    cr_assert(stage_server(sim)->leader_silent);
+    cr_assert(stage_server(sim)->hint.leader_silent);
     stage_close(sim);
 }
 
@@ -130,7 +130,7 @@ Test(timer, goes_on_without_fast_failover)
     int64_t deadline_us = stage_server(sim)->election_deadline_us;
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     cr_assert_eq(stage_server(sim)->election_deadline_us, deadline_us);
-    cr_assert_not(stage_server(sim)->leader_silent);
+    cr_assert_not(stage_server(sim)->hint.leader_silent);
     stage_close(sim);
 }
 
@@ -139,9 +139,9 @@ Test(timer, starts_again_if_the_leader_speaks_after_all)
     struct sim *sim = follower_with(true);
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     sim_connect_peer(sim, 1, 2, 77, 2);
-    cr_assert(stage_server(sim)->leader_silent, "a new connection alone does not prove that the leader lives");
+    cr_assert(stage_server(sim)->hint.leader_silent, "a new connection alone does not prove that the leader lives");
     hear_leader(sim, 2);
-    cr_assert_not(stage_server(sim)->leader_silent);
+    cr_assert_not(stage_server(sim)->hint.leader_silent);
     cr_assert_geq(wait_us(sim), 150 * US);
     sim_run_us(sim, 100 * US);
     cr_assert_eq(stage_server(sim)->role, FOLLOWER);
@@ -156,7 +156,7 @@ Test(timer, doubles_the_early_wait_with_each_lost_round)
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     int64_t spans_us[] = {4 * US, 8 * US, 16 * US, 32 * US, 64 * US, 128 * US, 0};
     for (size_t i = 0; i < sizeof spans_us / sizeof *spans_us; i++) {
-        cr_assert_eq(stage_server(sim)->hint_span_us, spans_us[i]);
+        cr_assert_eq(stage_server(sim)->hint.span_us, spans_us[i]);
         int failed = stage_server(sim)->campaign.rounds_failed;
         for (int ms = 0; ms < 600 && stage_server(sim)->campaign.rounds_failed == failed; ms++)
             sim_run_us(sim, US);
@@ -176,7 +176,7 @@ static void refuse_pre_vote(struct sim *sim, raft_id from, enum refusal refusal)
 Test(timer, ends_a_round_early_that_cannot_be_won_any_more)
 {
     struct sim *sim = follower_of_five();
-    stage_server(sim)->ballot_sync_us = 20 * US;
+    stage_server(sim)->saving.sync_us = 20 * US;
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     sim_run_us(sim, wait_us(sim));
     int64_t before_us = stage_server(sim)->election_deadline_us;
@@ -184,7 +184,7 @@ Test(timer, ends_a_round_early_that_cannot_be_won_any_more)
     cr_assert_eq(stage_server(sim)->election_deadline_us, before_us, "with 4 and 5 it would still be a majority");
     refuse_pre_vote(sim, 4, REFUSAL_LOG_BEHIND);
     cr_assert_neq(stage_server(sim)->election_deadline_us, before_us, "it does not wait for the dead leader's answer");
-    cr_assert_leq(wait_us(sim), 2 * stage_server(sim)->hint_span_us);
+    cr_assert_leq(wait_us(sim), 2 * stage_server(sim)->hint.span_us);
     before_us = stage_server(sim)->election_deadline_us;
     refuse_pre_vote(sim, 5, REFUSAL_LOG_BEHIND);
     cr_assert_eq(stage_server(sim)->election_deadline_us, before_us, "the round was lost already");
@@ -223,7 +223,7 @@ Test(timer, starts_a_whole_timeout_after_a_false_alarm)
     struct sim *sim = follower_with(true);
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     sim_run_us(sim, 4 * US);
-    cr_assert_eq(stage_server(sim)->phase, PRE_VOTING);
+    cr_assert_eq(stage_server(sim)->campaign.phase, PRE_VOTING);
     sim_forget_sent(sim, 1);
     refuse_pre_vote(sim, 3, REFUSAL_LEADER_LIVES);
     cr_assert_geq(wait_us(sim), 150 * US, "the next wait is an ordinary timeout");
@@ -258,15 +258,15 @@ Test(timer, believes_the_leader_at_once_and_others_only_if_the_round_is_lost)
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     sim_run_us(sim, 4 * US);
     refuse_pre_vote(sim, 3, REFUSAL_LEADING); /* 3 says that it leads */
-    cr_assert_eq(stage_server(sim)->hint_span_us, 0);
+    cr_assert_eq(stage_server(sim)->hint.span_us, 0);
     stage_close(sim);
 
     sim = follower_of_five();
     sim_disconnect_peer(sim, 1, 2, 77, 1);
     sim_run_us(sim, 4 * US);
     refuse_pre_vote(sim, 3, REFUSAL_LEADER_LIVES);
-    cr_assert_gt(stage_server(sim)->hint_span_us, 0, "with 4 and 5 it would still be a majority");
+    cr_assert_gt(stage_server(sim)->hint.span_us, 0, "with 4 and 5 it would still be a majority");
     refuse_pre_vote(sim, 4, REFUSAL_LEADER_LIVES);
-    cr_assert_eq(stage_server(sim)->hint_span_us, 0);
+    cr_assert_eq(stage_server(sim)->hint.span_us, 0);
     stage_close(sim);
 }

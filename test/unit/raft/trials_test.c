@@ -361,7 +361,7 @@ Test(trials, are_repeated_without_a_command_whose_answer_is_larger_than_the_effe
 Test(trials, need_not_log_the_answer_for_a_client_of_the_leader)
 {
     struct sim *sim = open_leader();
-    stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
+    stage_server(sim)->room.clients = MAILRAFT_ROOM_SHORT;
     stage_ask_command(sim, 1, "*i");
     stage_acknowledge(sim, 2, 1, 2);
     cr_assert_eq(strncmp(stage_reply(sim), "1 APPLIED 2 2...", 16), 0);
@@ -371,11 +371,11 @@ Test(trials, need_not_log_the_answer_for_a_client_of_the_leader)
 Test(trials, log_only_small_answers_while_the_disks_are_short_of_room)
 {
     struct sim *sim = open_leader();
-    stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
+    stage_server(sim)->room.clients = MAILRAFT_ROOM_SHORT;
     forward(sim, 3, 1, REQUEST_TAGGED, 7, "*i");
     cr_assert_str_eq(stage_log(sim), "1");
     cr_assert_str_eq(answered_to(sim, 3), "T1 7 UNLOGGABLE 0 ");
-    stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
+    stage_server(sim)->room.clients = MAILRAFT_ROOM_SHORT;
     forward(sim, 3, 1, REQUEST_TAGGED, 8, "*h");
     cr_assert_str_eq(logged_answers(sim), "8:129");
     stage_close(sim);

@@ -264,7 +264,7 @@ static bool asks_for_pre_votes(struct sim *sim, void *context)
 {
     const struct server *server = sim_server(sim, *(raft_id *)context);
 
-    return server->role == CANDIDATE && server->phase == PRE_VOTING;
+    return server->role == CANDIDATE && server->campaign.phase == PRE_VOTING;
 }
 
 /* Sends the leader's answer to a pre-vote: it grants the request of a follower that the others do not hear. */
@@ -283,7 +283,7 @@ static void grant_pre_vote(struct sim *sim, bool behind)
         sim_run_us(sim, 10000);
     }
     cr_assert(sim_run_until(sim, SECOND, asks_for_pre_votes, &id));
-    answer.round = sim_server(sim, id)->campaign_round;
+    answer.round = sim_server(sim, id)->campaign.round;
     mailbox_send(leader->mailbox, id, CHANNEL_URGENT, &answer, NULL);
 }
 
