@@ -7,7 +7,7 @@
 #define MAILRAFTD_CONFIG_H
 
 #include "config/node_config.h"
-#include "mailraftd/redis_dir.h"
+#include "mailraftd/lone/redis_dir.h"
 #include "mailraftd/service.h"
 
 #define CONFIG_CLIENT_MS_MAX 3600000

@@ -2,9 +2,9 @@
 #ifndef MAILRAFTD_OPTIONS_H
 #define MAILRAFTD_OPTIONS_H
 
-#include "mailraftd/backup.h"
-#include "mailraftd/redis_conf.h"
-#include "mailraftd/rewind.h"
+#include "mailraftd/backups/backup.h"
+#include "mailraftd/lone/redis_conf.h"
+#include "mailraftd/backups/rewind.h"
 
 extern const char OPTIONS_USAGE[]; /* what --help prints */
 

@@ -6,7 +6,7 @@
 
 #include "base/thread.h"
 #include "mailraftd/credentials.h"
-#include "mailraftd/daemon.h"
+#include "mailraftd/lone/daemon.h"
 #include "mailraftd/supervisor.h"
 
 #define READY_POLL_US 5000 /* how often the start of a lone node is looked at */

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "data/keyspace.h"
-#include "mailraftd/draft.h"
+#include "mailraftd/backups/draft.h"
 #include "move/compare.h"
 #include "move/fetch.h"
 #include "move/report.h"

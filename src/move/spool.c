@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "mailraftd/inlet.h"
+#include "mailraftd/backups/inlet.h"
 #include "move/report.h"
 #include "rdb/rdb_reader.h"
 

@@ -22,7 +22,8 @@ struct spool {
 
 bool spool_create(struct spool *spool, const char *name, struct mailraft_error *err);
 
-/* Opens a file of any format. A pipe or a packed file (mailraftd/inlet.h) is copied. Close it even after an error. */
+/* Opens a file of any format. A pipe or a packed file (mailraftd/backups/inlet.h) is copied. Close it even after an
+ * error. */
 bool spool_open(struct spool *spool, const char *path, struct mailraft_error *err);
 void spool_close(struct spool *spool);
 

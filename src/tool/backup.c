@@ -1,10 +1,10 @@
-/* backup.c - mailraft backup: fetches a backup (mailraftd/backup.h) from the first node that can make one. */
+/* backup.c - mailraft backup: fetches a backup (mailraftd/backups/backup.h) from the first node that can make one. */
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "mailraftd/backup.h"
+#include "mailraftd/backups/backup.h"
 #include "move/report.h"
 #include "tool/contact.h"
 

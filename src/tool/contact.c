@@ -260,7 +260,7 @@ static bool find_tls(struct tool *tool, struct contact *contact)
            error_raise(&tool->err, &CONFIG_ERROR, "a client certificate needs --tls-ca, or a URL with rediss://");
 }
 
-/* Finds the setting of the default user's password: that of the config, or that of a lone node (mailraftd/lone.h). The
+/* Finds the setting of the default user's password: that of the config, or that of a lone node (mailraftd/lone/). The
  * lone node's variables are only for the default address. Otherwise its password would reach a foreign server. */
 static bool find_setting(struct tool *tool, struct config_secret *setting)
 {

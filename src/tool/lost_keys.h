@@ -1,6 +1,6 @@
 /* lost_keys.h - the keys that a flush has removed, what has become of each since, and their way back.
  *
- * Order:     the caller replays the history (mailraftd/rewind.h), and calls
+ * Order:     the caller replays the history (mailraftd/backups/rewind.h), and calls
  *            1. lost_keys_note() with the state before the flush,
  *            2. lost_keys_see() with the news of each later entry,
  *            3. lost_keys_compare() with the present state, after which each key has its fate,
@@ -14,7 +14,7 @@
 
 #include "client/remote.h"
 #include "data/keyspace.h"
-#include "mailraftd/rewind.h"
+#include "mailraftd/backups/rewind.h"
 #include "move/names.h"
 #include "move/plan.h"
 

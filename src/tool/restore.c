@@ -1,16 +1,16 @@
-/* restore.c - mailraft restore: makes the data folder of a node from a backup (mailraftd/new_cluster.h). */
+/* restore.c - mailraft restore: makes the data folder of a node from a backup (mailraftd/backups/new_cluster.h). */
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/memory.h"
 #include "config/address.h"
-#include "mailraftd/inlet.h"
-#include "mailraftd/lone.h"
+#include "mailraftd/backups/inlet.h"
+#include "mailraftd/lone/lone.h"
 #include "mailraftd/memory_limit.h"
-#include "mailraftd/new_cluster.h"
+#include "mailraftd/backups/new_cluster.h"
 #include "mailraftd/owner.h"
-#include "mailraftd/rewind.h"
+#include "mailraftd/backups/rewind.h"
 #include "move/report.h"
 #include "resp/text.h"
 #include "tool/contact.h"

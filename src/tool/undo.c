@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "mailraftd/redis_dir.h"
+#include "mailraftd/lone/redis_dir.h"
 #include "move/capacity.h"
 #include "move/report.h"
 #include "store/news.h"

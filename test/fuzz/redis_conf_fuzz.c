@@ -9,7 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "mailraftd/redis_conf.h"
+#include "mailraftd/lone/redis_conf.h"
 
 #define NAME "fuzz.conf"
 

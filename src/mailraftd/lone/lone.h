@@ -11,8 +11,8 @@
 #define MAILRAFTD_LONE_H
 
 #include "mailraftd/config.h"
-#include "mailraftd/daemon.h"
-#include "mailraftd/redis_conf.h"
+#include "mailraftd/lone/daemon.h"
+#include "mailraftd/lone/redis_conf.h"
 
 struct lone { /* what the directives say beside the config */
     struct daemon_settings daemon;

@@ -10,7 +10,7 @@
 #define MAILRAFTD_REDIS_CONF_H
 
 #include "base/disk.h"
-#include "mailraftd/directives.h"
+#include "mailraftd/lone/directives.h"
 
 #define REDIS_CONF_NAME_MAX 64 /* bytes of a directive's name, with the final zero */
 

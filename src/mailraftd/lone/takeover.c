@@ -1,4 +1,4 @@
-#include "mailraftd/takeover.h"
+#include "mailraftd/lone/takeover.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,9 +19,9 @@
 
 #include "base/clock.h"
 #include "mailraftd/credentials.h"
-#include "mailraftd/daemon.h"
-#include "mailraftd/ports.h"
-#include "mailraftd/redis_dir.h"
+#include "mailraftd/lone/daemon.h"
+#include "mailraftd/lone/ports.h"
+#include "mailraftd/lone/redis_dir.h"
 #include "mailraftd/signals.h"
 #include "mailraftd/supervisor.h"
 

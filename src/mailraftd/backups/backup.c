@@ -1,4 +1,4 @@
-#include "mailraftd/backup.h"
+#include "mailraftd/backups/backup.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "mailraftd/draft.h"
+#include "mailraftd/backups/draft.h"
 #include "config/secret_file.h"
 #include "storage/snapshot.h"
 

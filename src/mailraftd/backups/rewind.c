@@ -1,4 +1,4 @@
-#include "mailraftd/rewind.h"
+#include "mailraftd/backups/rewind.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include "base/memory.h"
 #include "mailraftd/config.h"
 #include "config/config_path.h"
-#include "mailraftd/draft.h"
+#include "mailraftd/backups/draft.h"
 #include "raft/members/rebuild.h"
 #include "resp/number.h"
 #include "storage/archive_reader.h"

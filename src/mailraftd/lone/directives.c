@@ -1,4 +1,4 @@
-#include "mailraftd/directives.h"
+#include "mailraftd/lone/directives.h"
 
 #include <string.h>
 #include <strings.h>

@@ -1,4 +1,4 @@
-#include "mailraftd/verify.h"
+#include "mailraftd/backups/verify.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -10,7 +10,7 @@
 #include "base/memory.h"
 #include "data/keyspace.h"
 #include "mailraftd/config.h"
-#include "mailraftd/inlet.h"
+#include "mailraftd/backups/inlet.h"
 #include "raft/members/refound.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"

@@ -1,4 +1,4 @@
-#include "mailraftd/draft.h"
+#include "mailraftd/backups/draft.h"
 
 #include <errno.h>
 #include <fcntl.h>

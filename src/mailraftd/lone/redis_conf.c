@@ -1,4 +1,4 @@
-#include "mailraftd/redis_conf.h"
+#include "mailraftd/lone/redis_conf.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "mailraftd/new_cluster.h"
+#include "mailraftd/backups/new_cluster.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
-#include "mailraftd/verify.h"
+#include "mailraftd/backups/verify.h"
 
 static void print_old_data(const char *path, const struct refound_report *report)
 {

@@ -1,4 +1,4 @@
-#include "mailraftd/lone.h"
+#include "mailraftd/lone/lone.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -17,7 +17,7 @@
 #include "config/address.h"
 #include "data/keyspace.h"
 #include "mailraftd/credentials.h"
-#include "mailraftd/ports.h"
+#include "mailraftd/lone/ports.h"
 #include "mailraftd/supervisor.h"
 #include "mailraftd/words.h"
 

@@ -1,4 +1,4 @@
-#include "mailraftd/ports.h"
+#include "mailraftd/lone/ports.h"
 
 #include <errno.h>
 #include <unistd.h>

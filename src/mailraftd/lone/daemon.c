@@ -1,4 +1,4 @@
-#include "mailraftd/daemon.h"
+#include "mailraftd/lone/daemon.h"
 
 #include <errno.h>
 #include <fcntl.h>

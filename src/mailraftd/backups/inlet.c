@@ -1,4 +1,4 @@
-#include "mailraftd/inlet.h"
+#include "mailraftd/backups/inlet.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "mailraftd/redis_dir.h"
+#include "mailraftd/lone/redis_dir.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "mailraftd/directives.h"
+#include "mailraftd/lone/directives.h"
 
 #define MANIFEST  ".manifest"
 #define OWNER     ".owner"
