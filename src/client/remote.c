@@ -152,9 +152,11 @@ static struct answer take_head(struct remote *remote)
     return remote->failed ? NO_ANSWER : answer;
 }
 
-/* Replaces the text of a first line by the bytes of the bulk that follows it, if there is one. */
+/* Replaces the digits of a first line by the bytes of the bulk that follows it, or by nothing. */
 static struct answer take_body(struct remote *remote, struct answer answer)
 {
+    if (answer.type == '+' || answer.type == '-')
+        return answer;
     answer.text.size = 0;
     if (answer.type == '$' && answer.number >= 0) {
         answer.text = (struct text){remote_peek(remote, (size_t)answer.number + 2).bytes, (size_t)answer.number};
@@ -165,8 +167,48 @@ static struct answer take_body(struct remote *remote, struct answer answer)
 
 struct answer remote_take(struct remote *remote)
 {
-    struct answer head = take_head(remote);
-    return head.type == '+' || head.type == '-' ? head : take_body(remote, head);
+    return take_body(remote, take_head(remote));
+}
+
+static void keep(struct remote *remote, struct answer answer)
+{
+    mailraft_buffer_put(&remote->whole, &answer, sizeof answer);
+    mailraft_buffer_put(&remote->whole_texts, answer.text.bytes, answer.text.size);
+    mailraft_buffer_put(&remote->whole_texts, "", 1);
+}
+
+/* Takes all that follows a first line. The texts are copied, because each read may move the bytes before it. */
+static struct answer take_rest(struct remote *remote, struct answer head)
+{
+    buffer_clear(&remote->whole);
+    buffer_clear(&remote->whole_texts);
+    keep(remote, take_body(remote, head));
+    for (int64_t left = head.type == '*' ? head.number : 0; left > 0 && !remote->failed; left--) {
+        struct answer element = remote_take(remote);
+        if (element.type == '*')
+            refuse_protocol(remote);
+        keep(remote, element);
+    }
+    struct answer *all = (void *)remote->whole.bytes;
+    for (size_t i = 0, at = 0; i < remote->whole.size / sizeof *all; at += all[i++].text.size + 1)
+        all[i].text.bytes = remote->whole_texts.bytes + at;
+    all->elements = all + 1;
+    return remote->failed ? NO_ANSWER : *all;
+}
+
+struct answer remote_take_whole(struct remote *remote)
+{
+    return take_rest(remote, take_head(remote));
+}
+
+const char *answer_string(struct answer answer)
+{
+    return answer.text.size > 0 ? (const char *)answer.text.bytes : "";
+}
+
+bool answer_is_error(struct answer answer, const char *beginning)
+{
+    return answer.type == '-' && text_begins(answer.text, beginning);
 }
 
 static struct answer refuse_reply(struct remote *remote, const char *reason)
@@ -182,11 +224,9 @@ struct answer remote_ask(struct remote *remote, const char *const *words)
     if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$", first.bytes[0]) == NULL)
         return refuse_reply(remote, "is not a port for clients of mailraft");
     struct answer head = take_head(remote);
-    if (head.type != '$')
-        return head;
-    if ((uint64_t)head.number > SNAPSHOT_PART_BYTES)
+    if (head.type == '$' && (uint64_t)head.number > SNAPSHOT_PART_BYTES)
         return refuse_reply(remote, "has sent a reply that is too long");
-    return take_body(remote, head);
+    return take_rest(remote, head);
 }
 
 void remote_refuse(struct remote *remote, const char *about, struct text error)
@@ -341,6 +381,8 @@ void remote_close(struct remote *remote)
     remote->transport = NULL;
     buffer_fini(&remote->out);
     buffer_fini(&remote->in);
+    buffer_fini(&remote->whole);
+    buffer_fini(&remote->whole_texts);
 }
 
 /* ---- Several connections ---- */

@@ -15,18 +15,24 @@ struct remote {
     char name[ADDRESS_TEXT_MAX];
     struct mailraft_buffer out; /* requests that remote_flush() will send */
     struct mailraft_buffer in;
-    size_t at;      /* the bytes of `in` before this are used */
-    uint64_t taken; /* all bytes that were used since the login */
+    size_t at;                                 /* the bytes of `in` before this are used */
+    struct mailraft_buffer whole, whole_texts; /* the last whole reply: its struct answer, and their texts */
+    uint64_t taken;                            /* all bytes that were used since the login */
     struct mailraft_error *err;
     bool failed;
 };
 
-/* A reply. The elements of an array follow as replies of their own. */
+/* A reply. It is valid until the next call for its remote. The elements of an array follow as replies of their own,
+ * unless the reply was taken *whole*. Then it has them, and each text is followed by a zero. */
 struct answer {
-    char type;        /* as in RESP; 0 after an error */
-    int64_t number;   /* of an integer; the size of an array or a bulk, which is -1 for a null */
-    struct text text; /* of a bulk, a status or an error; valid until the next call for this remote */
+    char type;                     /* as in RESP; 0 after an error */
+    int64_t number;                /* of an integer; the size of an array or a bulk, which is -1 for a null */
+    struct text text;              /* of a bulk, a status or an error */
+    const struct answer *elements; /* of a whole array */
 };
+
+const char *answer_string(struct answer answer); /* the text of a whole reply; empty if it has none */
+bool answer_is_error(struct answer answer, const char *beginning);
 
 /* The elements of an array of bulks. It begins as zeros. */
 struct words {
@@ -51,6 +57,7 @@ void remote_flush(struct remote *remote);
 
 /* All of these first send what is in `out`. */
 struct answer remote_take(struct remote *remote);
+struct answer remote_take_whole(struct remote *remote);       /* an array within an array fails the remote */
 struct answer remote_expect(struct remote *remote);           /* a reply that is an error fails the remote */
 struct text remote_take_line(struct remote *remote);          /* without its end; passes over empty ones */
 struct text remote_peek(struct remote *remote, size_t least); /* returns all bytes that have come, but at least these */
@@ -62,8 +69,8 @@ bool remote_has_input(struct remote *remote, int wait_ms);
 void remote_try_flush(struct remote *remote);
 void remote_gather(struct remote *remote, size_t bytes_max, int wait_ms);
 
-/* Sends a command, whose words end with NULL, and takes its reply. The reply must be a status, an error, an integer, or
- * a bulk of at most SNAPSHOT_PART_BYTES. Otherwise the remote fails with PROTOCOL_ERROR. An integer has a text, too. */
+/* Sends a command, whose words end with NULL, and takes its whole reply. The server may be any program, so the reply must
+ * be a status, an error, an integer, or a bulk of at most SNAPSHOT_PART_BYTES. Otherwise it is a PROTOCOL_ERROR. */
 struct answer remote_ask(struct remote *remote, const char *const *words);
 
 void remote_take_words(struct remote *remote, struct words *words); /* after an error, there are none */

@@ -170,12 +170,6 @@ static bool take_options(struct session *session, const struct text *options, si
     return true;
 }
 
-static void put_fact(struct mailraft_buffer *reply, const char *name, const char *value)
-{
-    reply_put_text(reply, name);
-    reply_put_text(reply, value);
-}
-
 static void put_number(struct mailraft_buffer *reply, const char *name, int64_t value)
 {
     reply_put_text(reply, name);
@@ -200,12 +194,12 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     if (count > 1)
         session->protocol = arguments[1].bytes[0] - '0';
     reply_put_map(reply, 7, session_is_resp3(session));
-    put_fact(reply, "server", "redis");
-    put_fact(reply, "version", REDIS_VERSION);
+    reply_put_pair(reply, "server", "redis");
+    reply_put_pair(reply, "version", REDIS_VERSION);
     put_number(reply, "proto", session->protocol);
     put_number(reply, "id", (int64_t)session->id);
-    put_fact(reply, "mode", session->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone");
-    put_fact(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
+    reply_put_pair(reply, "mode", session->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone");
+    reply_put_pair(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");
     reply_put_array(reply, 0);
 }

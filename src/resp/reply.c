@@ -102,6 +102,12 @@ void reply_put_text(struct mailraft_buffer *out, const char *text)
     reply_put_bulk(out, text, strlen(text));
 }
 
+void reply_put_pair(struct mailraft_buffer *out, const char *name, const char *value)
+{
+    reply_put_text(out, name);
+    reply_put_text(out, value);
+}
+
 void reply_put_null(struct mailraft_buffer *out, bool resp3)
 {
     put_string(out, resp3 ? "_\r\n" : "$-1\r\n");

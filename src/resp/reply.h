@@ -15,8 +15,9 @@ void reply_put_error(struct mailraft_buffer *out, const char *format, ...) __att
 
 void reply_put_integer(struct mailraft_buffer *out, int64_t number); /* :number */
 
-void reply_put_bulk(struct mailraft_buffer *out, const void *bytes, size_t size); /* $size, then any bytes */
-void reply_put_text(struct mailraft_buffer *out, const char *text);               /* a bulk string */
+void reply_put_bulk(struct mailraft_buffer *out, const void *bytes, size_t size);      /* $size, then any bytes */
+void reply_put_text(struct mailraft_buffer *out, const char *text);                    /* a bulk string */
+void reply_put_pair(struct mailraft_buffer *out, const char *name, const char *value); /* two of them */
 void reply_begin_bulk(struct mailraft_buffer *out, size_t size); /* the caller appends the bytes, ... */
 void reply_end_bulk(struct mailraft_buffer *out);                /* ... and then calls this */
 

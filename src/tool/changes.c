@@ -167,19 +167,19 @@ static enum upshot judge_refusal(struct tool *tool, struct change *change, const
     return REFUSED;
 }
 
-static enum upshot judge_reply(struct tool *tool, struct change *change, const struct client_reply *reply)
+static enum upshot judge_reply(struct tool *tool, struct change *change, struct answer reply)
 {
-    const char *text = (const char *)reply->bytes.bytes + (reply_is_error(reply, "ERR ") ? 4 : 0);
-    if (reply->type != '-')
+    const char *text = answer_string(reply) + (answer_is_error(reply, "ERR ") ? 4 : 0);
+    if (reply.type != '-')
         return DONE;
     if (strstr(text, " is not connected to leader ") != NULL) {
         error_raise(&tool->err, &SERVER_ERROR, "%s", text);
         return AGAIN;
     }
-    if (!reply_is_error(reply, "UNCERTAIN") && !reply_is_error(reply, "CLUSTERDOWN") &&
-        !reply_is_error(reply, NO_MEMBER))
+    if (!answer_is_error(reply, "UNCERTAIN") && !answer_is_error(reply, "CLUSTERDOWN") &&
+        !answer_is_error(reply, NO_MEMBER))
         return judge_refusal(tool, change, text);
-    change->may_have_begun |= reply_is_error(reply, "UNCERTAIN");
+    change->may_have_begun |= answer_is_error(reply, "UNCERTAIN");
     error_raise(&tool->err, &NETWORK_ERROR, "%s says: %s", tool->contact->remote.name, text);
     contact_move_on(tool);
     return AGAIN;
@@ -218,7 +218,7 @@ static enum upshot attempt(struct tool *tool, struct change *change)
     if (is_done)
         return DONE;
     send_command(&tool->contact->remote, change);
-    const struct client_reply *reply = NULL;
+    struct answer reply = {.type = 0};
     if (await_answer(tool, change)) {
         reply = contact_take(tool);
     } else {
@@ -226,8 +226,8 @@ static enum upshot attempt(struct tool *tool, struct change *change)
                     tool->contact->remote.name);
         contact_move_on(tool);
     }
-    change->may_have_begun |= reply == NULL;
-    return reply != NULL ? judge_reply(tool, change, reply) : AGAIN;
+    change->may_have_begun |= reply.type == 0;
+    return reply.type != 0 ? judge_reply(tool, change, reply) : AGAIN;
 }
 
 /* ---- The whole ---- */

@@ -1,7 +1,6 @@
 #include "tool/contact.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -381,7 +380,6 @@ void contact_free(struct contact *contact)
     if (contact == NULL)
         return;
     remote_close(&contact->remote);
-    buffer_fini(&contact->reply.bytes);
     memory_free(contact->config);
     memory_free(contact);
 }
@@ -515,77 +513,41 @@ struct remote *contact_connect(struct tool *tool)
 
 /* ---- Asking ---- */
 
-static void put_answer(struct mailraft_buffer *bytes, struct answer answer)
+struct answer contact_take(struct tool *tool)
 {
-    if (answer.type == ':')
-        buffer_print(bytes, "%" PRId64, answer.number);
-    else
-        mailraft_buffer_put(bytes, answer.text.bytes, answer.text.size);
+    struct answer reply = remote_take_whole(&tool->contact->remote);
+    if (reply.type == 0)
+        contact_move_on(tool);
+    return reply;
 }
 
-static void take_reply(struct remote *remote, struct client_reply *reply)
-{
-    struct answer head = remote_take(remote);
-    buffer_clear(&reply->bytes);
-    reply->type = head.type;
-    if ((head.type == '$' || head.type == '*') && head.number < 0)
-        reply->type = '_';
-    put_answer(&reply->bytes, head);
-    for (int64_t left = head.type == '*' ? head.number : 0; left > 0 && !remote->failed; left--) {
-        struct answer element = remote_take(remote);
-        if (element.type == '*') {
-            left += element.number > 0 && element.number < INT64_MAX - left ? element.number : 0;
-            continue;
-        }
-        put_answer(&reply->bytes, element);
-        mailraft_buffer_put(&reply->bytes, "\n", 1);
-    }
-    mailraft_buffer_put(&reply->bytes, "", 1);
-    reply->bytes.size--;
-}
-
-const struct client_reply *contact_take(struct tool *tool)
-{
-    struct contact *contact = tool->contact;
-    take_reply(&contact->remote, &contact->reply);
-    if (!contact->remote.failed)
-        return &contact->reply;
-    contact_move_on(tool);
-    return NULL;
-}
-
-const struct client_reply *contact_ask(struct tool *tool, const char *const *words)
+struct answer contact_ask(struct tool *tool, const char *const *words)
 {
     struct remote *remote = contact_connect(tool);
     if (remote == NULL)
-        return NULL;
+        return (struct answer){.type = 0};
     remote_put_words(remote, words);
     return contact_take(tool);
 }
 
-const char *contact_query(struct tool *tool, const char *const *words)
+struct answer contact_query(struct tool *tool, const char *const *words)
 {
     /* One attempt more than there are nodes, because the first may find a connection that has ended long ago. */
     for (int tried = 0; contact_connect(tool) != NULL; tried++) {
-        const struct client_reply *reply = contact_ask(tool, words);
-        if (reply != NULL && reply->type != '-')
-            return (const char *)reply->bytes.bytes;
-        if (reply != NULL) {
-            remote_refuse(&tool->contact->remote, words[0], (struct text){reply->bytes.bytes, reply->bytes.size});
-            tool->contact->remote.failed = false;
-            if (reply_is_error(reply, NO_MEMBER))
-                error_raise(&tool->err, &NETWORK_ERROR, "%s is not a member, and no member answers",
-                            tool->contact->remote.name);
+        struct remote *remote = &tool->contact->remote;
+        struct answer reply = contact_ask(tool, words);
+        if (reply.type != 0 && reply.type != '-')
+            return reply;
+        if (reply.type == '-') {
+            remote_refuse(remote, words[0], reply.text);
+            remote->failed = false;
         }
+        if (answer_is_error(reply, NO_MEMBER))
+            error_raise(&tool->err, &NETWORK_ERROR, "%s is not a member, and no member answers", remote->name);
         if (!error_is(&tool->err, &NETWORK_ERROR) || tried >= tool->contact->address_count)
             break;
-        if (reply != NULL)
+        if (reply.type == '-')
             contact_move_on(tool);
     }
-    return NULL;
-}
-
-bool reply_is_error(const struct client_reply *reply, const char *beginning)
-{
-    return reply->type == '-' && strncmp((const char *)reply->bytes.bytes, beginning, strlen(beginning)) == 0;
+    return (struct answer){.type = 0};
 }

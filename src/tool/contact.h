@@ -9,7 +9,6 @@
 #ifndef TOOL_CONTACT_H
 #define TOOL_CONTACT_H
 
-#include "client/client.h"
 #include "client/remote.h"
 #include "client/url.h"
 #include "mailraftd/config.h"
@@ -42,7 +41,6 @@ struct contact {
     const char *cluster_name; /* that a node must have; NULL: any, because the user has named its address */
     uint64_t connection_count;
     struct mailraft_error own_refusal; /* why the config's own node has turned us away; no class: it has not */
-    struct client_reply reply;         /* the last one */
 
     /* The settings point into these. */
     struct url url;
@@ -73,19 +71,15 @@ void contact_learn(struct tool *tool, raft_id id, const struct address *address)
 /* Stops trying former members and their former addresses. roster: as in roster.h, from a node that has a leader. */
 void contact_forget(struct tool *tool, const struct json_object *roster);
 
-/* Sends a command once, whose words end with NULL. Returns the reply, which is valid until the next one. An array has
- * the type '*', and a line for each text or number in it. A null has the type '_'. Returns NULL if the connection
- * fails, and moves on then. The command may have been executed in that case. */
-const struct client_reply *contact_ask(struct tool *tool, const char *const *words);
+/* Sends a command once, whose words end with NULL, and returns its whole reply (client/remote.h). If the connection
+ * fails, moves on, and returns the type 0. The command may have been executed in that case. */
+struct answer contact_ask(struct tool *tool, const char *const *words);
 
 /* Takes the reply to a command that the caller has put into the connection in use, as contact_ask() does. */
-const struct client_reply *contact_take(struct tool *tool);
+struct answer contact_take(struct tool *tool);
 
 /* Sends a command that may be repeated. Asks the other nodes if a connection fails, or if a node has no leader or is no
- * member. Returns the text of the reply, as contact_ask() does. An error in the reply is raised here. */
-const char *contact_query(struct tool *tool, const char *const *words);
-
-/* Returns whether a reply is an error that begins with these words. */
-bool reply_is_error(const struct client_reply *reply, const char *beginning);
+ * member. An error in the reply is raised here. Returns the type 0 after any error. */
+struct answer contact_query(struct tool *tool, const char *const *words);
 
 #endif

@@ -58,8 +58,7 @@ static bool acl_guards_default(struct tool *tool, const struct json_object *surv
     struct mailraft_error err;
     settings.passwords[0] = NULL;
     remote_open(&remote, &settings, &err);
-    struct answer answer = remote_ask(&remote, (const char *[]){"PING", NULL});
-    bool is_refused = answer.type == '-' && text_begins(answer.text, "NOAUTH");
+    bool is_refused = answer_is_error(remote_ask(&remote, (const char *[]){"PING", NULL}), "NOAUTH");
     remote_close(&remote);
     return is_refused;
 }

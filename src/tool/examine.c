@@ -87,19 +87,19 @@ static struct json_object *piece_together(const struct json_object *roster, cons
  * node has not answered. */
 static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *reason, size_t size)
 {
-    const struct client_reply *reply = NULL;
+    struct answer reply = {.type = 0};
     struct remote *remote = &tool->contact->remote;
     remote_put_words(remote, (const char *[]){"RAFT", "SURVEY", NULL});
     if (has_leader || remote_has_input(remote, LEADERLESS_WAIT_MS))
         reply = contact_take(tool);
-    const char *text = reply != NULL ? (const char *)reply->bytes.bytes : "";
+    const char *text = answer_string(reply);
     struct json_object *survey = json_tokener_parse(text);
     if (field_at(survey, "summary") != NULL)
         return survey;
     json_object_put(survey);
-    if (reply == NULL)
+    if (reply.type == 0)
         snprintf(reason, size, "it has not answered RAFT SURVEY");
-    else if (reply_is_error(reply, "ERR unknown"))
+    else if (answer_is_error(reply, "ERR unknown"))
         snprintf(reason, size, "its version is older than 0.3");
     else
         snprintf(reason, size, "it answers RAFT SURVEY with \"%.200s\"", text);
@@ -114,10 +114,10 @@ static struct json_object *examine_one(struct tool *tool, const bool *is_examine
         return NULL;
     struct json_object *roster = roster_ask(tool);
     bool has_leader = roster_leader(roster) != 0;
-    const char *info = roster != NULL
-                           ? contact_query(tool, (const char *[]){"INFO", "raft", has_leader ? "memory" : NULL, NULL})
-                           : NULL;
-    struct json_object *partial = info != NULL ? piece_together(roster, info) : NULL;
+    struct answer info = {.type = 0};
+    if (roster != NULL)
+        info = contact_query(tool, (const char *[]){"INFO", "raft", has_leader ? "memory" : NULL, NULL});
+    struct json_object *partial = info.type != 0 ? piece_together(roster, answer_string(info)) : NULL;
     json_object_put(roster);
     if (partial == NULL || is_examined[tool->contact->current]) {
         json_object_put(partial);

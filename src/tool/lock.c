@@ -55,6 +55,7 @@ struct lock {
     bool was_answered; /* by any node, at any time */
     int64_t token;
     int64_t renewed_us; /* when the last successful renewal was sent */
+    char refusal[16];   /* how the error in reply to the last command begins; empty: it was none */
     bool lacks_info;    /* the user may not ask for the members */
 };
 
@@ -64,11 +65,6 @@ static int64_t tenths_after_renewal(const struct lock *lock, int tenths)
 }
 
 /* ---- Commands ---- */
-
-static const char *reply_text(const struct lock *lock)
-{
-    return (const char *)lock->tool->contact->reply.bytes.bytes;
-}
 
 /* Returns the members in the text of INFO raft, with the fields that roster_learn() needs. */
 static struct json_object *members_in(struct text info)
@@ -96,13 +92,13 @@ static bool learn_members(struct lock *lock, bool has_leader)
     struct tool *tool = lock->tool;
     if (lock->lacks_info)
         return true;
-    const struct client_reply *reply = contact_ask(tool, (const char *[]){"INFO", "raft", NULL});
-    if (reply == NULL)
+    struct answer info = contact_ask(tool, (const char *[]){"INFO", "raft", NULL});
+    if (info.type == 0)
         return false;
-    lock->lacks_info = reply_is_error(reply, "NOPERM");
+    lock->lacks_info = answer_is_error(info, "NOPERM");
     if (lock->lacks_info && tool->contact->address_count == 1 && !tool_flag(tool, "node"))
         tool_warn(tool, "this user may not send INFO, so the lock depends on the one known node");
-    struct json_object *roster = members_in(text_from_buffer(&reply->bytes));
+    struct json_object *roster = members_in(info.text);
     if (has_leader && item_at(roster, 0) != NULL)
         contact_forget(tool, roster);
     roster_learn(tool, roster);
@@ -119,34 +115,44 @@ static bool connect_to_member(struct lock *lock)
     return !is_new || learn_members(lock, false);
 }
 
-/* Sends a command once. Returns the type of its reply, or 0 after an error. The next command then uses a new
- * connection, so no transaction stays half open. */
-static char ask(struct lock *lock, const char *const *words)
+/* Sends a command once. Returns its reply, or the type 0 after an error. The next command then uses a new connection,
+ * so no transaction stays half open. */
+static struct answer ask(struct lock *lock, const char *const *words)
 {
-    const struct client_reply *reply = connect_to_member(lock) ? contact_ask(lock->tool, words) : NULL;
-    if (reply == NULL)
-        return 0;
-    if (reply->type != '-')
-        return reply->type;
-    remote_refuse(&lock->tool->contact->remote, words[0], (struct text){reply->bytes.bytes, reply->bytes.size});
+    struct answer reply = connect_to_member(lock) ? contact_ask(lock->tool, words) : (struct answer){.type = 0};
+    snprintf(lock->refusal, sizeof lock->refusal, "%s", reply.type == '-' ? answer_string(reply) : "");
+    if (reply.type != '-')
+        return reply;
+    remote_refuse(&lock->tool->contact->remote, words[0], reply.text);
     contact_move_on(lock->tool);
-    return 0;
+    return (struct answer){.type = 0};
+}
+
+static bool tell(struct lock *lock, const char *const *words)
+{
+    return ask(lock, words).type != 0;
+}
+
+static bool has_value(struct answer reply)
+{
+    return reply.type == '$' && reply.number >= 0;
 }
 
 static enum holder look(struct lock *lock)
 {
-    char type = ask(lock, (const char *[]){"GET", lock->name, NULL});
-    if (type != '$')
-        return type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
-    if (strcmp(reply_text(lock), lock->own) == 0)
+    struct answer name = ask(lock, (const char *[]){"GET", lock->name, NULL});
+    if (!has_value(name))
+        return name.type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
+    if (text_equals_string(name.text, lock->own))
         return HOLDER_WE;
-    if (strncmp(reply_text(lock), lock->other, sizeof lock->other - 1) == 0 && lock->other[0] != '\0')
-        return HOLDER_OTHER;
     char other[sizeof lock->other];
-    snprintf(other, sizeof other, "%s", reply_text(lock));
-    if (ask(lock, (const char *[]){"PTTL", lock->name, NULL}) == 0)
+    snprintf(other, sizeof other, "%s", answer_string(name));
+    if (lock->other[0] != '\0' && strcmp(other, lock->other) == 0)
+        return HOLDER_OTHER;
+    struct answer left = ask(lock, (const char *[]){"PTTL", lock->name, NULL});
+    if (left.type == 0)
         return HOLDER_UNKNOWN;
-    if (strcmp(reply_text(lock), "-1") != 0) {
+    if (left.number != -1) {
         strcpy(lock->other, other);
         return HOLDER_OTHER;
     }
@@ -158,7 +164,7 @@ static enum holder look(struct lock *lock)
  * the time. Otherwise the lock of another process may last longer once, but GT never cuts it short. */
 static enum holder prolong(struct lock *lock)
 {
-    if (ask(lock, (const char *[]){"PEXPIRE", lock->name, lock->ttl_ms, "GT", NULL}) == 0)
+    if (!tell(lock, (const char *[]){"PEXPIRE", lock->name, lock->ttl_ms, "GT", NULL}))
         return HOLDER_UNKNOWN;
     enum holder holder = look(lock);
     return holder == HOLDER_OTHER ? HOLDER_NONE : holder;
@@ -169,9 +175,10 @@ static enum holder renew(struct lock *lock)
     if (!connect_to_member(lock))
         return HOLDER_UNKNOWN;
     int64_t sent_us = clock_boot_us();
-    char type = ask(lock, (const char *[]){"SET", lock->name, lock->own, "IFEQ", lock->own, "PX", lock->ttl_ms, NULL});
+    const char *words[] = {"SET", lock->name, lock->own, "IFEQ", lock->own, "PX", lock->ttl_ms, NULL};
+    char type = ask(lock, words).type;
     enum holder holder = type == '+' ? HOLDER_WE : type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
-    if (holder == HOLDER_UNKNOWN && reply_is_error(&lock->tool->contact->reply, "OOM"))
+    if (text_begins(text_from(lock->refusal), "OOM"))
         holder = prolong(lock);
     if (holder == HOLDER_WE)
         lock->renewed_us = sent_us;
@@ -181,9 +188,8 @@ static enum holder renew(struct lock *lock)
 /* Returns who has held the lock until now. */
 static enum holder release(struct lock *lock)
 {
-    if (ask(lock, (const char *[]){"DELEX", lock->name, "IFEQ", lock->own, NULL}) == 0)
-        return HOLDER_UNKNOWN;
-    return strcmp(reply_text(lock), "1") == 0 ? HOLDER_WE : HOLDER_NONE;
+    struct answer count = ask(lock, (const char *[]){"DELEX", lock->name, "IFEQ", lock->own, NULL});
+    return count.type == 0 ? HOLDER_UNKNOWN : count.number == 1 ? HOLDER_WE : HOLDER_NONE;
 }
 
 /* ---- Taking the lock ---- */
@@ -199,16 +205,17 @@ static enum holder refuse_counter(struct lock *lock)
  * else but our own large numbers belongs to an application. */
 static bool read_counter(struct lock *lock, int64_t *last)
 {
-    char type = ask(lock, (const char *[]){"GET", lock->counter, NULL});
+    struct answer counter = ask(lock, (const char *[]){"GET", lock->counter, NULL});
     *last = 0;
-    if (type != '$')
-        return type != 0;
-    bool is_number = number_read(text_from_buffer(&lock->tool->contact->reply.bytes), last) && *last >= 0;
+    if (!has_value(counter))
+        return counter.type != 0;
+    bool is_number = number_read(counter.text, last) && *last >= 0;
     if (is_number && *last >= EARLY_US)
         return true;
-    if (ask(lock, (const char *[]){"PTTL", lock->counter, NULL}) == 0)
+    struct answer left = ask(lock, (const char *[]){"PTTL", lock->counter, NULL});
+    if (left.type == 0)
         return false;
-    if (!is_number || reply_text(lock)[0] != '-')
+    if (!is_number || left.number >= 0)
         return error_raise(
             &lock->tool->err, &SERVER_ERROR,
             "The key %s cannot hold the tokens of the lock, because it has other data. Choose another name",
@@ -222,12 +229,14 @@ static bool read_counter(struct lock *lock, int64_t *last)
  * growing after a flush or a restore has set the counter back. */
 static bool choose_step(struct lock *lock, char step[DIGITS_MAX])
 {
-    char *rest;
-    int64_t last;
-    if (!read_counter(lock, &last) || ask(lock, (const char *[]){"TIME", NULL}) == 0)
+    int64_t last, seconds, micros;
+    if (!read_counter(lock, &last))
         return false;
-    int64_t now_us = strtoll(reply_text(lock), &rest, 10) * US_PER_S;
-    now_us += strtoll(rest, NULL, 10);
+    struct answer time = ask(lock, (const char *[]){"TIME", NULL});
+    if (time.type != '*' || time.number != 2 || !number_read(time.elements[0].text, &seconds) ||
+        !number_read(time.elements[1].text, &micros))
+        return time.type != 0 && error_raise(&lock->tool->err, &SERVER_ERROR, "The reply to TIME is no time");
+    int64_t now_us = seconds * US_PER_S + micros;
     snprintf(step, DIGITS_MAX, "%" PRId64, last < now_us ? now_us - last : 1);
     return true;
 }
@@ -237,24 +246,23 @@ static bool choose_step(struct lock *lock, char step[DIGITS_MAX])
 static enum holder try_taking(struct lock *lock)
 {
     char step[DIGITS_MAX];
-    if (ask(lock, (const char *[]){"WATCH", lock->name, lock->counter, NULL}) == 0)
+    if (!tell(lock, (const char *[]){"WATCH", lock->name, lock->counter, NULL}))
         return HOLDER_UNKNOWN;
     enum holder holder = look(lock);
     if (holder != HOLDER_NONE)
-        return holder != HOLDER_UNKNOWN && ask(lock, (const char *[]){"UNWATCH", NULL}) != 0 ? holder : HOLDER_UNKNOWN;
-    if (!choose_step(lock, step) || ask(lock, (const char *[]){"MULTI", NULL}) == 0 ||
-        ask(lock, (const char *[]){"SET", lock->name, lock->own, "NX", "PX", lock->ttl_ms, NULL}) == 0 ||
-        ask(lock, (const char *[]){"INCRBY", lock->counter, step, NULL}) == 0)
+        return holder != HOLDER_UNKNOWN && tell(lock, (const char *[]){"UNWATCH", NULL}) ? holder : HOLDER_UNKNOWN;
+    if (!choose_step(lock, step) || !tell(lock, (const char *[]){"MULTI", NULL}) ||
+        !tell(lock, (const char *[]){"SET", lock->name, lock->own, "NX", "PX", lock->ttl_ms, NULL}) ||
+        !tell(lock, (const char *[]){"INCRBY", lock->counter, step, NULL}))
         return HOLDER_UNKNOWN;
-    char type = ask(lock, (const char *[]){"EXEC", NULL});
-    if (type == 0)
-        return HOLDER_UNKNOWN;
-    if (type == '*' && strncmp(reply_text(lock), "OK\n", 3) != 0) {
-        error_raise(&lock->tool->err, &SERVER_ERROR, "The lock was refused: %.*s", (int)strcspn(reply_text(lock), "\n"),
-                    reply_text(lock));
+    struct answer exec = ask(lock, (const char *[]){"EXEC", NULL});
+    if (exec.type != '*' || exec.number != 2) /* a null says that a watched key has changed */
+        return exec.type == 0 ? HOLDER_UNKNOWN : look(lock);
+    if (exec.elements[0].type != '+') {
+        error_raise(&lock->tool->err, &SERVER_ERROR, "The lock was refused: %s", answer_string(exec.elements[0]));
         return HOLDER_UNKNOWN;
     }
-    return type == '*' && strtoll(reply_text(lock) + 3, NULL, 10) < 1 ? refuse_counter(lock) : look(lock);
+    return exec.elements[1].number < 1 ? refuse_counter(lock) : look(lock);
 }
 
 /* The counter is our token if we hold the lock before and after we read it. */
@@ -267,9 +275,10 @@ static enum holder try_holding(struct lock *lock)
         holder = try_taking(lock);
     if (holder != HOLDER_WE)
         return holder;
-    if (ask(lock, (const char *[]){"GET", lock->counter, NULL}) == 0)
+    struct answer counter = ask(lock, (const char *[]){"GET", lock->counter, NULL});
+    if (counter.type == 0)
         return HOLDER_UNKNOWN;
-    if (!number_read(text_from(reply_text(lock)), &lock->token))
+    if (!number_read(counter.text, &lock->token))
         return refuse_counter(lock);
     holder = renew(lock);
     if (holder == HOLDER_WE)
@@ -319,10 +328,10 @@ static enum holder acquire(struct lock *lock)
 /* Checks that the lock is still ours. Unlike a renewal, this logs nothing. */
 static enum holder watch(struct lock *lock)
 {
-    char type = ask(lock, (const char *[]){"GET", lock->name, NULL});
-    if (type == 0)
-        return reply_is_error(&lock->tool->contact->reply, "WRONGTYPE") ? HOLDER_NONE : HOLDER_UNKNOWN;
-    return strcmp(reply_text(lock), lock->own) == 0 ? HOLDER_WE : HOLDER_NONE;
+    struct answer name = ask(lock, (const char *[]){"GET", lock->name, NULL});
+    if (name.type == 0)
+        return text_begins(text_from(lock->refusal), "WRONGTYPE") ? HOLDER_NONE : HOLDER_UNKNOWN;
+    return text_equals_string(name.text, lock->own) ? HOLDER_WE : HOLDER_NONE;
 }
 
 static int64_t next_call_us(const struct lock *lock)

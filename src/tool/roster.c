@@ -51,33 +51,27 @@ void roster_learn(struct tool *tool, const struct json_object *roster)
             contact_learn(tool, (raft_id)number_at(member, "id"), &address);
 }
 
+/* Returns the roster in a reply to RAFT MEMBERS, or NULL if the reply is none. */
+static struct json_object *roster_in(struct answer lines)
+{
+    struct json_object *roster = lines.type == '*' ? json_object_new_array() : NULL;
+    for (int64_t i = 0; roster != NULL && i < lines.number; i++)
+        add_line(roster, lines.elements[i].text);
+    return roster;
+}
+
 struct json_object *roster_ask(struct tool *tool)
 {
-    const char *text = contact_query(tool, MEMBERS);
-    if (text == NULL)
-        return NULL;
-    struct json_object *roster = json_object_new_array();
-    for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
-        length = strcspn(text, "\n");
-        add_line(roster, (struct text){(const uint8_t *)text, length});
-    }
-    roster_learn(tool, roster);
+    struct json_object *roster = roster_in(contact_query(tool, MEMBERS));
+    if (roster != NULL)
+        roster_learn(tool, roster);
     return roster;
 }
 
 struct json_object *roster_ask_over(struct remote *remote)
 {
-    struct json_object *roster = json_object_new_array();
     remote_put_words(remote, MEMBERS);
-    for (int64_t left = remote_expect(remote).number; left > 0 && !remote->failed; left--) {
-        struct text line = remote_expect(remote).text;
-        if (line.size > 0)
-            add_line(roster, line);
-    }
-    if (!remote->failed)
-        return roster;
-    json_object_put(roster);
-    return NULL;
+    return roster_in(remote_take_whole(remote));
 }
 
 int64_t roster_leader(const struct json_object *roster)

@@ -87,10 +87,10 @@ static bool open_history(struct undo *undo)
     return undo->history != NULL;
 }
 
-static uint64_t info_number(const char *info, const char *name)
+static uint64_t info_number(struct answer info, const char *name)
 {
-    const char *found = strstr(info, name);
-    return found != NULL ? strtoull(found + strlen(name), NULL, 10) : 0;
+    int64_t number = remote_info_number(info.text, name);
+    return number > 0 ? (uint64_t)number : 0;
 }
 
 /* Checks that the folder belongs to the cluster that we call, and learns how far that has come. An entry with a node's
@@ -99,21 +99,21 @@ static bool ask_cluster(struct undo *undo)
 {
     struct tool *tool = undo->tool;
     char uuid[ID_TEXT_MAX], line[ID_TEXT_MAX + 32];
-    const char *info = contact_query(tool, (const char *[]){"INFO", "raft", NULL});
-    if (info == NULL)
+    struct answer info = contact_query(tool, (const char *[]){"INFO", "raft", NULL});
+    if (info.type == 0)
         return false;
-    if (strstr(info, "raft_cluster_uuid:") == NULL)
+    if (!text_contains(info.text, "raft_cluster_uuid:"))
         return error_raise(&tool->err, &SERVER_ERROR,
                            "%s does not name its cluster. It is no member yet, or no mailraft of version 0.3 or later",
                            tool->contact->remote.name);
     snprintf(line, sizeof line, "raft_cluster_uuid:%s", id_format(rewind_cluster(undo->history)->bytes, uuid));
-    if (strstr(info, line) == NULL)
+    if (!text_contains(info.text, line))
         return error_raise(&tool->err, &SERVER_ERROR, "%s holds the data of another cluster than that of %s",
                            undo->data_dir, tool->contact->remote.name);
     if (undo->newest_index == 0)
-        undo->newest_index = info_number(info, "raft_last_index:");
-    return rewind_refresh(undo->history, (struct entry_id){.index = info_number(info, "raft_commit_index:"),
-                                                           .term = info_number(info, "raft_term:")});
+        undo->newest_index = info_number(info, "raft_last_index");
+    return rewind_refresh(undo->history, (struct entry_id){.index = info_number(info, "raft_commit_index"),
+                                                           .term = info_number(info, "raft_term")});
 }
 
 /* Plays the history up to the cluster's newest entry. That may still be on its way to the folder. */

@@ -17,15 +17,16 @@ static int run_why(struct tool *tool)
     if (contact_connect(tool) == NULL)
         return tool_failed(tool);
     json_object_put(examine(tool)); /* chooses a node that has a leader, because one that is cut off knows too little */
-    const char *text = contact_query(tool, (const char *[]){"RAFT", "WHY", tool->arguments[0], NULL});
-    if (text == NULL)
+    struct answer why = contact_query(tool, (const char *[]){"RAFT", "WHY", tool->arguments[0], NULL});
+    if (why.type == 0)
         return tool_failed(tool);
-    bool is_on_record = strncmp(text, NO_RECORD, strlen(NO_RECORD)) != 0;
+    bool is_on_record = true;
     struct json_object *lines = add_list(tool->result, "lines"), *silent = add_list(tool->result, "silent");
-    for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
-        length = strcspn(text, "\n");
-        tool_say(tool, "%.*s", (int)length, text);
-        json_object_array_add(lines, json_object_new_string_len(text, (int)length));
+    for (int64_t i = 0; why.type == '*' && i < why.number; i++) {
+        const char *text = answer_string(why.elements[i]);
+        tool_say(tool, "%s", text);
+        json_object_array_add(lines, json_object_new_string(text));
+        is_on_record &= i > 0 || !text_begins(why.elements[i].text, NO_RECORD);
         if (strncmp(text, SILENT_MEMBER, strlen(SILENT_MEMBER)) == 0)
             json_object_array_add(silent, json_object_new_int64(strtol(text + strlen(SILENT_MEMBER), NULL, 10)));
     }

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "client/remote.h"
 #include "mailraftd/backups/draft.h"
 #include "config/secret_file.h"
 #include "storage/snapshot.h"
@@ -22,9 +23,10 @@ struct backup {
     struct backup_settings settings; /* with all defaults */
     char path[DISK_PATH_MAX], metrics_file[DISK_PATH_MAX];
     time_t began_s;
-    struct node_client *client;
-    struct client_reply reply; /* the node's last one */
-    raft_index needed_index;   /* the snapshot must hold this entry; 0: it is stale */
+    struct remote remote;
+    bool is_connected;
+    struct answer reply;     /* the node's last one */
+    raft_index needed_index; /* the snapshot must hold this entry; 0: it is stale */
 
     char transfer[24];           /* the number by which the node knows the file that we fetch */
     uint64_t fetched_bytes;      /* up to the end of `part` */
@@ -112,26 +114,36 @@ static bool choose_paths(struct backup *work, struct mailraft_error *err)
 
 /* ---- Step 1: the snapshot ---- */
 
-static const char *reply_text(const struct backup *work)
-{
-    return (const char *)work->reply.bytes.bytes;
-}
-
-static bool is_error(const struct backup *work, const char *beginning)
-{
-    return work->reply.type == '-' && strncmp(reply_text(work), beginning, strlen(beginning)) == 0;
-}
-
 static bool refuse(const struct backup *work, const char *advice, struct mailraft_error *err)
 {
-    return error_raise(err, &SERVER_ERROR, "No backup was made. The node says: %.300s%s", reply_text(work), advice);
+    return error_raise(err, &SERVER_ERROR, "No backup was made. The node says: %.300s%s", answer_string(work->reply),
+                       advice);
+}
+
+static bool exchange(struct backup *work, const char *const *words)
+{
+    work->reply = remote_ask(&work->remote, words);
+    work->is_connected = !work->remote.failed;
+    if (!work->is_connected)
+        remote_disconnect(&work->remote);
+    return work->is_connected;
+}
+
+/* Gets one reply. A node without a leader closes connections after a while. So if one that has worked before ends
+ * without a timeout, the command is sent again over a new one. */
+static bool ask_once(struct backup *work, const char *const *words)
+{
+    if (work->is_connected && (exchange(work, words) || work->remote.err->os_errno == EAGAIN))
+        return work->is_connected;
+    remote_connect(&work->remote, &work->settings.client);
+    return exchange(work, words);
 }
 
 /* Sends a command that may be repeated. A node without a leader answers CLUSTERDOWN before it closes a connection. */
 static bool ask(struct backup *work, const char *const *words, struct mailraft_error *err)
 {
-    return client_ask(work->client, words, &work->reply, err) &&
-           (!is_error(work, "CLUSTERDOWN") || client_ask(work->client, words, &work->reply, err));
+    work->remote.err = err;
+    return ask_once(work, words) && (!answer_is_error(work->reply, "CLUSTERDOWN") || ask_once(work, words));
 }
 
 /* Lets the node save what it has. SAVE would not do, because it may take longer than such a node keeps a connection. */
@@ -140,7 +152,7 @@ static bool save_stale(struct backup *work, struct mailraft_error *err)
     int64_t deadline_us = clock_now_us() + (int64_t)work->settings.client.timeout_s * 1000000;
     if (!ask(work, (const char *[]){"BGSAVE", NULL}, err))
         return false;
-    if (work->reply.type != '+' && !is_error(work, "ERR Background save already"))
+    if (work->reply.type != '+' && !answer_is_error(work->reply, "ERR Background save already"))
         return refuse(work, "", err);
     do {
         if (clock_now_us() > deadline_us)
@@ -148,22 +160,22 @@ static bool save_stale(struct backup *work, struct mailraft_error *err)
         nanosleep(&(struct timespec){.tv_nsec = LOOK_EVERY_NS}, NULL);
         if (!ask(work, (const char *[]){"INFO", "persistence", NULL}, err))
             return false;
-    } while (strstr(reply_text(work), "rdb_bgsave_in_progress:0") == NULL);
-    return strstr(reply_text(work), "rdb_last_bgsave_status:ok") != NULL ||
+    } while (strstr(answer_string(work->reply), "rdb_bgsave_in_progress:0") == NULL);
+    return strstr(answer_string(work->reply), "rdb_last_bgsave_status:ok") != NULL ||
            error_raise(err, &SERVER_ERROR, "The snapshot failed, and the node's log says why");
 }
 
 static bool save(struct backup *work, struct mailraft_error *err)
 {
-    if (!client_ask(work->client, (const char *[]){"RAFT", "BACKUP", NULL}, &work->reply, err))
+    if (!ask_once(work, (const char *[]){"RAFT", "BACKUP", NULL}))
         return false;
     if (work->reply.type == ':') {
-        work->needed_index = strtoull(reply_text(work), NULL, 10);
+        work->needed_index = (raft_index)work->reply.number;
         return true;
     }
-    if (is_error(work, "NOAUTH"))
+    if (answer_is_error(work->reply, "NOAUTH"))
         return refuse(work, " Use --password-file", err);
-    if (!is_error(work, "CLUSTERDOWN"))
+    if (!answer_is_error(work->reply, "CLUSTERDOWN"))
         return refuse(work, "", err);
     if (work->settings.allows_stale)
         return save_stale(work, err);
@@ -181,17 +193,18 @@ static bool fetch_part(struct backup *work, struct mailraft_error *err)
         return false;
     if (work->reply.type != '$')
         return refuse(work, "", err);
-    struct mailraft_buffer previous = work->part;
-    work->has_ended = work->reply.bytes.size == 0;
+    work->has_ended = work->reply.text.size == 0;
     if (work->has_ended)
         return true;
-    work->part = work->reply.bytes;
-    work->reply.bytes = previous;
+    if (!draft_write(&work->draft, work->part.bytes, work->part.size, err))
+        return false;
+    buffer_clear(&work->part);
+    mailraft_buffer_put(&work->part, work->reply.text.bytes, work->reply.text.size);
     work->fetched_bytes += work->part.size;
     work->checked_bytes = 0;
     if (work->settings.advance != NULL)
         work->settings.advance(work->settings.context, work->fetched_bytes);
-    return draft_write(&work->draft, previous.bytes, previous.size, err);
+    return true;
 }
 
 static bool read_fetched(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
@@ -284,13 +297,14 @@ bool backup_fetch(const struct backup_settings *settings, struct backup_result *
     snprintf(work->transfer, sizeof work->transfer, "%" PRIu64, transfer >> 1);
     work->settings = *settings;
     work->began_s = (time_t)(clock_wall_us() / 1000000);
-    bool good = choose_paths(work, err) && (work->client = client_new(&work->settings.client, err)) != NULL &&
-                write_backup(work, err);
+    bool good = choose_paths(work, err);
+    if (good)
+        remote_init(&work->remote, &work->settings.client, err);
+    good = good && !work->remote.failed && write_backup(work, err);
     fill_result(work, good, result);
     if (good && work->needed_index > 0 && work->settings.metrics_file != NULL)
         good = write_metric(work, err) || error_prefix(err, "The backup is complete, but the alert will not know");
-    client_free(work->client);
-    buffer_fini(&work->reply.bytes);
+    remote_close(&work->remote);
     buffer_fini(&work->part);
     snapshot_fini(&work->head);
     memory_free(work);

@@ -10,7 +10,7 @@
 #ifndef MAILRAFTD_BACKUP_H
 #define MAILRAFTD_BACKUP_H
 
-#include "client/client.h"
+#include "client/transport.h"
 #include "mailraftd/config.h"
 
 struct backup_settings { /* from the command line; zeros: not given */

@@ -146,12 +146,6 @@ static const char *type_of(const struct doc_argument *argument)
 
 /* ---- The answer ---- */
 
-static void put_fact(struct mailraft_buffer *reply, const char *name, const char *value)
-{
-    reply_put_text(reply, name);
-    reply_put_text(reply, value);
-}
-
 static void put_text_fact(struct mailraft_buffer *reply, const char *name, struct text value)
 {
     reply_put_text(reply, name);
@@ -181,7 +175,7 @@ static void put_argument(struct mailraft_buffer *reply, struct doc_argument argu
     if (argument.type.size > 0)
         put_text_fact(reply, "type", argument.type);
     else
-        put_fact(reply, "type", type_of(&argument));
+        reply_put_pair(reply, "type", type_of(&argument));
     if (has_token)
         put_text_fact(reply, "token", argument.token);
     if (has_flags)
@@ -228,10 +222,10 @@ static void put_doc(struct mailraft_buffer *reply, const struct command_doc *doc
     bool is_container = syntax.size == 0 && doc_count_of(doc) > 0;
     reply_put_text(reply, doc->name);
     reply_put_map(reply, 4u + (syntax.size > 0) + is_container, resp3);
-    put_fact(reply, "summary", doc->summary);
-    put_fact(reply, "since", doc->since);
-    put_fact(reply, "group", doc->group);
-    put_fact(reply, "complexity", doc->complexity);
+    reply_put_pair(reply, "summary", doc->summary);
+    reply_put_pair(reply, "since", doc->since);
+    reply_put_pair(reply, "group", doc->group);
+    reply_put_pair(reply, "complexity", doc->complexity);
     if (syntax.size > 0)
         put_arguments(reply, syntax, resp3);
     if (is_container) {

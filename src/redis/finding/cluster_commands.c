@@ -107,12 +107,6 @@ void run_cluster_slots(struct session *session, const struct text *arguments, si
 
 /* ---- SHARDS ---- */
 
-static void put_fact(struct mailraft_buffer *reply, const char *name, const char *value)
-{
-    reply_put_text(reply, name);
-    reply_put_text(reply, value);
-}
-
 static void put_shards_node(struct session *session, const struct shown_node *node, const char *role)
 {
     struct mailraft_buffer *reply = session_reply(session);
@@ -121,12 +115,12 @@ static void put_shards_node(struct session *session, const struct shown_node *no
     put_identity(session, node->id);
     reply_put_text(reply, "port");
     reply_put_integer(reply, node->client->port);
-    put_fact(reply, "ip", node->client->host);
-    put_fact(reply, "endpoint", node->client->host);
-    put_fact(reply, "role", role);
+    reply_put_pair(reply, "ip", node->client->host);
+    reply_put_pair(reply, "endpoint", node->client->host);
+    reply_put_pair(reply, "role", role);
     reply_put_text(reply, "replication-offset");
     reply_put_integer(reply, (int64_t)node->offset);
-    put_fact(reply, "health", node->is_connected ? "online" : "fail");
+    reply_put_pair(reply, "health", node->is_connected ? "online" : "fail");
 }
 
 static void finish_shards(struct session *session)

@@ -12,11 +12,10 @@
 /* Asks the node for one of its settings. */
 static bool ask_setting(struct tool *tool, const char *name, char *value, size_t size)
 {
-    const char *lines = contact_query(tool, (const char *[]){"CONFIG", "GET", name, NULL});
-    const char *second = lines != NULL ? strchr(lines, '\n') : NULL;
-    if (second != NULL)
-        snprintf(value, size, "%.*s", (int)strcspn(second + 1, "\n"), second + 1);
-    return lines != NULL;
+    struct answer pair = contact_query(tool, (const char *[]){"CONFIG", "GET", name, NULL});
+    if (pair.type == '*' && pair.number == 2)
+        snprintf(value, size, "%s", answer_string(pair.elements[1]));
+    return pair.type != 0;
 }
 
 /* Refuses a call by the Unix socket if the node has a port, too. Such a call does not show whether that needs TLS. */
@@ -80,9 +79,9 @@ static bool await_identity(const char *given, struct lone_node *node, struct mai
 static const char *await_info(struct tool *tool)
 {
     for (int tries = 1;; tries++) {
-        const char *info = contact_query(tool, (const char *[]){"INFO", "raft", NULL});
-        if (info == NULL || strstr(info, "raft_cluster_uuid:") != NULL || tries == TRIES_MAX)
-            return info;
+        struct answer info = contact_query(tool, (const char *[]){"INFO", "raft", NULL});
+        if (info.type == 0 || text_contains(info.text, "raft_cluster_uuid:") || tries == TRIES_MAX)
+            return info.type != 0 ? answer_string(info) : NULL;
         tool_sleep_ms(PAUSE_MS);
     }
 }
@@ -96,9 +95,9 @@ static bool check_node(struct tool *tool, const struct lone_node *node)
     if (strstr(info, id_format(node->identity.cluster_uuid.bytes, uuid)) == NULL || !is_in_use(node->data_dir))
         return error_raise(&tool->err, &CONFIG_ERROR,
                            "the node at %s does not run on %s; name the right one with --node", name, node->data_dir);
-    const char *members = contact_query(tool, (const char *[]){"RAFT", "MEMBERS", NULL});
-    return members != NULL &&
-           (strchr(members, '\n') == strrchr(members, '\n') ||
+    struct answer members = contact_query(tool, (const char *[]){"RAFT", "MEMBERS", NULL});
+    return members.type != 0 &&
+           (members.number <= 1 ||
             error_raise(&tool->err, &CONFIG_ERROR, "the node at %s is not alone; for further nodes use --add", name));
 }
 
