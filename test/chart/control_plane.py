@@ -3,14 +3,19 @@
 The caller must have namespaces of its own for the network, mounts and processes. So the ports can be fixed, nothing can
 reach another machine, and all programs and the files in TOP end with the caller.
 """
+import functools
 import http.client
 import json
 import secrets
 import ssl
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / 'cluster'))
+import processes
 
 TOP = Path('/run')
 WAIT_S = 150
@@ -19,7 +24,7 @@ AUTHORITY = TOP / 'certificates/apiserver.crt'
 CONTROLLERS = 'statefulset,job,cronjob,disruption,endpointslice,pvc-protection,garbagecollector,serviceaccount'
 
 connections = threading.local()
-failures = []  # exceptions of other threads, which end the present wait
+wait_for = functools.partial(processes.wait_for, seconds=WAIT_S, pause_s=0.2)
 
 
 class Refused(Exception):
@@ -42,22 +47,12 @@ def api(method, path, body=None):
     return json.loads(text) if text.startswith(b'{') else text
 
 
-def wait_for(what, condition):
-    """Returns the condition's first true value."""
-    deadline = time.monotonic() + WAIT_S
-    while not (value := condition()):
-        assert not failures, failures
-        assert time.monotonic() < deadline, f'waited in vain for {what}'
-        time.sleep(0.2)
-    return value
-
-
 def in_background(function, *arguments):
     def run():
         try:
             function(*arguments)
         except Exception as error:
-            failures.append(error)
+            processes.failures.append(error)
             raise
 
     thread = threading.Thread(target=run, daemon=True)
@@ -73,8 +68,7 @@ def answers(path):
 
 
 def spawn(line):
-    with open(TOP / f'{line.split()[0]}.log', 'w') as log:
-        subprocess.Popen(line.split(), stdout=log, stderr=log, cwd=TOP)
+    processes.spawn(*line.split(), log=TOP / f'{line.split()[0]}.log', cwd=TOP)
 
 
 def start():

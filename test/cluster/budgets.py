@@ -9,7 +9,8 @@ import redis
 
 from eviction import (VALUE, await_agreement, configure, error_of, flood, follower, kill, leader, member, metric,
                       nodes, policy_of, run_nodes)
-from lone import MAILRAFT, WAIT_S, client, main, meaning, refused, start, stop, wait_for
+from lone import MAILRAFT, WAIT_S, client, main, meaning, refused, start, stop
+from processes import wait_for
 from slips import tool
 
 LIMIT = 8 << 20

@@ -9,7 +9,8 @@ from pathlib import Path
 import redis
 
 from lone import (MAILRAFT, MAILRAFTD, MOVER, WAIT_S, client, main, meaning, refused, run, start, start_redis, stop,
-                  stop_redis, wait_for)
+                  stop_redis)
+from processes import end, spawn, wait_for
 from slips import start_alone, tool
 
 POLICIES = ["noeviction", "volatile-ttl", *(f"{keys}-{rule}" for keys in ("allkeys", "volatile")
@@ -94,8 +95,7 @@ def configure(count, **settings):
 
 def run_nodes(*ids):
     for id in ids:
-        with open(f"log{id}", "w") as log:
-            nodes[id] = subprocess.Popen([MAILRAFTD, f"{id}.json"], stdout=log, stderr=log)
+        nodes[id] = spawn(MAILRAFTD, f"{id}.json", log=f"log{id}")
     for id in ids:
         wait_for("a node", lambda id=id: nodes[id].poll() is not None or member(id).dbsize() >= 0)
         assert nodes[id].poll() is None, Path(f"log{id}").read_text()
@@ -109,8 +109,7 @@ def start_cluster(count, policy):
 
 def kill(*ids):
     for id in ids:
-        nodes[id].kill()
-        nodes.pop(id).wait()
+        end(nodes.pop(id))
 
 
 def leader():
@@ -413,8 +412,7 @@ def a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes():
     client().flushall()
     client().set("key", "value")
     mover = follow("--replace")
-    mover.kill()
-    mover.wait()
+    end(mover)
     bookmark = member(1).get(BOOKMARK)
     flood(member(1))
     evict_all(member(1))

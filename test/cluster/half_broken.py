@@ -15,6 +15,7 @@ import urllib.error
 import urllib.request
 
 import redis
+from processes import spawn, wait_for
 
 PATIENCE_S = 60
 HAS_TLS = sys.argv[1] == "tls"
@@ -25,14 +26,6 @@ LARGE = b"x" * 5000
 
 def run(*words):
     subprocess.run([str(word) for word in words], check=True)
-
-
-def wait_for(holds, what):
-    deadline = time.monotonic() + PATIENCE_S
-    while not (result := holds()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.05)
-    return result
 
 
 def host(id):
@@ -51,9 +44,7 @@ class Node:
         run("ip", "link", "add", f"port{id}", "type", "veth", "peer", "name", "eth0", "netns", holder.pid)
         run("ip", "link", "set", f"port{id}", "master", "bridge0", "up")
         run(*self.inside, "sh", "-ec", f"ip addr add {host(id)}/24 dev eth0; ip link set eth0 gso_max_segs 1 up")
-        with open(self.log_path, "w") as log:
-            subprocess.Popen([*self.inside, os.environ["MAILRAFTD"], f"{folder}/config.json", "--id", str(id)],
-                             stdout=log)
+        spawn(*self.inside, os.environ["MAILRAFTD"], f"{folder}/config.json", "--id", str(id), log=self.log_path)
 
     def drop_large_packets(self, sender):
         run(*self.inside, "iptables", "-A", "INPUT", "-s", host(sender.id), "-m", "length", "--length", "1200:65535",
@@ -108,16 +99,16 @@ def heal(nodes):
     for node in nodes:
         run(*node.inside, "iptables", "-F")
     for node in nodes:
-        wait_for(lambda: node.page("healthz") == "ok\n" and node.writes(), f"the health of node {node.id}")
-        wait_for(lambda: "mailraft_link_stuck{" not in node.page("metrics"), f"the links of node {node.id}")
-    leader = wait_for(lambda: next((node for node in nodes if node.page("leader") == "ok\n"), None), "a leader")
+        wait_for(f"the health of node {node.id}", lambda: node.page("healthz") == "ok\n" and node.writes())
+        wait_for(f"the links of node {node.id}", lambda: "mailraft_link_stuck{" not in node.page("metrics"))
+    leader = wait_for("a leader", lambda: next((node for node in nodes if node.page("leader") == "ok\n"), None))
     return [leader] + [node for node in nodes if node is not leader]
 
 
 def await_writes(what, nodes):
     began = time.monotonic()
     for node in nodes:
-        wait_for(node.writes, f"a write at node {node.id}, with large packets dropped {what}")
+        wait_for(f"a write at node {node.id}, with large packets dropped {what}", node.writes)
     print(f"large packets dropped {what}: the others wrote after {time.monotonic() - began:.1f} s", flush=True)
 
 
@@ -131,14 +122,14 @@ def assert_named(leader, victim):
         figures = json.loads(leader.page("cluster"))["members"][leader.id - 1].get("figures", {"stuck": []})
         return any((each["from"], each["to"]) == (leader.id, victim.id) and "bulk" in each["channels"]
                    for each in figures["stuck"])
-    wait_for(lambda: re.search(event, leader.log()) and re.search(event, victim.log()), event)
-    wait_for(lambda: re.search(rf"id={victim.id} .*state=stuck .*stuck_to=bulk", leader.lines("RAFT", "MEMBERS")),
-             "RAFT MEMBERS")
-    wait_for(lambda: sentence in leader.lines("RAFT", "WHY"), sentence)
-    wait_for(lambda: metric in leader.page("metrics"), metric)
-    wait_for(is_on_the_page, "the status page")
-    wait_for(lambda: "[-]links failed" in victim.page("readyz"), "a node that is not ready")
-    wait_for(lambda: victim.ask("PING") is None, "a node that sends its clients away")
+    wait_for(event, lambda: re.search(event, leader.log()) and re.search(event, victim.log()))
+    wait_for("RAFT MEMBERS",
+             lambda: re.search(rf"id={victim.id} .*state=stuck .*stuck_to=bulk", leader.lines("RAFT", "MEMBERS")))
+    wait_for(sentence, lambda: sentence in leader.lines("RAFT", "WHY"))
+    wait_for(metric, lambda: metric in leader.page("metrics"))
+    wait_for("the status page", is_on_the_page)
+    wait_for("a node that is not ready", lambda: "[-]links failed" in victim.page("readyz"))
+    wait_for("a node that sends its clients away", lambda: victim.ask("PING") is None)
 
 
 def break_node(victim, others):
@@ -161,7 +152,7 @@ def break_the_way_to_the_leader(nodes):
     for other in others:
         old.drop_large_packets(other)
     await_writes("on the way to the leader", others)
-    wait_for(lambda: "[-]links failed" in old.page("readyz"), "a node that is not ready")
+    wait_for("a node that is not ready", lambda: "[-]links failed" in old.page("readyz"))
 
 
 def break_a_follower(nodes):
@@ -186,7 +177,7 @@ def slow_down_the_leader(nodes):
     run(*leader.inside, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "2mbit", "burst", "16kb", "latency",
         "100ms")
     leader.ask("SET", "huge", os.urandom(700_000))
-    wait_for(lambda: leader.lines("RAFT", "MEMBERS").count("state=ok lag=0") == len(nodes), "the slow followers")
+    wait_for("the slow followers", lambda: leader.lines("RAFT", "MEMBERS").count("state=ok lag=0") == len(nodes))
     assert leader.ask("STRLEN", "huge") == 700_000
     assert [node.log().count("A link is stuck") for node in nodes] == before
 

@@ -5,12 +5,10 @@
 #include <unistd.h>
 
 #include "cluster/lib/serving.h"
-#include "store/feature.h"
 
 static struct cluster *start(int count, const char *settings)
 {
-    struct cluster *cluster = serving_start(count, settings);
-    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    struct cluster *cluster = serving_start_upgraded(count, settings);
     return cluster;
 }
 

@@ -1,7 +1,6 @@
 """lone.py TEST - tests of mailraftd in place of redis-server, for others/redis_server_test.c.
 
 The script is the first process of its own namespaces, so all that it has started ends with it."""
-import contextlib
 import json
 import os
 import re
@@ -11,12 +10,12 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import redis
+from processes import WAIT_S, end, spawn, wait_for
 
 SOURCE = Path.cwd()
 MAILRAFTD = str(SOURCE / os.environ["MAILRAFTD"])
@@ -25,20 +24,9 @@ MOVER = str(SOURCE / os.environ["MAILRAFT_MOVE"])
 CLIENTS = SOURCE / os.environ["CLIENTS"]
 REDIS_7 = "./redis-server"  # a link to redis-check-rdb, which is the same program
 OTHER_HOST = "192.0.2.1"    # an address of this machine that is not a loopback address
-WAIT_S = 120
 
 
 # ---- Tools ----
-
-def wait_for(what: str, holds: Callable[[], Any]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while True:
-        with contextlib.suppress(redis.RedisError, FileNotFoundError):
-            if holds():
-                return
-        assert time.monotonic() < deadline, "waited in vain for " + what
-        time.sleep(0.01)
-
 
 def run(*arguments: str, text: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([MAILRAFTD, *arguments], input=text, env=os.environ | variables, capture_output=True,
@@ -62,16 +50,14 @@ def meaning(*arguments: str, text: str = "", **variables: str) -> dict[str, Any]
 
 def start(*arguments: str, **variables: str) -> subprocess.Popen[bytes]:
     """Starts a lone node, and waits until it is ready. Its log goes to the file `out`."""
-    with open("out", "w") as out:
-        node = subprocess.Popen([MAILRAFTD, *arguments], env=os.environ | variables, stdout=out, stderr=out)
+    node = spawn(MAILRAFTD, *arguments, env=os.environ | variables, log="out")
     wait_for("the node", lambda: "Ready to accept connections" in Path("out").read_text() or node.poll() is not None)
     assert node.poll() is None, Path("out").read_text()
     return node
 
 
 def stop(node: subprocess.Popen[bytes]) -> None:
-    node.terminate()
-    assert node.wait(WAIT_S) == 0, Path("out").read_text()
+    assert end(node, signal.SIGTERM) == 0, Path("out").read_text()
 
 
 def stop_by_pidfile(path: str) -> None:
@@ -121,8 +107,7 @@ def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
     node = start(MAILRAFT_PORT="tcp://10.0.0.1:1", MAILRAFT_SERVICE_PORT="1", MAILRAFT_SERVICE_HOST="10.0.0.1")
     assert f'Ready to accept connections data_dir="{Path.cwd()}/mailraft-data"' in Path("out").read_text()
     assert client().set("key", "kept") and not listens(OTHER_HOST)
-    node.kill()
-    node.wait()
+    end(node)
     assert "is itself the data_dir of a node" in run("--dir", "mailraft-data").stderr
 
     node = start("--port", "7000", "--requirepass", "sesame", "--maxmemory", "64mb", "--maxclients", "99",
@@ -399,8 +384,7 @@ def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
     for program in REDIS_7, CLIENTS / "redis/bin/redis-server", CLIENTS / "valkey/bin/valkey-server":
         server = start_redis("--protected-mode", "no", program=str(program))
         defaults = client().config_get("*")
-        server.kill()
-        server.wait()
+        end(server)
         assert len(defaults) > 180
         meaning("-", text="".join(f"{name} {json.dumps(value)}\n" for name, value in defaults.items()))
 
@@ -418,8 +402,7 @@ def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
             assert admin.execute_command("ACL", *change.split()) and admin.config_rewrite()
             refused(2, "user: is refused", "my.conf")
             assert admin.execute_command("ACL", *undoing.split())
-        server.kill()
-        server.wait()
+        end(server)
 
 
 # ---- Who may connect ----

@@ -4,6 +4,7 @@ The caller runs a cluster, and restarts a node when this script prints "step: ki
 plain commands, so that the mover's own comparison is tested and not trusted."""
 import collections
 import contextlib
+import functools
 import json
 import os
 import random
@@ -15,13 +16,14 @@ import tarfile
 import threading
 import time
 
+import processes
 import redis
+from processes import MORTAL, spawn
 
 TEST, FOLDER, NODE, *SPARE = sys.argv[1:]
 WAIT_S = 25  # less than PROCESS_WAIT_MS
 FAR_MS = 4102444800000  # the year 2100
 BOOKMARK = "mailraft-move:bookmark"
-MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with this script
 SERVERS = {
     "redis7": shutil.which("redis-check-rdb"),  # the same program as redis-server
     "redis8": os.path.abspath(os.environ["CLIENTS"] + "/redis/bin/redis-server"),
@@ -36,19 +38,7 @@ def step(text):
     print("step:", text, flush=True)
 
 
-def wait_for(what, holds):
-    step("await " + what)
-    deadline = time.monotonic() + WAIT_S
-    while True:
-        with contextlib.suppress(redis.RedisError):
-            if holds():
-                return
-        assert time.monotonic() < deadline, "waited in vain for " + what
-        time.sleep(0.02)
-
-
-def start(*arguments, **options):
-    return subprocess.Popen([*MORTAL, *arguments], **options)
+wait_for = functools.partial(processes.wait_for, seconds=WAIT_S, pause_s=0.02, announce=step)
 
 
 class Server:
@@ -68,7 +58,7 @@ def start_server(kind, *options, password=None):
     if not os.path.exists(program):
         os.mkdir(os.path.dirname(program))
         os.symlink(SERVERS[kind], program)
-    start(program, "--bind", "127.0.0.1", "--port", port, "--dir", FOLDER, "--dbfilename", f"{port}.rdb", "--save", "",
+    spawn(program, "--bind", "127.0.0.1", "--port", port, "--dir", FOLDER, "--dbfilename", f"{port}.rdb", "--save", "",
           "--repl-diskless-sync-delay", "0", *options, stdout=subprocess.DEVNULL)
     server = Server(port, password)
     wait_for(kind, lambda: server("PING"))
@@ -84,7 +74,7 @@ def move(*arguments, status=0, **environment):
 
 
 def start_mover(*arguments):
-    return start(os.environ["MAILRAFT_MOVE"], *arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return spawn(os.environ["MAILRAFT_MOVE"], *arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
 def await_end(mover, status):
@@ -553,7 +543,7 @@ def follow(kind):
         count = int(origin("GET", "count") or 0) + 20
         wait_for("the writes", lambda: int(node("GET", "count") or 0) >= count)
 
-    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
+    mover = spawn(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
     wait_for("the first copy", lambda: b" " in (node("GET", "mailraft-move:bookmark") or b""))
     for victim in ("the leader", "node 1"):
         catch_up()
@@ -564,7 +554,7 @@ def follow(kind):
     mover.wait()
     began = time.monotonic()
     wait_for("the lock's lifetime", lambda: time.monotonic() > began + 1.6)
-    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
+    mover = spawn(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
     catch_up()
     stopped.set()
     writer.join()
@@ -588,7 +578,7 @@ def redis_8_is_followed_through_failures():
 def switch_bullmq(kind):
     origin = start_server(kind)
     application = ["node", "test/cluster/clients/switching.js"]
-    old = start(*application, origin.port, "old", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    old = spawn(*application, origin.port, "old", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     before = []
 
     def add(batch):
@@ -633,7 +623,7 @@ def a_command_that_we_lack_stops_the_following():
     assert "needs an empty target" in move("--follow", origin.url, node.url, status=1)
     node("DEL", "a")
     origin("SET", "a", 2)
-    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url, stderr=subprocess.PIPE, text=True)
+    mover = spawn(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url, stderr=subprocess.PIPE, text=True)
     wait_for("the copy", lambda: node("GET", "a") == b"2")
     origin("INCR", "a")
     origin("EVAL", "redis.call('INCR', 'a'); redis.call('SWAPDB', 0, 1)", 0)
@@ -774,7 +764,7 @@ def the_data_of_cadd401_moves_out_of_its_program():
     refusal = subprocess.run([os.environ["MAILRAFTD"], old + "/node1.json"], text=True, capture_output=True).stderr
     assert "mailraft-move" in refusal and "upgrading.md" in refusal, refusal
     for i in (1, 2, 3):
-        start(os.environ["MAILRAFTD_cadd401"], f"{old}/node{i}.json", stdout=subprocess.DEVNULL)
+        spawn(os.environ["MAILRAFTD_cadd401"], f"{old}/node{i}.json", stdout=subprocess.DEVNULL)
     origin = Server(members[0]["client"].split(":")[1])
     wait_for("cadd401", lambda: origin("DBSIZE"))
     move(origin.url, node.url)

@@ -9,7 +9,7 @@ import threading
 import redis
 
 from moving import (BOOKMARK, FAR_MS, FOLDER, SERVERS, SPARE, Gate, Server, assert_holds, await_end, await_followed,
-                    codes, draw, fill, library, main, move, node, picture, start, start_following, start_mover,
+                    codes, draw, fill, library, main, move, node, picture, spawn, start_following, start_mover,
                     start_server, step, values, wait_for, write)
 
 KINDS = ("redis7", "redis8", "valkey9")
@@ -247,7 +247,7 @@ def start_sentinel(kind, primary):
     port = SPARE.pop()
     with open(path := f"{FOLDER}/{port}.conf", "w") as file:
         print(f"port {port}\nbind 127.0.0.1\ndir {FOLDER}\nsentinel monitor shop 127.0.0.1 {primary.port} 1", file=file)
-    start(SERVERS[kind], path, "--sentinel", stdout=subprocess.DEVNULL)
+    spawn(SERVERS[kind], path, "--sentinel", stdout=subprocess.DEVNULL)
     sentinel = Server(port)
     wait_for("the Sentinel", lambda: sentinel("PING"))
     return sentinel

@@ -10,7 +10,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from lone import MAILRAFT, MAILRAFTD, SOURCE, WAIT_S, client, main, start, start_redis, stop, wait_for
+from lone import MAILRAFT, MAILRAFTD, SOURCE, WAIT_S, client, main, start, start_redis, stop
+from processes import end, spawn, wait_for
 
 MOVER = str(SOURCE / os.environ["MAILRAFT_MOVE"])
 nodes = {}
@@ -46,14 +47,12 @@ def init(*words):
 
 def run_nodes(*ids):
     for id in ids:
-        with open(f"log{id}", "w") as log:
-            nodes[id] = subprocess.Popen([MAILRAFTD, config(id)[1]], stdout=log, stderr=log)
+        nodes[id] = spawn(MAILRAFTD, config(id)[1], log=f"log{id}")
 
 
 def kill(*ids):
     for id in ids:
-        nodes[id].kill()
-        nodes.pop(id).wait()
+        end(nodes.pop(id))
 
 
 @contextlib.contextmanager

@@ -15,6 +15,7 @@ import threading
 import time
 
 import redis
+from processes import spawn, wait_for
 
 PATIENCE_S = 60
 PICTURES = sys.argv[1] if len(sys.argv) > 1 else None
@@ -66,8 +67,8 @@ class Browser:
     def expect(self, selector, pattern):
         """Waits until the text of the selected elements matches. Returns the match."""
         script = f"[...document.querySelectorAll({selector!r})].map(each => each.textContent).join('|')"
-        return wait_for(lambda: re.search(pattern, self.value(script)),
-                        lambda: f"{pattern} in {self.value(script)!r}; {self.seen('Runtime.exceptionThrown')}")
+        return wait_for(lambda: f"{pattern} in {self.value(script)!r}; {self.seen('Runtime.exceptionThrown')}",
+                        lambda: re.search(pattern, self.value(script)))
 
     def click(self, selector):
         place = self.value(f"(each => (each.scrollIntoView(), each.getBoundingClientRect().toJSON()))"
@@ -100,14 +101,6 @@ class Browser:
         self.process.wait(PATIENCE_S)
 
 
-def wait_for(holds, describe):
-    deadline = time.monotonic() + PATIENCE_S
-    while not (result := holds()):
-        assert time.monotonic() < deadline, f"waited in vain for {describe()}"
-        time.sleep(0.1)
-    return result
-
-
 def linger(seconds):
     """Lets the timeline grow, for the pictures only."""
     time.sleep(seconds if PICTURES else 0)
@@ -131,15 +124,13 @@ class Cluster:
                            "election_timeout_ms": {"min": 2000, "max": 3000},
                            "cluster": {"name": "example", "members": list(self.members.values())}}, file)
         self.output = f"{folder}/output"
-        with open(self.output, "w") as output:
-            self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "bin/cluster", "--dir", folder],
-                                            stdin=subprocess.PIPE, stdout=output, bufsize=0)
+        self.process = spawn("bin/cluster", "--dir", folder, stdin=subprocess.PIPE, log=self.output, bufsize=0)
 
     def expect(self, pattern):
         def printed():
             with open(self.output) as output:
                 return output.read()
-        return wait_for(lambda: re.search(pattern, printed()), lambda: f"{pattern} in {printed()}")
+        return wait_for(lambda: f"{pattern} in {printed()}", lambda: re.search(pattern, printed()))
 
     def type(self, command):
         self.process.stdin.write(f"{command}\n".encode())
@@ -189,7 +180,7 @@ def watch_a_failover(browser, cluster, home, old):
     def causes():
         shown = browser.expect(".cause", f"^Node {old} was replaced by node {new} in term {term} because.*")[0]
         return {shown, cluster.client(home).execute_command("RAFT", "WHY")[0]}
-    wait_for(lambda: len(causes()) == 1, lambda: f"one cause, not {causes()}")  # a late diary may change either
+    wait_for(lambda: f"one cause, not {causes()}", lambda: len(causes()) == 1)  # a late diary may change either
     browser.expect(".steps .vote", f"Node {new} asks for votes for term {term}")
     browser.expect(".steps .vote", f"grants node {new} its vote for term {term}")
     for id, role in (old, "leader"), (new, "follower"), (new, "candidate"), (new, "leader"):
@@ -217,7 +208,7 @@ def check_looks(browser):
     backgrounds = set()
     for scheme in "light", "dark":
         browser.look(360, scheme)
-        wait_for(lambda: browser.value("document.documentElement.scrollWidth") <= 360, lambda: "a narrow page")
+        wait_for("a narrow page", lambda: browser.value("document.documentElement.scrollWidth") <= 360)
         backgrounds.add(browser.value("getComputedStyle(document.body).backgroundColor"))
         browser.picture(scheme, 1040, scheme)
         browser.picture(f"phone-{scheme}", 375, scheme)
@@ -242,7 +233,7 @@ def watch_a_cache(browser, cluster, home):
         browser.picture("caches")
         browser.picture("phone-caches", 375)
         cache.config_set("cache-databases", "")
-    wait_for(lambda: not is_shown(), lambda: "a page without caches")
+    wait_for("a page without caches", lambda: not is_shown())
 
 
 def lose_the_node(browser, cluster, home):

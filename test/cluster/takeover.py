@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from lone import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, SOURCE, WAIT_S, client, listens, main, meaning, refused, run,
-                  start, start_redis, stop, stop_redis, wait_for)
+                  start, start_redis, stop, stop_redis)
+from processes import end, spawn, wait_for
 
 NEWER_SERVERS = str(CLIENTS / "redis/bin/redis-server"), str(CLIENTS / "valkey/bin/valkey-server")
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
@@ -50,8 +51,7 @@ def files_of_redis() -> dict[Path, bytes]:
 
 def launch(*arguments: str) -> subprocess.Popen[bytes]:
     """Starts a node, and waits only for its port."""
-    with open("out", "w") as out:
-        node = subprocess.Popen([MAILRAFTD, *arguments], stdout=out, stderr=out)
+    node = spawn(MAILRAFTD, *arguments, log="out")
     wait_for("the port", lambda: listens("127.0.0.1") or node.poll() is not None)
     return node
 
@@ -92,8 +92,7 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
 
     node = subprocess.Popen([MAILRAFTD, "--dbfilename", "old.rdb"])
     wait_for("the import", lambda: list(Path().glob("mailraft-data*/identity")))
-    node.kill()
-    node.wait()
+    end(node)
     node = start("--dbfilename", "old.rdb", "--requirepass", "sesame", "--maxclients", "1")
     only = client(password="sesame")
     assert only.dbsize() == 5000 and only.delete("key:1") and Path("old.rdb").read_bytes() == dump
@@ -115,8 +114,7 @@ def take_over_append_only_data(program: str, *names: str) -> None:
     assert client().set("in", "the base") and client().bgrewriteaof()
     wait_for("the rewrite", lambda: client().info()["aof_rewrite_in_progress"] == 0)
     assert client().save() and client(db=2).set("owner", "only in the append-only file", ex=100000)
-    server.kill()
-    server.wait()
+    end(server)
     folder = Path(flags[1])
     before = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
     refused(3, "add --appendonly yes", *flags)

@@ -342,8 +342,7 @@ static uint64_t make_users_at_once(struct cluster *cluster, int first)
 /* The first user of a cluster makes all requests without a stamp stale, so these are sent twice. */
 Test(users, that_are_made_at_the_same_time_take_one_entry_each_or_two_in_a_cluster_without_users)
 {
-    struct cluster *cluster = serving_start(3, SETTINGS);
-    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    struct cluster *cluster = serving_start_upgraded(3, SETTINGS);
     cr_assert_leq(make_users_at_once(cluster, 0), 2 * SIMULTANEOUS + OTHER_ENTRIES);
     cr_assert_leq(make_users_at_once(cluster, SIMULTANEOUS), SIMULTANEOUS + OTHER_ENTRIES);
     cluster_free(cluster);

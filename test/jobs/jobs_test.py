@@ -5,7 +5,6 @@ import os
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 import changes
@@ -13,6 +12,9 @@ import deadline
 from runner import Job, Runner, State
 
 SOURCE = Path.cwd()
+sys.path.append(str(SOURCE / "test/cluster"))
+from processes import wait_for
+
 # Starts a process that has no parent, is in a session of its own, and ignores SIGTERM.
 DAEMON = """setsid -f sh -c 'trap "" TERM; echo $$ >new; mv new pid; exec sleep 600'
             until test -e pid; do sleep 0.01; done"""
@@ -25,13 +27,6 @@ def run(*jobs, budget_s=0):
 
 def shell(command):
     subprocess.run(["sh", "-ec", command], check=True)
-
-
-def wait_for(holds):
-    end = time.monotonic() + 60
-    while not holds():
-        assert time.monotonic() < end
-        time.sleep(0.01)
 
 
 def daemon_lives():
@@ -54,10 +49,10 @@ def a_job_leaves_no_daemon_behind_however_it_ends():
 def a_job_ends_with_a_runner_that_is_killed():
     runner = subprocess.Popen(["sh", "-c", '"$@"; :', "-", sys.executable, "-B", deadline.__file__, "600",
                                "sh", "-c", f"{DAEMON}; sleep 600"])
-    wait_for(Path("pid").exists)
+    wait_for("the daemon", Path("pid").exists)
     assert daemon_lives()
     runner.kill()
-    wait_for(lambda: not daemon_lives())
+    wait_for("its end", lambda: not daemon_lives())
 
 
 def a_job_whose_need_has_failed_counts_as_failed():

@@ -16,12 +16,16 @@ static int run(struct process *process, const char *const *arguments)
 
 void isolated_run(const char *path, const char *test)
 {
+    isolated_run_with(path, test, "ip link set lo up && ip -6 route get ::1", "IPv6");
+}
+
+void isolated_run_with(const char *path, const char *test, const char *commands, const char *what)
+{
     struct process trial = {0}, script = {0};
-    bool has_network =
-        run(&trial, (const char *[]){UNSHARE, "sh", "-c", "ip link set lo up && ip -6 route get ::1", NULL}) == 0;
+    bool has_tools = run(&trial, (const char *[]){UNSHARE, "sh", "-c", commands, NULL}) == 0;
     process_fini(&trial);
-    if (!has_network)
-        cr_skip_test("skipped: this needs a network of its own, with IPv6");
+    if (!has_tools)
+        cr_skip_test("skipped: this needs a network of its own, with %s", what);
     int status = run(&script, (const char *[]){UNSHARE, "/usr/bin/python3", "-B", path, test, NULL});
     cr_assert_eq(status, 0, "%s", script.printed[1].text);
     process_fini(&script);

@@ -6,4 +6,7 @@
 /* Fails unless the script ends with status 0. Skips the test if the machine allows no such namespaces. */
 void isolated_run(const char *path, const char *test);
 
+/* Does so only if these commands of sh work in such namespaces. what: the tools, for the reason of a skip. */
+void isolated_run_with(const char *path, const char *test, const char *commands, const char *what);
+
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "check.h"
+#include "store/feature.h"
 
 #define ANSWER_SHOWN_MAX 4000
 #define PASSWORD         "sesame"
@@ -29,6 +30,13 @@ struct cluster *serving_start(int count, const char *settings)
         cluster_start_node(cluster, id, NULL);
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
     cluster_await_birth(cluster);
+    return cluster;
+}
+
+struct cluster *serving_start_upgraded(int count, const char *settings)
+{
+    struct cluster *cluster = serving_start(count, settings);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
     return cluster;
 }
 

@@ -13,6 +13,7 @@
 struct cluster *serving_new(int count, const char *settings);
 /* Also starts the nodes, and waits until they have executed a first command and saved the cluster's uuid. */
 struct cluster *serving_start(int count, const char *settings);
+struct cluster *serving_start_upgraded(int count, const char *settings); /* and awaits the highest feature level */
 
 /* Works like serving_start(), but the nodes require TLS and a password. Programs that the test starts afterwards find
  * the authority in $SSL_CERT_FILE, and the password in $REDISCLI_AUTH. Only serving_cli() reaches these nodes, because

@@ -1,16 +1,21 @@
-/* shell.h - runs a script of bash in a cluster's folder. The test fails with its trace if one of its commands fails.
- *
- * The programs are in its path, and its background jobs are killed when it ends. It also has:
- *
- *     $manual                    the folder of the manual
- *     ${port[ID]}, ${pid[ID]}    a node's port for clients, and its process
- *     fails STATUS TEXT ...      runs a command that must end with this status, and print this text on standard error
- *     soon ...                   repeats a command until it succeeds */
+/* shell.h - calls a function of a script of bash in a cluster's folder. shell.sh says what the function can use. */
 #ifndef CLUSTER_SHELL_H
 #define CLUSTER_SHELL_H
 
 #include "cluster/lib/cluster.h"
 
-__attribute__((format(printf, 2, 3))) void cluster_shell(const struct cluster *cluster, const char *format, ...);
+/* The format yields the function's name and its arguments, which hold no spaces. If one of its commands fails, so does
+ * the test, with the script's trace. */
+void cluster_shell(const struct cluster *cluster, const char *script, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* Defines a test that starts a cluster, and calls the function with the test's name in the script SCRIPT. */
+#define SHELL_TEST(Suite, Name, Start)                                                                                 \
+    Test(Suite, Name)                                                                                                  \
+    {                                                                                                                  \
+        struct cluster *cluster = Start;                                                                               \
+        cluster_shell(cluster, SCRIPT, #Name);                                                                         \
+        cluster_free(cluster);                                                                                         \
+    }
 
 #endif

@@ -28,27 +28,14 @@ static void follow(const char *recipe)
     process_fini(&script);
 }
 
-Test(first_pages, one_node_starts_with_one_line)
-{
-    follow("one_node_starts_with_one_line");
-}
+#define SCRIPTED(Name)                                                                                                 \
+    Test(first_pages, Name)                                                                                            \
+    {                                                                                                                  \
+        follow(#Name);                                                                                                 \
+    }
 
-Test(first_pages, three_machines_with_tls_take_eight_commands)
-{
-    follow("three_machines_with_tls_take_eight_commands");
-}
-
-Test(first_pages, certificates_are_renewed_under_a_connected_client)
-{
-    follow("certificates_are_renewed_under_a_connected_client");
-}
-
-Test(first_pages, one_node_grows_into_three_under_load)
-{
-    follow("one_node_grows_into_three_under_load");
-}
-
-Test(first_pages, folders_work_however_they_are_copied)
-{
-    follow("folders_work_however_they_are_copied");
-}
+SCRIPTED(one_node_starts_with_one_line)
+SCRIPTED(three_machines_with_tls_take_eight_commands)
+SCRIPTED(certificates_are_renewed_under_a_connected_client)
+SCRIPTED(one_node_grows_into_three_under_load)
+SCRIPTED(folders_work_however_they_are_copied)

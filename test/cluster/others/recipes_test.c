@@ -24,52 +24,19 @@ static void follow(const char *recipe)
     process_fini(&script);
 }
 
-Test(recipes, three_machines_are_watched_and_mended)
-{
-    follow("three_machines_are_watched_and_mended");
-}
+#define SCRIPTED(Name)                                                                                                 \
+    Test(recipes, Name)                                                                                                \
+    {                                                                                                                  \
+        follow(#Name);                                                                                                 \
+    }
 
-Test(recipes, the_service_can_read_its_passwords_and_certificates)
-{
-    follow("the_service_can_read_its_passwords_and_certificates");
-}
-
-Test(recipes, a_backup_undoes_a_mistaken_flushall)
-{
-    follow("a_backup_undoes_a_mistaken_flushall");
-}
-
-Test(recipes, the_survivor_of_three_goes_on)
-{
-    follow("the_survivor_of_three_goes_on");
-}
-
-Test(recipes, root_is_warned_of_files_that_the_service_cannot_use)
-{
-    follow("root_is_warned_of_files_that_the_service_cannot_use");
-}
-
-Test(recipes, the_cluster_moves_to_three_new_machines)
-{
-    follow("the_cluster_moves_to_three_new_machines");
-}
-
-Test(recipes, nodes_get_new_addresses)
-{
-    follow("nodes_get_new_addresses");
-}
-
-Test(recipes, damage_that_needs_an_operator_is_mended)
-{
-    follow("damage_that_needs_an_operator_is_mended");
-}
-
-Test(recipes, a_flush_is_undone_under_load)
-{
-    follow("a_flush_is_undone_under_load");
-}
-
-Test(recipes, data_moves_from_redis)
-{
-    follow("data_moves_from_redis");
-}
+SCRIPTED(three_machines_are_watched_and_mended)
+SCRIPTED(the_service_can_read_its_passwords_and_certificates)
+SCRIPTED(a_backup_undoes_a_mistaken_flushall)
+SCRIPTED(the_survivor_of_three_goes_on)
+SCRIPTED(root_is_warned_of_files_that_the_service_cannot_use)
+SCRIPTED(the_cluster_moves_to_three_new_machines)
+SCRIPTED(nodes_get_new_addresses)
+SCRIPTED(damage_that_needs_an_operator_is_mended)
+SCRIPTED(a_flush_is_undone_under_load)
+SCRIPTED(data_moves_from_redis)

@@ -286,49 +286,24 @@ Test(release, v0_3_makes_backups_in_a_row_from_a_node_of_today)
 
 /* ---- Folders that the programs have laid out ---- */
 
-/* Runs a script in which $old is the folder of a release's programs. The script defines `cli`, and `start`, which runs
- * a given mailraftd. A crashed node of the release must then go on with today's program. At the end, `more` runs. */
-static void carry_over(const struct release *release, const char *script, const char *more)
+static void carry_over(const struct release *release, const char *function)
 {
     char *program = realpath(find_program(release), NULL);
     struct cluster *cluster = serving_new(4, NULL); /* only for its folder and its ports */
-    cluster_shell(cluster,
-                  "old=$(dirname '%s'); mkdir work; cd work\n%s\n"
-                  "has_level() { [[ $(cli INFO raft) == *raft_feature_level:$1* ]]; }\n"
-                  "run() { start \"$1\" & soon has_level $2; }\n"
-                  "crash() { kill -9 $!; wait $! || :; }\n"
-                  "run \"$old/mailraftd\" %d\n"
-                  "cli RPUSH list saved; cli SAVE; cli RPUSH list logged; cli ACL SETUSER shop on '>k3' '~l*' +@read\n"
-                  "for count in 1 2; do\n"
-                  "    crash; run mailraftd %d\n"
-                  "    test \"$(cli --user shop --pass k3 LRANGE list 0 -1 | xargs)\" = 'saved logged'\n"
-                  "    test $(cli INCR count) = $count\n"
-                  "done\n%s",
-                  program, script, release->level, FEATURE_HIGHEST, more);
+    cluster_shell(cluster, "test/cluster/others/release.sh", "%s %s %d %d", function, program, release->level,
+                  FEATURE_HIGHEST);
     cluster_free(cluster);
     free(program);
 }
 
-/* The dump stays beside the folder. If it were taken over again, the later writes would be lost. */
 Test(release, v0_3_has_left_the_folder_of_a_lone_node_that_opens_whole)
 {
-    carry_over(&V0_3,
-               "cli() { redis-cli -p ${port[1]} \"$@\"; }\n"
-               "start() { exec \"$1\" --port ${port[1]}; }\n"
-               "ln -s $(command -v redis-check-rdb) redis-server; start ./redis-server &\n"
-               "soon cli -e SET dumped yes; cli SHUTDOWN SAVE; wait $!",
-               "test $(cli GET dumped) = yes");
+    carry_over(&V0_3, "open_a_lone_node");
 }
 
 Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
 {
-    carry_over(&V0_3,
-               "\"$old/mailraft\" init 127.0.0.1:${port[1]} --dir c; export REDISCLI_AUTH=$(<c/client/password)\n"
-               "sed -Ei \"/peer/s/:[0-9]+/:${port[2]}/; /operator/s/:[0-9]+/:${port[3]}/;\n"
-               "          /admin/s/:[0-9]+/:${port[4]}/\" c/node1/mailraft.json\n"
-               "cli() { redis-cli --tls --cacert c/client/ca.crt -p ${port[1]} \"$@\"; }\n"
-               "start() { exec \"$1\" c/node1/mailraft.json; }",
-               "mailraft init --add 127.0.0.2 --dir c; mailraftd --check c/node2/mailraft.json");
+    carry_over(&V0_3, "run_and_grow_the_folders_of_init");
 }
 
 /* ---- Formats ---- */

@@ -23,7 +23,11 @@ static const char *read_whole(const char *path, char text[TEXT_MAX])
 /* Returns whether a file's text defines a test of that name: "Test(suite, name)" or "Test(suite, name, ...". */
 static bool defines(const char *text, const char *name)
 {
+    char scripted[200];
     size_t size = strlen(name);
+    snprintf(scripted, sizeof scripted, "\nSCRIPTED(%s)", name);
+    if (strstr(text, scripted) != NULL)
+        return true;
     for (const char *test = text; (test = strstr(test, "\nTest(")) != NULL; test++) {
         const char *comma = test + strcspn(test, ",");
         if (strncmp(comma, ", ", 2) == 0 && strncmp(comma + 2, name, size) == 0 &&

@@ -1,0 +1,39 @@
+# shellcheck shell=bash disable=SC2317 # carry_over calls the functions of its caller
+# release.sh - the steps of release_test.c. Each test gets a release's mailraftd, its feature level, and today's.
+
+# A crashed node of the release must go on with today's program. The caller defines `start`, which runs a mailraftd.
+carry_over() {
+    start "$1" &
+    soon says "raft_feature_level:$2" cli INFO raft
+    printf '%s\n' 'RPUSH list saved' SAVE 'RPUSH list logged' 'ACL SETUSER shop on >k3 ~l* +@read' | cli
+    for count in 1 2; do
+        kill -9 $!
+        wait $! || :
+        start mailraftd &
+        soon says "raft_feature_level:$3" cli INFO raft
+        [[ $(cli --user shop --pass k3 LRANGE list 0 -1 | xargs) == 'saved logged' && $(cli INCR count) == "$count" ]]
+    done
+}
+
+# The dump stays beside the folder. If it were taken over again, the later writes would be lost.
+open_a_lone_node() {
+    start() { exec "$1" --port "${PORT[1]}"; }
+    ln -s "$(command -v redis-check-rdb)" redis-server
+    start ./redis-server &
+    soon cli -e SET dumped yes
+    cli SHUTDOWN SAVE
+    wait $!
+    carry_over "$@"
+    [[ $(cli GET dumped) == yes ]]
+}
+
+run_and_grow_the_folders_of_init() {
+    cli() { REDISCLI_AUTH=$(<c/client/password) redis-cli --tls --cacert c/client/ca.crt -p "${PORT[1]}" "$@"; }
+    start() { exec "$1" c/node1/mailraft.json; }
+    "${1%/*}/mailraft" init "127.0.0.1:${PORT[1]}" --dir c
+    sed -Ei "/peer/s/:[0-9]+/:${PORT[2]}/; /operator/s/:[0-9]+/:${PORT[3]}/; /admin/s/:[0-9]+/:${PORT[4]}/" \
+        c/node1/mailraft.json
+    carry_over "$@"
+    mailraft init --add 127.0.0.2 --dir c
+    mailraftd --check c/node2/mailraft.json
+}

@@ -1,0 +1,47 @@
+"""Starts, awaits and ends processes, for all tests in Python."""
+import signal
+import subprocess
+import time
+
+import redis
+
+WAIT_S = 120
+MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with the thread that has started it
+failures = []  # exceptions of other threads, which end the present wait
+
+
+def spawn(*words, log=None, **options):
+    """Starts a mortal process. log: the path of a new file for all its output."""
+    if log is None:
+        return subprocess.Popen([*MORTAL, *words], **options)
+    with open(log, "w") as file:
+        return spawn(*words, stdout=file, stderr=file, **options)
+
+
+def end(process, how=signal.SIGKILL):
+    """Sends a signal, and returns the exit status."""
+    process.send_signal(how)
+    return process.wait(WAIT_S)
+
+
+def poll(holds, seconds, pause_s=0.01):
+    """Returns the first true result of holds(), or None at the deadline. A server or a file may not be there yet."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            if result := holds():
+                return result
+        except (redis.RedisError, FileNotFoundError):
+            pass
+        assert not failures, failures
+        if time.monotonic() > deadline:
+            return None
+        time.sleep(pause_s)
+
+
+def wait_for(what, holds, seconds=WAIT_S, pause_s=0.01, announce=str):
+    """Polls, and fails at the deadline. what: a text, or a function that describes the state then."""
+    announce(f"await {what}")
+    result = poll(holds, seconds, pause_s)
+    assert result, f"waited in vain for {what() if callable(what) else what}"
+    return result
