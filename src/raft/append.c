@@ -1,9 +1,6 @@
 #include "raft/append.h"
 
-#include "raft/commit.h"
-#include "raft/repair/digest.h"
 #include "raft/entries.h"
-#include "raft/repair/healing.h"
 
 /* ---- Answers ---- */
 

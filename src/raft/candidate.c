@@ -2,13 +2,8 @@
  * grants them (Figure 2, "Rules for Servers", Candidates; the pre-vote: dissertation, section 9.6). */
 #include <stdio.h>
 
-#include "raft/repair/healing.h"
 #include "raft/inbox.h"
-#include "raft/members/membership.h"
-#include "raft/requests/proposals.h"
-#include "raft/quorum.h"
 #include "raft/roles.h"
-#include "raft/timer.h"
 #include "raft/vote.h"
 
 /* The first failed rounds are logged one by one, and later ones by a summary each second. */

@@ -3,12 +3,7 @@
 #include <assert.h>
 
 #include "base/memory.h"
-#include "raft/repair/digest.h"
 #include "raft/members/joining.h"
-#include "raft/members/membership.h"
-#include "raft/requests/proposals.h"
-#include "raft/requests/reads.h"
-#include "raft/requests/tags.h"
 
 /* Returns the proposers who wait for entries of a batch, in order of the index. NULL: nobody waits. */
 static struct wait *find_waits(struct server *server, const struct batch *entries, size_t *count)

@@ -2,7 +2,6 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "raft/members/membership.h"
 
 void entries_put(struct server *server, struct entry *entry)
 {

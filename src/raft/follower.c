@@ -1,19 +1,9 @@
 /* follower.c - a follower answers requests, and stands for election when it hears from no leader (Figure 2, "Rules for
  * Servers", Followers). */
 #include "raft/append.h"
-#include "raft/report/catchup.h"
-#include "raft/repair/digest.h"
-#include "raft/repair/healing.h"
 #include "raft/inbox.h"
-#include "raft/machine/install.h"
-#include "raft/requests/lease.h"
-#include "raft/repair/links.h"
-#include "raft/members/membership.h"
-#include "raft/members/namesakes.h"
-#include "raft/requests/proposals.h"
 #include "raft/repair/rescue.h"
 #include "raft/roles.h"
-#include "raft/timer.h"
 #include "raft/vote.h"
 
 /* ---- Mail ---- */

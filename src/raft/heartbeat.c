@@ -1,11 +1,6 @@
 #include "raft/heartbeat.h"
 
 #include "base/clock.h"
-#include "raft/repair/healing.h"
-#include "raft/requests/lease.h"
-#include "raft/members/membership.h"
-#include "raft/quorum.h"
-#include "raft/requests/reads.h"
 #include "raft/replication.h"
 
 /* The leader waits this long before it announces a commit, because new entries may carry the commit index anyway. After

@@ -2,9 +2,6 @@
 
 #include <assert.h>
 
-#include "raft/quorum.h"
-#include "raft/requests/route.h"
-
 static void check_role(const struct server *server)
 {
     assert(server->leader_id == NO_ONE || server_find(server, server->leader_id) >= 0);

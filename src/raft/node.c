@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/credit.h"
 #include "base/memory.h"
 #include "raft/run.h"
 #include "storage/archivist.h"

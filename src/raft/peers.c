@@ -1,13 +1,8 @@
 #include "raft/peers.h"
 
-#include "raft/report/evidence.h"
-#include "raft/requests/forward.h"
 #include "raft/members/joining.h"
-#include "raft/repair/links.h"
-#include "raft/members/membership.h"
 #include "raft/replication.h"
 #include "raft/members/roster.h"
-#include "raft/timer.h"
 
 /* A member has started anew: the connections of its earlier process are closed, or will be. */
 static void begin_incarnation(struct server *server, struct peer *peer, uint64_t incarnation)

@@ -3,13 +3,9 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
-#include "raft/commit.h"
 #include "raft/entries.h"
-#include "raft/machine/install.h"
 #include "raft/members/joining.h"
-#include "raft/quorum.h"
 
 /* ---- Appending ---- */
 

@@ -5,7 +5,6 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "raft/housekeeping.h"
-#include "raft/inbox.h"
 #include "raft/roles.h"
 
 /* An older program could not apply all entries of the log, and its data would part from the others'. */

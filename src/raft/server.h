@@ -31,7 +31,8 @@
  *            the pile, and it is handled again afterwards.
  * Indexes:   applied_index <= handed_index <= commit_index <= the log's last index. inbox_take() asserts this.
  * Additions: all that the paper lacks is in the subfolders, and keeps its state in one struct each. The main loop calls
- *            them through housekeeping.h. A rule on which safety depends is called where it acts. */
+ *            them through housekeeping.h. A rule on which safety depends is called where it acts. This header includes
+ *            the header of each part whose state it holds. */
 #ifndef RAFT_SERVER_H
 #define RAFT_SERVER_H
 

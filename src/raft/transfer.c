@@ -1,7 +1,5 @@
 #include "raft/transfer.h"
 
-#include "raft/report/evidence.h"
-#include "raft/quorum.h"
 #include "raft/server.h"
 
 /* A successor must be connected, count, have no stuck link with us, and have answered within the minimum election

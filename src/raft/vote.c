@@ -1,13 +1,6 @@
 #include "raft/vote.h"
 
-#include "raft/report/evidence.h"
-#include "raft/report/fitness.h"
-#include "raft/repair/healing.h"
-#include "raft/heartbeat.h"
-#include "raft/requests/lease.h"
-#include "raft/members/membership.h"
 #include "raft/repair/rescue.h"
-#include "raft/timer.h"
 
 bool vote_leader_lives(const struct server *server)
 {

@@ -3,9 +3,6 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/memory.h"
-#include "raft/repair/digest.h"
-#include "raft/repair/healing.h"
-#include "raft/machine/install.h"
 #include "raft/server.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */

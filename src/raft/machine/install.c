@@ -3,12 +3,6 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "base/error.h"
-#include "raft/append.h"
-#include "raft/commit.h"
-#include "raft/machine/compaction.h"
-#include "raft/repair/digest.h"
-#include "raft/members/membership.h"
 #include "raft/replication.h"
 
 #define READ_US           10000000 /* how long a follower may read a complete file before it is asked again */

@@ -4,7 +4,6 @@
 
 #include "base/cargo/tag.h"
 #include "raft/entries.h"
-#include "raft/requests/proposals.h"
 #include "base/wording.h"
 
 #define PART_SHARE 8 /* of an entry. Two parts fit into the room that the scribe keeps for commands on their way */

@@ -1,8 +1,5 @@
 #include "raft/machine/trials.h"
 
-#include "raft/requests/proposals.h"
-#include "raft/requests/reads.h"
-#include "raft/requests/route.h"
 #include "raft/server.h"
 #include "raft/machine/trial_log.h"
 

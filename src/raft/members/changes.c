@@ -6,10 +6,6 @@
 #include "base/cargo/admin.h"
 #include "base/memory.h"
 #include "raft/members/joining.h"
-#include "raft/members/membership.h"
-#include "raft/quorum.h"
-#include "raft/requests/route.h"
-#include "raft/transfer.h"
 #include "base/wording.h"
 
 /* A request, which becomes its own answer. */

@@ -7,9 +7,6 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "raft/entries.h"
-#include "raft/requests/lease.h"
-#include "raft/quorum.h"
-#include "raft/requests/reads.h"
 
 struct allowance {
     uint32_t level, format;

@@ -5,7 +5,6 @@
 
 #include "base/line.h"
 #include "base/memory.h"
-#include "raft/quorum.h"
 #include "raft/members/roster.h"
 #include "base/wording.h"
 

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "raft/quorum.h"
 #include "raft/members/refound.h"
 #include "base/wording.h"
 #include "raft/server.h"

@@ -2,8 +2,6 @@
 
 #include <assert.h>
 
-#include "raft/members/namesakes.h"
-
 #define SWEEP_US 1000000
 
 /* ---- Positions ---- */

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "raft/quorum.h"
 #include "raft/server.h"
 
 /* This node's digest at an entry; index 0: it is not known (any more, or yet). */

@@ -3,10 +3,6 @@
 #include <stdio.h>
 
 #include "base/memory.h"
-#include "raft/machine/compaction.h"
-#include "raft/requests/lease.h"
-#include "raft/members/membership.h"
-#include "raft/quorum.h"
 #include "raft/vote.h"
 #include "storage/identity.h"
 

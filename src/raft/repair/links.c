@@ -1,8 +1,6 @@
 #include "raft/repair/links.h"
 
-#include "raft/quorum.h"
 #include "raft/server.h"
-#include "raft/transfer.h"
 
 #define STILL_US     (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
 #define PAD_EVERY_US 1000000

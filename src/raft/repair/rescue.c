@@ -2,8 +2,6 @@
 
 #include "raft/append.h"
 #include "raft/entries.h"
-#include "raft/repair/healing.h"
-#include "raft/quorum.h"
 #include "raft/vote.h"
 
 #define PORTION_BYTES (512 * 1024) /* of entries in one answer */

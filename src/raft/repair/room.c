@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 
-#include "raft/quorum.h"
 #include "raft/server.h"
 
 /* A member that does not answer has no room for us. */

@@ -1,7 +1,5 @@
 #include "raft/repair/scrub.h"
 
-#include "raft/repair/digest.h"
-#include "raft/repair/healing.h"
 #include "raft/server.h"
 
 #define FIRST_PASS_US 60000000 /* after the start, unless the interval is shorter */

@@ -2,7 +2,6 @@
 
 #include <sys/param.h>
 
-#include "raft/heartbeat.h"
 #include "raft/server.h"
 
 #define PATIENCE_US       5000000

@@ -1,8 +1,5 @@
 #include "raft/report/evidence.h"
 
-#include "raft/report/fitness.h"
-#include "raft/heartbeat.h"
-#include "raft/quorum.h"
 #include "raft/server.h"
 
 /* Returns the shortest pause between heartbeats that counts as unusual. */

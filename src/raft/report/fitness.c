@@ -2,10 +2,6 @@
 
 #include <stdio.h>
 
-#include "raft/repair/healing.h"
-#include "raft/members/membership.h"
-#include "raft/members/namesakes.h"
-#include "raft/quorum.h"
 #include "base/wording.h"
 #include "raft/server.h"
 

@@ -5,13 +5,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "raft/machine/compaction.h"
-#include "raft/repair/healing.h"
-#include "raft/heartbeat.h"
-#include "raft/members/namesakes.h"
-#include "raft/quorum.h"
 #include "raft/report/reports.h"
-#include "raft/requests/route.h"
 #include "raft/server.h"
 
 #define MINUTE_US 60000000

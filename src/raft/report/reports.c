@@ -1,9 +1,5 @@
 #include "raft/report/reports.h"
 
-#include "raft/report/fitness.h"
-#include "raft/repair/links.h"
-#include "raft/report/publish.h"
-
 static struct letter *write_diary(const struct server *server, const struct message *request)
 {
     struct letter *letter = letter_new(LETTER_MESSAGE);

@@ -1,7 +1,6 @@
 #include "raft/requests/backlog.h"
 
 #include "raft/requests/dispatch.h"
-#include "raft/requests/route.h"
 
 /* Returns whether the applier has worked without a break since the last look. It says nothing to the server
  * meanwhile. */

@@ -2,10 +2,6 @@
 
 #include "base/buffer.h"
 #include "raft/members/changes.h"
-#include "raft/requests/proposals.h"
-#include "raft/requests/reads.h"
-#include "raft/requests/route.h"
-#include "raft/machine/trials.h"
 
 /* ---- Answers that wait to leave ---- */
 

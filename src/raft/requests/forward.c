@@ -2,7 +2,6 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
-#include "raft/requests/route.h"
 #include "raft/server.h"
 
 /* ---- Requests that wait for an answer ---- */

@@ -1,6 +1,5 @@
 #include "raft/requests/lease.h"
 
-#include "raft/quorum.h"
 #include "raft/server.h"
 
 #define DRIFT_PERCENT 10 /* by how much the leader's clock may be slower than a follower's */

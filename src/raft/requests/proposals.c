@@ -7,8 +7,6 @@
 #include "base/random.h"
 #include "base/cargo/tag.h"
 #include "raft/entries.h"
-#include "raft/quorum.h"
-#include "raft/requests/reads.h"
 
 #define REUSED_BYTES_MAX 512 /* a larger buffer is freed, and not used again */
 #define SPARE_BYTES      64  /* the answers to most commands are smaller */

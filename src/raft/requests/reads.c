@@ -1,8 +1,5 @@
 #include "raft/requests/reads.h"
 
-#include "raft/requests/lease.h"
-#include "raft/quorum.h"
-#include "raft/requests/route.h"
 #include "raft/server.h"
 
 /* ---- Gathering ---- */

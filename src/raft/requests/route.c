@@ -1,13 +1,6 @@
 #include "raft/requests/route.h"
 
 #include "base/memory.h"
-#include "raft/repair/digest.h"
-#include "raft/report/fitness.h"
-#include "raft/repair/healing.h"
-#include "raft/requests/lease.h"
-#include "raft/members/membership.h"
-#include "raft/members/namesakes.h"
-#include "raft/quorum.h"
 #include "raft/server.h"
 
 static bool leads(const struct server *server)

@@ -1,7 +1,6 @@
 #include "raft/requests/tags.h"
 
 #include "base/cargo/tag.h"
-#include "raft/requests/forward.h"
 #include "raft/server.h"
 
 /* ---- Answers ---- */
