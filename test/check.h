@@ -122,14 +122,18 @@ void check_say(const char *format, ...);
 #define cr_assert_fail(...)       check_fail(true, __FILE__, __LINE__, "fails", "" __VA_ARGS__)
 
 #define cr_expect(...)        CHECK_TRUE(false, __VA_ARGS__, "")
-#define cr_expect_not(...)    CHECK_FALSE(false, __VA_ARGS__, "")
 #define cr_expect_eq(...)     CHECK_ORDER(false, ==, __VA_ARGS__, "")
 #define cr_expect_str_eq(...) CHECK_TEXT(false, __VA_ARGS__, "")
 
 #define cr_skip_test(...) check_skip("" __VA_ARGS__)
 #define cr_log_info(...)  check_say(__VA_ARGS__)
-#define cr_log_warn(...)  check_say(__VA_ARGS__)
-#define cr_log_error(...) check_say(__VA_ARGS__)
 
 #endif
+/* Defines a test by its statements, for the macros that make one line of each scripted test. */
+#define TEST_DOES(Suite, Name, ...)                                                                                    \
+    Test(Suite, Name)                                                                                                  \
+    {                                                                                                                  \
+        __VA_ARGS__;                                                                                                   \
+    }
+
 #endif

@@ -44,7 +44,7 @@ CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.
 SLOW_CLUSTER_TESTS := $(filter-out %/redis_server_test.c,$(OTHERS_TESTS)) \
                       $(patsubst %,test/cluster/%_test.c,borders crowd half_broken healing long_log \
                         network snapshots strangers)
-SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test.\([a-z_]*\),.*/\1/p' $(SLOW_CLUSTER_TESTS)))
+SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*/\2/p' $(SLOW_CLUSTER_TESTS)))
 all_but         = !($(subst $() ,|,$(1)))/*
 # The commits that were released, oldest first. Tests run their real programs.
 RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7

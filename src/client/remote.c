@@ -297,6 +297,12 @@ int64_t remote_info_number(struct text info, const char *name)
     return number_read(remote_info_value(info, name), &number) ? number : -1;
 }
 
+uint64_t answer_info_count(struct answer info, const char *name)
+{
+    int64_t number = remote_info_number(info.text, name);
+    return number > 0 ? (uint64_t)number : 0;
+}
+
 bool remote_read_address(struct text host, struct text port, struct address *address)
 {
     int64_t number;

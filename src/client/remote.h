@@ -69,8 +69,8 @@ bool remote_has_input(struct remote *remote, int wait_ms);
 void remote_try_flush(struct remote *remote);
 void remote_gather(struct remote *remote, size_t bytes_max, int wait_ms);
 
-/* Sends a command, whose words end with NULL, and takes its whole reply. The server may be any program, so the reply must
- * be a status, an error, an integer, or a bulk of at most SNAPSHOT_PART_BYTES. Otherwise it is a PROTOCOL_ERROR. */
+/* Sends a command, whose words end with NULL, and takes its whole reply. The server may be any program. So any
+ * reply but a status, an error, an integer, or a bulk of at most SNAPSHOT_PART_BYTES is a PROTOCOL_ERROR. */
 struct answer remote_ask(struct remote *remote, const char *const *words);
 
 void remote_take_words(struct remote *remote, struct words *words); /* after an error, there are none */
@@ -86,7 +86,8 @@ int64_t remote_info(struct remote *remote, const char *section, const char *name
 
 struct text remote_info_value(struct text info,
                               const char *name); /* of a line in an answer to INFO; empty if it is absent */
-int64_t remote_info_number(struct text info, const char *name); /* -1 if it is absent */
+int64_t remote_info_number(struct text info, const char *name);   /* -1 if it is absent */
+uint64_t answer_info_count(struct answer info, const char *name); /* 0 if it is absent */
 
 /* Makes an address of a host and a port that a server has named. Returns false if they are none. */
 bool remote_read_address(struct text host, struct text port, struct address *address);

@@ -18,18 +18,6 @@
 
 /* ---- A survey from the commands of earlier releases ---- */
 
-/* Returns what follows a name in the text of INFO, or an empty text. name: such as "\nraft_term:". */
-static const char *info_value(const char *info, const char *name)
-{
-    const char *found = strstr(info, name);
-    return found != NULL ? found + strlen(name) : "";
-}
-
-static uint64_t info_number(const char *info, const char *name)
-{
-    return strtoull(info_value(info, name), NULL, 10);
-}
-
 static void copy_field(struct json_object *to, const struct json_object *from, const char *key)
 {
     if (field_at(from, key) != NULL)
@@ -37,18 +25,18 @@ static void copy_field(struct json_object *to, const struct json_object *from, c
 }
 
 /* Adds the figures of the node whose view the roster is. */
-static void add_viewer(struct json_object *member, const struct json_object *roster, const char *info)
+static void add_viewer(struct json_object *member, const struct json_object *roster, struct answer info)
 {
     bool leads = number_at(member, "id") == roster_leader(roster);
     struct json_object *figures = add_object(member, "figures"), *views = add_list(figures, "views");
     add_text(figures, "role", leads ? "LEADER" : "FOLLOWER");
     add_flag(figures, "leads", leads);
-    if (info_number(info, "\nmaxmemory:") > 0) {
-        add_number(figures, "memory_bytes", info_number(info, "\nused_memory:"));
-        add_number(figures, "evictable_bytes", info_number(info, "\nmem_evictable:"));
-        add_number(figures, "memory_bytes_max", info_number(info, "\nmaxmemory:"));
+    if (answer_info_count(info, "maxmemory") > 0) {
+        add_number(figures, "memory_bytes", answer_info_count(info, "used_memory"));
+        add_number(figures, "evictable_bytes", answer_info_count(info, "mem_evictable"));
+        add_number(figures, "memory_bytes_max", answer_info_count(info, "maxmemory"));
     }
-    cache_figures_add_from_info(figures, info);
+    cache_figures_add_from_info(figures, answer_string(info));
     JSON_FOR_EACH (line, roster) {
         struct json_object *view = add_item(views), *round_trip = field_at(line, "round_trip_ms");
         copy_field(view, line, "id");
@@ -59,10 +47,10 @@ static void add_viewer(struct json_object *member, const struct json_object *ros
     }
 }
 
-static struct json_object *piece_together(const struct json_object *roster, const char *info)
+static struct json_object *piece_together(const struct json_object *roster, struct answer info)
 {
     struct json_object *survey = json_object_new_object();
-    add_number(survey, "id", info_number(info, "\nraft_node_id:"));
+    add_number(survey, "id", answer_info_count(info, "raft_node_id"));
     int64_t viewer_id = roster_leader(roster) != 0 ? roster_leader(roster) : number_at(survey, "id");
     struct json_object *members = add_list(survey, "members");
     JSON_FOR_EACH (line, roster) {
@@ -73,7 +61,7 @@ static struct json_object *piece_together(const struct json_object *roster, cons
         copy_field(member, line, "change");
         add_flag(member, "voter", strcmp(text_at(line, "role"), "learner") != 0);
         add_flag(member, "answers", strcmp(text_at(line, "state"), "down") != 0);
-        add_number(member, "term", info_number(info, "\nraft_term:"));
+        add_number(member, "term", answer_info_count(info, "raft_term"));
         if (number_at(member, "id") == viewer_id)
             add_viewer(member, roster, info);
     }
@@ -117,7 +105,7 @@ static struct json_object *examine_one(struct tool *tool, const bool *is_examine
     struct answer info = {.type = 0};
     if (roster != NULL)
         info = contact_query(tool, (const char *[]){"INFO", "raft", has_leader ? "memory" : NULL, NULL});
-    struct json_object *partial = info.type != 0 ? piece_together(roster, answer_string(info)) : NULL;
+    struct json_object *partial = info.type != 0 ? piece_together(roster, info) : NULL;
     json_object_put(roster);
     if (partial == NULL || is_examined[tool->contact->current]) {
         json_object_put(partial);

@@ -87,12 +87,6 @@ static bool open_history(struct undo *undo)
     return undo->history != NULL;
 }
 
-static uint64_t info_number(struct answer info, const char *name)
-{
-    int64_t number = remote_info_number(info.text, name);
-    return number > 0 ? (uint64_t)number : 0;
-}
-
 /* Checks that the folder belongs to the cluster that we call, and learns how far that has come. An entry with a node's
  * commit index and present term is the one that its leader has there, so it is committed. */
 static bool ask_cluster(struct undo *undo)
@@ -111,9 +105,9 @@ static bool ask_cluster(struct undo *undo)
         return error_raise(&tool->err, &SERVER_ERROR, "%s holds the data of another cluster than that of %s",
                            undo->data_dir, tool->contact->remote.name);
     if (undo->newest_index == 0)
-        undo->newest_index = info_number(info, "raft_last_index");
-    return rewind_refresh(undo->history, (struct entry_id){.index = info_number(info, "raft_commit_index"),
-                                                           .term = info_number(info, "raft_term")});
+        undo->newest_index = answer_info_count(info, "raft_last_index");
+    return rewind_refresh(undo->history, (struct entry_id){.index = answer_info_count(info, "raft_commit_index"),
+                                                           .term = answer_info_count(info, "raft_term")});
 }
 
 /* Plays the history up to the cluster's newest entry. That may still be on its way to the folder. */

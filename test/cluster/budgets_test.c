@@ -4,11 +4,7 @@
 
 TestSuite(budgets, .timeout = 300);
 
-#define SCRIPTED(Name)                                                                                                 \
-    Test(budgets, Name)                                                                                                \
-    {                                                                                                                  \
-        isolated_run("test/cluster/budgets.py", #Name);                                                                \
-    }
+#define SCRIPTED(Name) TEST_DOES(budgets, Name, isolated_run("test/cluster/budgets.py", #Name))
 
 SCRIPTED(a_wrong_or_too_large_budget_is_refused_and_changes_nothing)
 SCRIPTED(each_database_shows_its_own_policy_and_a_cache_cannot_set_that_of_the_others)

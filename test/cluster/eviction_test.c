@@ -4,11 +4,7 @@
 
 TestSuite(eviction, .timeout = 300);
 
-#define SCRIPTED(Name)                                                                                                 \
-    Test(eviction, Name)                                                                                               \
-    {                                                                                                                  \
-        isolated_run("test/cluster/eviction.py", #Name);                                                               \
-    }
+#define SCRIPTED(Name) TEST_DOES(eviction, Name, isolated_run("test/cluster/eviction.py", #Name))
 
 SCRIPTED(each_policy_is_taken_from_flags_files_and_clients)
 SCRIPTED(a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed)

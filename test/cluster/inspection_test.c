@@ -6,17 +6,11 @@
 
 #include "cluster/lib/serving.h"
 
-static struct cluster *start(int count, const char *settings)
-{
-    struct cluster *cluster = serving_start_upgraded(count, settings);
-    return cluster;
-}
-
 Test(inspection, a_monitor_that_does_not_read_is_closed_and_holds_up_nobody)
 {
     static char word[10000];
     memset(word, 1, sizeof word - 1);
-    struct cluster *cluster = start(1, STEADY ",\"client_output_bytes\":1048576");
+    struct cluster *cluster = serving_start_upgraded(1, STEADY ",\"client_output_bytes\":1048576");
     redisContext *monitor = serving_connect(cluster, 1), *client = serving_connect(cluster, 1);
     assert_answer(monitor, "OK", "MONITOR");
     assert_answer(client, "0", "EXISTS a");
@@ -41,7 +35,7 @@ Test(inspection, info_reports_the_largest_buffers_and_the_mean_time_to_live)
 {
     static char value[300000];
     memset(value, 1, sizeof value - 1);
-    struct cluster *cluster = start(1, STEADY);
+    struct cluster *cluster = serving_start_upgraded(1, STEADY);
     redisContext *client = serving_connect(cluster, 1), *slow = serving_connect(cluster, 1);
     cr_assert_lt(field_of(client, "client_recent_max_input_buffer:"), 1000);
     cr_assert_lt(field_of(client, "client_recent_max_output_buffer:"), 100000);
@@ -81,7 +75,7 @@ static void assert_prints(const char *script, int first, int second, const char 
 
 Test(inspection, redis_exporter_and_redis_cli_report_true_values)
 {
-    struct cluster *cluster = start(1, STEADY);
+    struct cluster *cluster = serving_start_upgraded(1, STEADY);
     int port = cluster_node(cluster, 1)->client_port, holder, web_port = port_hold(&holder);
     redisContext *client = serving_connect(cluster, 1);
     assert_answer(client, "OK", "FLUSHALL");
@@ -125,7 +119,7 @@ Test(inspection, bullmq_counts_the_workers_of_all_nodes)
     snprintf(path, sizeof path, "%s/node_modules/bullmq", getenv("CLIENTS"));
     if (access(path, X_OK) != 0)
         cr_skip_test("skipped: BullMQ is not installed (Node.js, or the registry of npm, was not there)");
-    struct cluster *cluster = start(3, STEADY ",\"list_all_clients\":true");
+    struct cluster *cluster = serving_start_upgraded(3, STEADY ",\"list_all_clients\":true");
     for (int i = 0; i < 3; i++)
         snprintf(ports[i], sizeof ports[i], "%d", cluster->nodes[i].client_port);
     process_run((const char *[]){"node", "test/cluster/clients/workers.js", ports[0], ports[1], ports[2], NULL});

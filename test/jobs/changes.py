@@ -53,7 +53,7 @@ def subject_of(test: Path) -> str:
 
 
 def suites_in(test: Path) -> list[str]:
-    return sorted(set(re.findall(r"^ *Test\((\w+),", test.read_text(errors="replace"), re.MULTILINE)))
+    return sorted(set(re.findall(r"^ *Test(?:Suite)?\((\w+),", test.read_text(errors="replace"), re.MULTILINE)))
 
 
 def own_files(test: Path) -> list[str]:

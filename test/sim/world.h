@@ -283,9 +283,8 @@ struct ghost {
     int64_t awaiting_us;           /* ... and since when that is so; 0: none wait */
     bool stop_asked;               /* told to stop in this life, so it may be handing over */
     bool leads;                    /* whether it is a leader */
-    raft_term leads_term;
-    id_set electors;      /* the voters at the time of its election */
-    struct lineup lineup; /* the newest in its log, after the last step of its server */
+    id_set electors;               /* the voters at the time of its election */
+    struct lineup lineup;          /* the newest in its log, after the last step of its server */
     int64_t leads_since_us;
     raft_term term;                   /* last reported in this life */
     int64_t answered_us[MEMBERS_MAX]; /* when it last got an answer to a heartbeat, by machine */

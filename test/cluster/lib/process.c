@@ -169,6 +169,16 @@ void process_run(const char *const *arguments)
     process_fini(&process);
 }
 
+void process_run_steps(const char *const *arguments)
+{
+    struct process script = {0};
+    process_start(&script, arguments[0], arguments, NULL);
+    while (strcmp(process_expect(&script, "step: "), "step: the end") != 0)
+        continue;
+    cr_assert_eq(process_await_end(&script), 0, "%s", text_of(&script, 0));
+    process_fini(&script);
+}
+
 /* Finds the complete line with this text behind `seen`, and moves `seen` behind it. Returns NULL if there is none
  * yet. */
 static const char *find_line(struct printed *printed, const char *text)

@@ -35,6 +35,7 @@ void process_start(struct process *process, const char *name, const char *const 
 
 /* Runs a program to its end. Fails with its output unless the status is 0. */
 void process_run(const char *const *arguments);
+void process_run_steps(const char *const *arguments); /* each line with "step: " renews the deadline, up to "the end" */
 
 void process_signal(struct process *process, int signal);
 void process_write(struct process *process, const char *text); /* to its standard input */

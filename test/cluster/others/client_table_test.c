@@ -2,7 +2,6 @@
  * test/cluster/clients/matrix does the work. `make test-clients` runs it with nodes that fail. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "check.h"
@@ -23,10 +22,5 @@ Test(client_table, each_library_writes_in_each_way_of_the_manual)
 {
     skip_without("node_modules");
     skip_without("python");
-    struct process matrix = {0};
-    process_start(&matrix, "matrix", (const char *const[]){"test/cluster/clients/matrix", "--connect", NULL}, NULL);
-    while (strcmp(process_expect(&matrix, "step: "), "step: the end") != 0)
-        continue; /* each step has a deadline of its own */
-    cr_assert_eq(process_await_end(&matrix), 0, "%s", matrix.printed[0].text);
-    process_fini(&matrix);
+    process_run_steps((const char *const[]){"test/cluster/clients/matrix", "--connect", NULL});
 }

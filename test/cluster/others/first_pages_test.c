@@ -1,7 +1,5 @@
 /* Tests of the first recipes of the manual, on machines that are namespaces. The script test/cluster/first-pages has a
  * function for each test. */
-#include <string.h>
-
 #include "check.h"
 #include "cluster/lib/process.h"
 
@@ -15,24 +13,16 @@ static void follow(const char *recipe)
                                 "ip address add fd78::1/64 dev br1 && setpriv --reuid 1234 true && "
                                 "mount -t tmpfs tmpfs /run && mkdir /run/upper /run/work && "
                                 "mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /etc";
-    struct process trial = {0}, script = {0};
+    struct process trial = {0};
     process_start(&trial, "unshare", (const char *[]){UNSHARE, "sh", "-c", TOOLS, NULL}, NULL);
     bool has_tools = process_await_end(&trial) == 0;
     process_fini(&trial);
     if (!has_tools)
         cr_skip_test("skipped: this needs root, with namespaces, overlays and IPv6");
-    process_start(&script, recipe, (const char *[]){UNSHARE, "test/cluster/first-pages", recipe, NULL}, NULL);
-    while (strcmp(process_expect(&script, "step: "), "step: the end") != 0)
-        continue; /* each step has a deadline of its own */
-    cr_assert_eq(process_await_end(&script), 0, "%s", script.printed[0].text);
-    process_fini(&script);
+    process_run_steps((const char *[]){UNSHARE, "test/cluster/first-pages", recipe, NULL});
 }
 
-#define SCRIPTED(Name)                                                                                                 \
-    Test(first_pages, Name)                                                                                            \
-    {                                                                                                                  \
-        follow(#Name);                                                                                                 \
-    }
+#define SCRIPTED(Name) TEST_DOES(first_pages, Name, follow(#Name))
 
 SCRIPTED(one_node_starts_with_one_line)
 SCRIPTED(three_machines_with_tls_take_eight_commands)

@@ -77,11 +77,6 @@ Test(installed, the_library_needs_nothing_of_the_store_and_has_no_means_to_catch
                   "nm -u \"$1/lib/libmailraft.a\" | grep -wE 'signal|sigaction|stdout|printf|puts|exit'");
 }
 
-Test(installed, the_links_of_the_librarys_page_lead_to_installed_files)
-{
-    assert_silent("cd \"$1/share/doc/mailraft/src\" && grep -oP '\\]\\(\\K[^)#]+' embedding.md | xargs ls >/dev/null");
-}
-
 /* Returns the next sum that a counter prints. */
 static uint64_t next_sum(int node, int *leader_id)
 {

@@ -46,12 +46,7 @@ static void run_script(const char *path, const char *test, int node_count)
     cluster_free(cluster);
 }
 
-#define IN_SCRIPT(Path, Name, Nodes, Needs)                                                                            \
-    Test(moving, Name)                                                                                                 \
-    {                                                                                                                  \
-        Needs;                                                                                                         \
-        run_script(Path, #Name, Nodes);                                                                                \
-    }
+#define IN_SCRIPT(Path, Name, Nodes, Needs) TEST_DOES(moving, Name, Needs; run_script(Path, #Name, Nodes))
 
 #define SCRIPTED(Name, Nodes, Needs) IN_SCRIPT("test/cluster/moving.py", Name, Nodes, Needs)
 #define OF_FILES(Name, Needs)        IN_SCRIPT("test/cluster/moving_files.py", Name, 1, Needs)

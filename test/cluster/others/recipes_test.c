@@ -12,23 +12,14 @@ TestSuite(recipes, .timeout = 300);
 
 static void follow(const char *recipe)
 {
-    struct process script = {0};
     char ports[PORT_COUNT * sizeof "65535 "] = "";
     int holder; /* the ports stay reserved until the test's process ends */
     for (int i = 0; i < PORT_COUNT; i++)
         snprintf(ports + strlen(ports), sizeof ports - strlen(ports), "%d ", port_hold(&holder));
-    process_start(&script, recipe, (const char *const[]){"test/cluster/recipes", recipe, ports, NULL}, NULL);
-    while (strcmp(process_expect(&script, "step: "), "step: the end") != 0)
-        continue; /* each step has a deadline of its own */
-    cr_assert_eq(process_await_end(&script), 0, "%s", script.printed[0].text);
-    process_fini(&script);
+    process_run_steps((const char *const[]){"test/cluster/recipes", recipe, ports, NULL});
 }
 
-#define SCRIPTED(Name)                                                                                                 \
-    Test(recipes, Name)                                                                                                \
-    {                                                                                                                  \
-        follow(#Name);                                                                                                 \
-    }
+#define SCRIPTED(Name) TEST_DOES(recipes, Name, follow(#Name))
 
 SCRIPTED(three_machines_are_watched_and_mended)
 SCRIPTED(the_service_can_read_its_passwords_and_certificates)

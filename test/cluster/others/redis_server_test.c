@@ -9,14 +9,9 @@
 
 TestSuite(redis_server, .timeout = 300);
 
-#define IN_SCRIPT(Script, Name, Needs)                                                                                 \
-    Test(redis_server, Name)                                                                                           \
-    {                                                                                                                  \
-        Needs;                                                                                                         \
-        isolated_run(Script, #Name);                                                                                   \
-    }
-#define SCRIPTED(Name, Needs) IN_SCRIPT("test/cluster/lone.py", Name, Needs)
-#define TAKEOVER(Name, Needs) IN_SCRIPT("test/cluster/takeover.py", Name, Needs)
+#define IN_SCRIPT(Script, Name, Needs) TEST_DOES(redis_server, Name, Needs; isolated_run(Script, #Name))
+#define SCRIPTED(Name, Needs)          IN_SCRIPT("test/cluster/lone.py", Name, Needs)
+#define TAKEOVER(Name, Needs)          IN_SCRIPT("test/cluster/takeover.py", Name, Needs)
 
 SCRIPTED(a_node_starts_with_one_word_and_keeps_its_data_with_other_flags, )
 SCRIPTED(a_node_in_the_background_is_ready_when_the_command_returns, )

@@ -4,11 +4,7 @@
 
 TestSuite(slips, .timeout = 300);
 
-#define SCRIPTED(Name)                                                                                                 \
-    Test(slips, Name)                                                                                                  \
-    {                                                                                                                  \
-        isolated_run("test/cluster/slips.py", #Name);                                                                  \
-    }
+#define SCRIPTED(Name) TEST_DOES(slips, Name, isolated_run("test/cluster/slips.py", #Name))
 
 SCRIPTED(no_command_takes_a_redis_for_mailraft)
 SCRIPTED(a_backup_replaces_only_a_backup_or_an_empty_file)
