@@ -30,9 +30,9 @@
  *            and logs nothing about the new term. If a message caused the change, server_keep_mail() puts it back on
  *            the pile, and it is handled again afterwards.
  * Indexes:   applied_index <= handed_index <= commit_index <= the log's last index. inbox_take() asserts this.
- * Additions: all that the paper lacks is in the subfolders, and keeps its state in one struct each. The main loop calls
- *            them through housekeeping.h. A rule on which safety depends is called where it acts. This header includes
- *            the header of each part whose state it holds. */
+ * Additions: most that the paper lacks is in the subfolders. Each module there keeps its state in one struct, and this
+ *            header includes its header. The main loop's housekeeping for them is in housekeeping.h. A rule on which
+ *            safety depends is called where it acts. */
 #ifndef RAFT_SERVER_H
 #define RAFT_SERVER_H
 

@@ -3,7 +3,6 @@
 The caller must have namespaces of its own for the network, mounts and processes. So the ports can be fixed, nothing can
 reach another machine, and all programs and the files in TOP end with the caller.
 """
-import functools
 import http.client
 import json
 import secrets
@@ -24,7 +23,7 @@ AUTHORITY = TOP / 'certificates/apiserver.crt'
 CONTROLLERS = 'statefulset,job,cronjob,disruption,endpointslice,pvc-protection,garbagecollector,serviceaccount'
 
 connections = threading.local()
-wait_for = functools.partial(processes.wait_for, seconds=WAIT_S, pause_s=0.2)
+wait_for = processes.patient(WAIT_S, pause_s=0.2)
 
 
 class Refused(Exception):

@@ -168,7 +168,7 @@ restore_by_the_tool() {
     mailraft restore b.gz | grep 'mailraft add 2'
     fails 1 'Nothing was restored' mailraft restore b.snap
     mkdir lone
-    ((UID != 0)) || { chmod 755 . && chown nobody lone; }
+    if ((UID == 0)); then chmod 755 .; chown nobody lone; fi
     mailraft restore b.snap --dir lone
     mailraftd --verify lone/mailraft-data | grep "$FILLED"
     [[ $(find lone -printf '%U\n' | sort -u | wc -l) == 1 ]]
@@ -252,7 +252,7 @@ save_the_users() {
 
 get_back_in() {
     run() { # run CONFIG: in place of the last node
-        [[ -z $! ]] || { kill $! && wait $!; }
+        if [[ -n $! ]]; then kill $!; wait $!; fi
         setpriv --pdeathsig KILL mailraftd "$1" >log &
     }
     rm -r data1

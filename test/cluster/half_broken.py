@@ -15,9 +15,10 @@ import urllib.error
 import urllib.request
 
 import redis
-from processes import spawn, wait_for
+from processes import patient, spawn
 
 PATIENCE_S = 60
+wait_for = patient(PATIENCE_S, pause_s=0.05)
 HAS_TLS = sys.argv[1] == "tls"
 TIMEOUTS_MS = [int(word) for word in sys.argv[2:]] or [1000, 1500]
 IDS = (1, 2, 3)

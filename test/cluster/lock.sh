@@ -26,7 +26,8 @@ hold() { # hold NAME OPTION...: starts the family under a lock, and sets $tool a
 
 runs_commands_one_at_a_time_with_growing_tokens() {
     for i in 1 2 3 4; do
-        lock job -- sh -ec 'mkdir in; echo $MAILRAFT_LOCK_TOKEN >>tokens; sleep 0.1; rmdir in' &
+        mailraft lock --config node1.json job -- \
+            sh -ec 'mkdir in; echo $MAILRAFT_LOCK_TOKEN >>tokens; sleep 0.1; rmdir in' &
         tools[i]=$!
     done
     for tool in "${tools[@]}"; do ends 0 "$tool"; done
@@ -62,9 +63,9 @@ has_tokens_that_grow_after_a_flush_and_a_restore() {
 
 passes_on_input_output_status_and_signals() {
     [[ $(echo text | lock --json job -- cat -n) == "$(echo text | cat -n)" ]]
-    lock job -- sh -c 'exit 7' &
+    mailraft lock --config node1.json job -- sh -c 'exit 7' &
     ends 7 $!
-    lock job -- sh -c 'kill $$' &
+    mailraft lock --config node1.json job -- sh -c 'kill $$' &
     ends 143 $!
     fails 127 'No such file' lock job -- ./none
     fails 126 denied lock job -- ./node1.json
@@ -109,7 +110,7 @@ outlive_leader() { # outlive_leader SIGNAL LEADER TTL
 ends_after() { (($(cli PEXPIRETIME job) > $1)); }
 
 is_renewed_while_the_memory_is_full() {
-    lock job -- "${UNTIL_ENOUGH[@]}" &
+    mailraft lock --config node1.json job -- "${UNTIL_ENOUGH[@]}" &
     soon test -e ready
     for at in 100000 1000 0; do
         until says OOM cli SETRANGE "k$n" $at x; do n=$((n + 1)); done

@@ -4,7 +4,6 @@ The caller runs a cluster, and restarts a node when this script prints "step: ki
 plain commands, so that the mover's own comparison is tested and not trusted."""
 import collections
 import contextlib
-import functools
 import json
 import os
 import random
@@ -16,9 +15,8 @@ import tarfile
 import threading
 import time
 
-import processes
 import redis
-from processes import MORTAL, spawn
+from processes import MORTAL, patient, spawn
 
 TEST, FOLDER, NODE, *SPARE = sys.argv[1:]
 WAIT_S = 25  # less than PROCESS_WAIT_MS
@@ -38,7 +36,7 @@ def step(text):
     print("step:", text, flush=True)
 
 
-wait_for = functools.partial(processes.wait_for, seconds=WAIT_S, pause_s=0.02, announce=step)
+wait_for = patient(WAIT_S, pause_s=0.02, announce=step)
 
 
 class Server:

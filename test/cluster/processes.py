@@ -39,9 +39,15 @@ def poll(holds, seconds, pause_s=0.01):
         time.sleep(pause_s)
 
 
-def wait_for(what, holds, seconds=WAIT_S, pause_s=0.01, announce=str):
-    """Polls, and fails at the deadline. what: a text, or a function that describes the state then."""
-    announce(f"await {what}")
-    result = poll(holds, seconds, pause_s)
-    assert result, f"waited in vain for {what() if callable(what) else what}"
-    return result
+def patient(seconds, pause_s=0.01, announce=str):
+    """Returns a wait_for() with this deadline."""
+    def wait_for(what, holds):
+        """Polls, and fails at the deadline. what: a text, or a function that describes the state then."""
+        announce(f"await {what}")
+        result = poll(holds, seconds, pause_s)
+        assert result, f"waited in vain for {what() if callable(what) else what}"
+        return result
+    return wait_for
+
+
+wait_for = patient(WAIT_S)

@@ -15,9 +15,10 @@ import threading
 import time
 
 import redis
-from processes import spawn, wait_for
+from processes import patient, spawn
 
 PATIENCE_S = 60
+wait_for = patient(PATIENCE_S, pause_s=0.1)
 PICTURES = sys.argv[1] if len(sys.argv) > 1 else None
 MARKUP = '<img src=x onerror="document.title=1"></script><b id=injected>'
 

@@ -140,13 +140,14 @@ be_refused() { # be_refused PORT-OF-ANOTHER-CLUSTER
     fails 2 'needs the INDEX' undo --yes
     fails 1 'another cluster' undo "$index" --yes --node "127.0.0.1:$1"
     fails 1 'needs the data_dir' undo --data-dir none
+    cp node1.json mailraft.json # a URL keeps the tool from reading it
     fails 2 --data-dir mailraft undo --url "redis://127.0.0.1:${PORT[1]}"
     mkdir lone
     ln -s ../data1 lone/mailraft-data
     env -C lone mailraft undo --url "redis://127.0.0.1:${PORT[1]}" | grep "your options.*undo $index$"
     compgen -G 'data1/log/*01.seg'
     write_and_drop_the_first_file
-    fails 1 'does not hold the data before' undo "$index" --yes
+    fails 1 'does not hold the data before' mailraft undo "$index" --yes
     [[ $(cli KEYS '*' | sort | paste -sd ,) == a,n ]]
 }
 
