@@ -49,11 +49,14 @@ configs:
               "name": "mailraft",
               "secret": {"env": "MAILRAFT_SECRET"},
               "members": [
-                  {"id": 1, "peer": "raft1:7101", "client": "raft1:6379", "admin": "raft1:8101"},
-                  {"id": 2, "peer": "raft2:7101", "client": "raft2:6379", "admin": "raft2:8101"},
-                  {"id": 3, "peer": "raft3:7101", "client": "raft3:6379", "admin": "raft3:8101"}
+                  {"id": 1, "peer": "raft1:7101", "client": "raft1:6379", "admin": "raft1:8101",
+                   "sentinel": "raft1:26379"},
+                  {"id": 2, "peer": "raft2:7101", "client": "raft2:6379", "admin": "raft2:8101",
+                   "sentinel": "raft2:26379"},
+                  {"id": 3, "peer": "raft3:7101", "client": "raft3:6379", "admin": "raft3:8101",
+                   "sentinel": "raft3:26379"}
               ]
           },
           "listen": {"peer": "0.0.0.0:7101", "client": "0.0.0.0:6379", "operator": "0.0.0.0:6380",
-                     "admin": "0.0.0.0:8101"}
+                     "admin": "0.0.0.0:8101", "sentinel": "0.0.0.0:26379"}
       }

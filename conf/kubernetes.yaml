@@ -102,7 +102,8 @@ metadata:
 spec:
   type: ClusterIP
   selector: {app: mailraft}
-  ports: [{name: client, port: 6379, appProtocol: tcp}]
+  ports:
+    - {name: client, port: 6379, appProtocol: tcp}
 ---
 # Source: mailraft/templates/services.yaml
 apiVersion: v1

@@ -159,7 +159,7 @@ static const struct bad_config {
     {WITH_MEMBERS("{'id':-1,'peer':'a:1'}"),
      "cluster.members[0].id: -1 is not right; write a whole number from 1 to 2147483647"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1','port':1}"),
-     "cluster.members[0].port: 1 is not known; the keys here are id, peer, client, admin"},
+     "cluster.members[0].port: 1 is not known; the keys here are id, peer, client, admin, sentinel"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1'},{'id':2,'peer':'foo'}"), "cluster.members[1].peer: 'foo' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:0'}"), "cluster.members[0].peer: 'a:0' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:99999'}"), "cluster.members[0].peer: 'a:99999' " ADDRESS_RIGHT},
@@ -194,7 +194,7 @@ static const struct bad_config {
     /* listen */
     {WITH(",'listen':'127.0.0.1:1'"), "listen: '127.0.0.1:1' must be an object: {...}"},
     {WITH(",'listen':{'peers':'127.0.0.1:1'}"), "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, "
-                                                "client, admin, operator, unix, unix_mode, also, "
+                                                "client, admin, operator, sentinel, unix, unix_mode, also, "
                                                 "ipv6_only"},
     {WITH(",'listen':{'unix_mode':770}"),
      "listen.unix_mode: 770 is not right; write the permissions as an octal text, such as '770'"},
@@ -291,6 +291,14 @@ static const struct bad_config {
      "listen.operator: '127.0.0.1:6379' is taken; it needs an address of its own"},
     {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'0.0.0.0:6380'}"),
      "listen.operator: '0.0.0.0:6380' can be reached by other machines, and clients need no password; set "
+     "requirepass, use 127.0.0.1, or set 'trusted_network': true if only trusted machines can reach it"},
+    {WITH(",'listen':{'sentinel':'127.0.0.1:26379'}"), "sentinel: needs an address for clients at this node, too"},
+    {WITH(",'listen':{'client':'127.0.0.1:6379','sentinel':'127.0.0.1:6379'}"),
+     "listen.sentinel: '127.0.0.1:6379' is taken by listen.client; each needs an address of its own"},
+    {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'127.0.0.1:6380','sentinel':'127.0.0.1:6380'}"),
+     "listen.operator: '127.0.0.1:6380' is taken; it needs an address of its own"},
+    {WITH(",'listen':{'client':'127.0.0.1:6379','sentinel':'0.0.0.0:26379'}"),
+     "listen.sentinel: '0.0.0.0:26379' can be reached by other machines, and clients need no password; set "
      "requirepass, use 127.0.0.1, or set 'trusted_network': true if only trusted machines can reach it"},
     {WITH(",'take_over':{'appendonly':true}"), "take_over.dir: is missing; write the folder with the files of Redis"},
     {WITH(",'disabled_commands':'KEYS swapdb FLUSHAL'"),

@@ -26,6 +26,8 @@ service:
   annotations: {}
   ipFamilies: [] # [IPv6] in a cluster without IPv4
   ipFamilyPolicy: "" # PreferDualStack or RequireDualStack for both families
+sentinel:
+  enabled: false # each node is also a Sentinel, at port 26379, and settings.present_as defaults to "replicas"
 clusterDomain: "" # such as cluster.local: Sentinel and Cluster clients then get names that work in other namespaces
 
 commonLabels: {} # for all objects and pods

@@ -48,6 +48,7 @@ static const struct config_key MEMBER[] = {
     {"peer", KEY_REACHABLE, KEY_IN(struct member, peer), .needed = "\"host:port\", where the others reach it"},
     {"client", KEY_REACHABLE, KEY_IN(struct member, client)},
     {"admin", KEY_REACHABLE, KEY_IN(struct member, admin)},
+    {"sentinel", KEY_REACHABLE, KEY_IN(struct member, sentinel)},
     {.name = NULL},
 };
 

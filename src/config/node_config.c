@@ -24,11 +24,12 @@ void node_config_complete_port(struct tls_port *port, const struct tls_files *fi
 bool node_config_check_apart(const char *path, const struct member *member, const char *other_path,
                              const struct member *other, struct mailraft_error *err)
 {
-    static const char *const NAMES[] = {"peer", "client", "admin"};
-    const struct address *const ours[] = {&member->peer, &member->client, &member->admin};
-    const struct address *const theirs[] = {&other->peer, &other->client, &other->admin};
-    for (int i = 0; i < 3; i++)
-        for (int j = 0; j < (member == other ? i : 3); j++) {
+    static const char *const NAMES[] = {"peer", "client", "admin", "sentinel"};
+    const struct address *const ours[] = {&member->peer, &member->client, &member->admin, &member->sentinel};
+    const struct address *const theirs[] = {&other->peer, &other->client, &other->admin, &other->sentinel};
+    const size_t count = sizeof NAMES / sizeof *NAMES;
+    for (size_t i = 0; i < count; i++)
+        for (size_t j = 0; j < (member == other ? i : count); j++) {
             char text[ADDRESS_TEXT_MAX];
             if (ours[i]->port != 0 && address_same(ours[i], theirs[j]))
                 return error_raise(err, &CONFIG_ERROR,

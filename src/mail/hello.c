@@ -130,6 +130,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .peer = self->addresses.peer,
         .client = self->addresses.client,
         .admin = self->addresses.admin,
+        .sentinel = self->addresses.sentinel,
         .needs_tls = self->port.required,
         .has_secret = secret_is_set(self->secret),
         .secret_count = (uint32_t)secret_count(self->secret),

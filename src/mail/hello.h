@@ -47,11 +47,11 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
     uint32_t lease_us;         /* the longest lease that the sender allows (raft/requests/lease.h); 0: none */
     uint32_t stance;           /* enum stance */
-    struct address peer, client, admin; /* the sender's, as its own config has them */
-    bool needs_tls;                     /* the sender refuses plain connections */
-    bool has_secret;                    /* the sender has a cluster.secret ... */
-    uint8_t challenge[CHALLENGE_BYTES]; /* ... and wants a proof for these random bytes (handshake.h) */
-    uint32_t secret_count;              /* how many values the secret has; 0: the program knows only one */
+    struct address peer, client, admin, sentinel; /* the sender's, as its own config has them */
+    bool needs_tls;                               /* the sender refuses plain connections */
+    bool has_secret;                              /* the sender has a cluster.secret ... */
+    uint8_t challenge[CHALLENGE_BYTES];           /* ... and wants a proof for these random bytes (handshake.h) */
+    uint32_t secret_count;                        /* how many values the secret has; 0: the program knows only one */
 };
 
 /* This node says these things about itself in each hello. */

@@ -161,10 +161,11 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.challenge = (ProtobufCBinaryData){said.has_secret ? sizeof said.challenge : 0, said.challenge};
     hello_packet.secret_count = said.secret_count;
     hello_packet.needs_tls = said.needs_tls;
-    char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX];
+    char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX], sentinel[ADDRESS_TEXT_MAX];
     hello_packet.peer = write_address(&said.peer, peer);
     hello_packet.client = write_address(&said.client, client);
     hello_packet.admin = write_address(&said.admin, admin);
+    hello_packet.sentinel = write_address(&said.sentinel, sentinel);
     Mailraft__RaftMessage packet = MAILRAFT__RAFT_MESSAGE__INIT;
     packet.type_of_message = HELLO;
     packet.server_id = said.sender;
@@ -431,5 +432,5 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
     memcpy(hello->cluster_uuid.bytes, said->cluster_uuid.data, CLUSTER_UUID_SIZE);
     memcpy(hello->data_id.bytes, said->data_id.data, DATA_ID_SIZE);
     return read_address(said->peer, &hello->peer, err) && read_address(said->client, &hello->client, err) &&
-           read_address(said->admin, &hello->admin, err);
+           read_address(said->admin, &hello->admin, err) && read_address(said->sentinel, &hello->sentinel, err);
 }

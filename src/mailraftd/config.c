@@ -44,6 +44,7 @@ static const struct config_key LISTEN[] = {
     {"client", KEY_ADDRESS, TO(service.clients.listen)},
     {"admin", KEY_ADDRESS, TO(listen_admin)},
     {"operator", KEY_ADDRESS, TO(service.clients.listen_operator)},
+    {"sentinel", KEY_ADDRESS, TO(service.clients.listen_sentinel)},
     {"unix", KEY_PATH, TO(listen_unix)},
     {"unix_mode", KEY_MODE, TO(service.clients.unix_mode)},
     {"also", KEY_ADDRESSES, TO(service.clients.listen_also), 0, ADDRESSES_MAX},
@@ -130,7 +131,8 @@ static bool check_members(const struct config *config, struct mailraft_error *er
         char path[30];
         snprintf(path, sizeof path, "cluster.members[%d]", i);
         if (!node_config_check_member(members, i, err) ||
-            !check_client(path, "client", &members->list[i].client, config, err))
+            !check_client(path, "client", &members->list[i].client, config, err) ||
+            !check_client(path, "sentinel", &members->list[i].sentinel, config, err))
             return false;
     }
     return true;
@@ -145,10 +147,17 @@ static bool check_operator(const struct member *listen, const struct config *con
     if (listen->client.port == 0)
         return error_raise(err, &CONFIG_ERROR, "listen.operator: needs an address for clients, too");
     if (address_same(address, &listen->peer) || address_same(address, &listen->client) ||
-        address_same(address, &listen->admin))
+        address_same(address, &listen->admin) || address_same(address, &listen->sentinel))
         return error_raise(err, &CONFIG_ERROR, "listen.operator: \"%s\" is taken; it needs an address of its own",
                            address_format(address, text, sizeof text));
     return check_client("listen", "operator", address, config, err);
+}
+
+static bool check_sentinel(const struct member *listen, const struct config *config, struct mailraft_error *err)
+{
+    if (listen->sentinel.port != 0 && listen->client.port == 0)
+        return error_raise(err, &CONFIG_ERROR, "sentinel: needs an address for clients at this node, too");
+    return check_client("listen", "sentinel", &listen->sentinel, config, err);
 }
 
 static bool check_also(const struct config *config, struct mailraft_error *err)
@@ -164,11 +173,13 @@ static bool check_also(const struct config *config, struct mailraft_error *err)
 
 static bool check_listen(const struct config *config, struct mailraft_error *err)
 {
-    const struct member listen = {
-        .peer = config->node.listen, .client = config->service.clients.listen, .admin = config->listen_admin};
+    const struct member listen = {.peer = config->node.listen,
+                                  .client = config->service.clients.listen,
+                                  .admin = config->listen_admin,
+                                  .sentinel = config->service.clients.listen_sentinel};
     return node_config_check_apart("listen", &listen, "listen", &listen, err) &&
            check_client("listen", "client", &listen.client, config, err) && check_also(config, err) &&
-           check_operator(&listen, config, err);
+           check_operator(&listen, config, err) && check_sentinel(&listen, config, err);
 }
 
 static bool check_numbers(const struct config *config, struct mailraft_error *err)
@@ -246,6 +257,8 @@ static void complete(struct config *config)
         clients->listen = self->client;
     if (config->listen_admin.port == 0)
         config->listen_admin = self->admin;
+    if (clients->listen_sentinel.port == 0)
+        clients->listen_sentinel = self->sentinel;
     if (sessions->request_bytes_max == 0)
         sessions->request_bytes_max = node->entry_bytes_max / 2;
     if (sessions->script_timeout_us == 0)
@@ -257,6 +270,7 @@ static void complete(struct config *config)
     strcpy(sessions->cluster_name, node->cluster_name);
     sessions->members = node->members;
     sessions->client = self->client.port != 0 ? self->client : clients->listen;
+    sessions->sentinel = self->sentinel.port != 0 ? self->sentinel : clients->listen_sentinel;
     sessions->connections_max = clients->connections_max;
     sessions->leader_timeout_us = 2 * node->election_timeout_max_us;
     sessions->flight_bytes_max = at_least(16 * CONFIG_MIB, 4 * sessions->request_bytes_max);

@@ -27,7 +27,8 @@ static bool is_reachable(const struct address *listen)
 /* Describes the weakest of the addresses for clients that other machines can reach. */
 static struct guard guard_of_clients(const struct clients_settings *clients)
 {
-    struct guard guard = {.is_reachable = is_reachable(&clients->listen) || is_reachable(&clients->listen_operator),
+    struct guard guard = {.is_reachable = is_reachable(&clients->listen) || is_reachable(&clients->listen_operator) ||
+                                          is_reachable(&clients->listen_sentinel),
                           .requires_tls = clients->port.required};
     for (int i = 0; i < clients->listen_also.count; i++) {
         const struct address *address = &clients->listen_also.list[i];

@@ -36,7 +36,7 @@
 #define STOP_STEPS_MAX      50
 #define STOP_IDLE_STEPS_MAX 5 /* in a row without progress */
 
-enum { DOOR_MAIN, DOOR_OPERATOR, DOOR_UNIX, DOOR_COUNT }; /* only the first ever refuses */
+enum { DOOR_MAIN, DOOR_OPERATOR, DOOR_SENTINEL, DOOR_UNIX, DOOR_COUNT }; /* only the first ever refuses */
 
 struct clients {
     struct connections connections;
@@ -124,6 +124,7 @@ static bool open_doors(struct door doors[DOOR_COUNT], const struct clients_setti
 {
     return open_door(&doors[DOOR_MAIN], &settings->listen, &settings->listen_also, settings, err) &&
            open_door(&doors[DOOR_OPERATOR], &settings->listen_operator, NULL, settings, err) &&
+           open_door(&doors[DOOR_SENTINEL], &settings->listen_sentinel, NULL, settings, err) &&
            (settings->listen_unix[0] == '\0' ||
             door_open_unix(&doors[DOOR_UNIX], settings->listen_unix, settings->unix_mode, err));
 }
@@ -270,7 +271,9 @@ static void accept_some(struct clients *clients, const struct door *door)
         if (socket < 0 && !concerns_one_client(errno))
             pause_accepting(clients);
         void *session = socket >= 0 ? connections_add(&clients->connections, socket, &peer) : NULL;
-        if (session != NULL && !is_main)
+        if (session != NULL && door == &clients->doors[DOOR_SENTINEL])
+            clients->connections.calls.mark_sentinel(session);
+        else if (session != NULL && !is_main)
             clients->connections.calls.mark_operator(session);
     }
 }

@@ -72,6 +72,7 @@ struct clients_calls {
     void (*hung_up)(void *session);
     bool (*refuses)(void *context);       /* returns whether `listen` must refuse connections now; NULL: never */
     void (*mark_operator)(void *session); /* follows `opened` for a client of listen_operator or listen_unix */
+    void (*mark_sentinel)(void *session); /* likewise for listen_sentinel */
 };
 
 struct clients_settings {
@@ -79,6 +80,7 @@ struct clients_settings {
     struct addresses listen_also;      /* further addresses like `listen` */
     bool is_ipv6_only;                 /* for all addresses; see stream_listen() */
     struct address listen_operator;    /* a second address, which never refuses; port 0: none */
+    struct address listen_sentinel;    /* a third one, likewise */
     char listen_unix[UNIX_PATH_BYTES]; /* a Unix socket, which never refuses either; empty: none */
     unsigned unix_mode;                /* its permissions; 0: the umask decides */
     struct tls_port port;

@@ -32,8 +32,10 @@ static void note_connected(struct server *server, struct peer *peer)
     peer->connected[link->channel] = true;
     bool another_folder = !data_id_equal(&peer->hello.data_id, &letter->hello.data_id);
     peer->hello = letter->hello;
-    if (letter->member != NULL)
+    if (letter->member != NULL) {
+        server->routing.members_changed |= !address_equal(&peer->said.sentinel, &letter->member->sentinel);
         peer->said = *letter->member;
+    }
     roster_call(server, (int)(peer - server->peers)); /* the peer runs, so our writers can connect */
     if (another_folder)
         replication_forget(server, (int)(peer - server->peers));

@@ -42,6 +42,13 @@ static bool is_open(const struct command *command, const struct text *words, siz
            (command->run == run_subscription && subscriptions_name_only_sentinel(words, count));
 }
 
+/* At a Sentinel, no data is ever behind these. */
+static bool is_sentinels_own(const struct session *session, const struct command *command)
+{
+    return session->is_sentinel &&
+           (command->run == run_subscription || command->run == run_client_tracking || command->run == run_info);
+}
+
 static bool names_users(const struct command *command)
 {
     return text_begins(text_from(command->name), "acl|") || command->run == run_client_kill || command->run == run_exec;
@@ -59,7 +66,7 @@ static enum demand demand_of(const struct session *session, const struct command
         *name = credentials.name;
         return demand_of_login(session, credentials);
     }
-    if (session->must_log_in)
+    if (session->must_log_in || is_sentinels_own(session, command))
         return DEMAND_NONE;
     if (!names_users(command))
         *name = text_from(login_user(session)->name);

@@ -186,7 +186,8 @@ static void pause(struct session *session)
 static bool take_request(struct session *session, const struct text *arguments, size_t count)
 {
     queue_begin_step(session, NULL);
-    const struct command *command = command_of(arguments, count, session_reply(session));
+    const struct command *command =
+        (session->is_sentinel ? command_of_sentinel : command_of)(arguments, count, session_reply(session));
     if (command != NULL && command->op == 0 && inquiry_begin(session, command, arguments, count)) {
         queue_end_step(session);
         pause(session);

@@ -25,10 +25,10 @@ void run_ping(struct session *session, const struct text *arguments, size_t coun
     struct mailraft_buffer *reply = session_reply(session);
     if (count > 2) {
         reply_put_error(reply, "ERR wrong number of arguments for 'ping' command");
-    } else if (session->sessions->startup.lasts) {
+    } else if (session->sessions->startup.lasts && !session->is_sentinel) {
         reply_put_error(reply, "LOADING Redis is loading the dataset in memory"); /* clients compare these words */
-    } else if (session->sessions->outage.lasts) {
-        outage_put_error(reply);
+    } else if (session->sessions->outage.lasts && !session->is_sentinel) {
+        outage_refuse_ping(reply);
     } else if (session->subscriptions != NULL && !session_is_resp3(session)) { /* in the shape of a subscriber's news */
         reply_put_array(reply, 2);
         reply_put_text(reply, "pong");
@@ -193,13 +193,14 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     }
     if (count > 1)
         session->protocol = arguments[1].bytes[0] - '0';
-    reply_put_map(reply, 7, session_is_resp3(session));
+    reply_put_map(reply, session->is_sentinel ? 6 : 7, session_is_resp3(session));
     reply_put_pair(reply, "server", "redis");
     reply_put_pair(reply, "version", REDIS_VERSION);
     put_number(reply, "proto", session->protocol);
     put_number(reply, "id", (int64_t)session->id);
-    reply_put_pair(reply, "mode", session->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone");
-    reply_put_pair(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
+    reply_put_pair(reply, "mode", roles_mode(session));
+    if (!session->is_sentinel)
+        reply_put_pair(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");
     reply_put_array(reply, 0);
 }

@@ -22,6 +22,7 @@
 #include "redis/queue/errand.h"
 #include "redis/statistics/latency.h"
 #include "redis/waiting/monitor.h"
+#include "redis/finding/announcer.h"
 #include "redis/finding/outage.h"
 #include "redis/finding/startup.h"
 #include "redis/queue/precedence.h"
@@ -78,7 +79,6 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->outage.refuses = settings->refuse_without_leader;
     sessions->timers_us = CLOCK_NEVER;
     sessions->status.leader_id = NO_ONE;
-    sessions->told_leader_id = NO_ONE;
     random_bytes(&sessions->process_id, sizeof sessions->process_id);
     slots_init(&sessions->flights, sizeof(struct flight));
     TAILQ_INIT(&sessions->all);
@@ -93,6 +93,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     precedence_init(sessions);
     blocked_init(sessions);
     subscriptions_init(sessions);
+    announcer_init(sessions);
     tracking_init(sessions);
     sweeper_init(sessions);
     evictor_init(sessions);
@@ -267,6 +268,9 @@ static void log_start(const struct sessions *sessions)
     log_info(sessions->log, "Clients connect to %s", address_format(&settings->client, text, sizeof text));
     if (settings->bound != NULL)
         log_info(sessions->log, "Listening for clients at %s", settings->bound);
+    if (settings->sentinel.port != 0)
+        log_info(sessions->log, "Clients of Sentinel connect to %s",
+                 address_format(&settings->sentinel, text, sizeof text));
     if (settings->connections_wanted > settings->connections_max)
         log_warn(sessions->log,
                  "No more than %zu clients can connect: a process may have %" PRIu64
@@ -315,7 +319,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
     sessions->status_asked_us = 0;
     if (sessions->settings.store != NULL)
         store_count_logged_reads(sessions->settings.store, status->leader_id == sessions->settings.id);
-    subscriptions_publish(sessions);
+    announcer_take_status(sessions);
     finish_awaiting(sessions, NEEDS_STATUS);
     if (status->open)
         finish_awaiting(sessions, NEEDS_LEADER);
@@ -470,6 +474,7 @@ static int64_t deadline_us(void *context)
         clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, time_out_us(sessions)), throttle_due_us(sessions));
+    until_us = clock_earlier(until_us, sessions->announcer.due_us);
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -514,6 +519,8 @@ static void due(void *context, int64_t now_us)
     }
     if (subscriptions_due_us(sessions) <= now_us)
         subscriptions_time_out(sessions, now_us);
+    if (sessions->announcer.due_us <= now_us)
+        announcer_repeat(sessions, now_us);
     check_gathering(sessions, now_us);
     let_go_on(sessions);
 }
@@ -552,6 +559,12 @@ static void mark_operator(void *context)
     session->is_operator = true;
 }
 
+static void mark_sentinel(void *context)
+{
+    struct session *session = context;
+    session->is_sentinel = true;
+}
+
 struct clients_calls sessions_calls(struct sessions *sessions)
 {
     return (struct clients_calls){.context = sessions,
@@ -568,5 +581,6 @@ struct clients_calls sessions_calls(struct sessions *sessions)
                                   .stopping = stopping,
                                   .refuses = refuses,
                                   .mark_operator = mark_operator,
+                                  .mark_sentinel = mark_sentinel,
                                   .must_log_in = must_log_in};
 }

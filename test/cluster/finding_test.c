@@ -58,7 +58,7 @@ Test(finding, a_node_refuses_clients_but_not_operators_until_it_has_a_leader)
     await_close(client);
     cr_assert(is_refused(port), "the client could come straight back");
     cluster_expect(cluster, 1, "Refusing clients: no leader answers this node");
-    check_line(owner, "PING\r\n", "-MASTERDOWN no leader answers this node\r\n");
+    check_line(owner, "PING\r\n", "-MASTERDOWN no leader answers this node, so 'ping' fails\r\n");
 
     cluster_resume(cluster, 2);
     cluster_expect(cluster, 1, "Accepting clients");

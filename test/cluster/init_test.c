@@ -68,6 +68,17 @@ Test(init, nodes_on_one_host_get_ports_of_their_own)
               "[[ $(sed -n '/\"listen\"/,/}/s/.*:\\([0-9]*\\)\".*/\\1/p' c/node?/*.json | sort -u | wc -l) == 16 ]]");
 }
 
+Test(init, sentinels_get_ports_of_their_own_and_further_nodes_get_one_too)
+{
+    run_alone("init --sentinel localhost localhost --dir c | grep -F 'HTTP 8102, Sentinel 26380)'\n"
+              "init --add localhost:7000 --dir c\n"
+              "has c/node1 admin:localhost:8101,sentinel:localhost:26379}; has c/node1 present_as:replicas\n"
+              "has c/node3 admin:localhost:8722,sentinel:localhost:27000}\n"
+              "for id in 1 2 3; do \"$daemon\" --check c/node$id/mailraft.json; done\n"
+              "refuses 2 'does not take --sentinel' --renew --sentinel --dir c\n"
+              "refuses 2 'choose a lower one' --sentinel localhost:50000");
+}
+
 Test(init, wrong_arguments_are_refused_and_write_nothing)
 {
     run_alone("refuses 2 'missing hosts'\n"

@@ -10,6 +10,10 @@ missing, and has its default in the templates, too. */}}
 {{- $any := ternary "[::]" "0.0.0.0" $hasIPv6 }}
 {{- $_ = set $config "listen" (dict "peer" (print $any ":7101") "client" (print $any ":6379")
                                     "operator" (print $any ":6380") "admin" (print $any ":8101")) }}
+{{- if (.Values.sentinel).enabled }}
+{{- $_ = set $config.listen "sentinel" (print $any ":26379") }}
+{{- $_ = set $config "present_as" (.Values.settings.present_as | default "replicas") }}
+{{- end }}
 {{- if .Values.tls.secretName }}
 {{- $_ = set $config "tls" (dict "cert_file" "tls.crt" "key_file" "tls.key" "ca_file" "ca.crt") }}
 {{- end }}

@@ -6,6 +6,9 @@
 {{- $host := printf "%s-%d.%s-nodes" $name $id $name }}
 {{- $members = append $members (dict "id" $id "peer" (print $host ":7101") "client" (print $host $domain ":6379")
                                      "admin" (print $host ":8101")) }}
+{{- if ($.Values.sentinel).enabled }}
+{{- $_ := set (last $members) "sentinel" (print $host $domain ":26379") }}
+{{- end }}
 {{- end }}
 {{- $config := include "mailraft.settings" . | fromJson }}
 {{- $_ := set $config.cluster "members" $members -}}

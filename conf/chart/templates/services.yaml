@@ -5,6 +5,11 @@
   {{ $key }}: {{ toJson $value }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- define "mailraft.sentinelPort" }}
+{{- if (.Values.sentinel).enabled }}
+    - {name: sentinel, port: 26379, appProtocol: tcp}
+{{- end }}
 {{- end -}}
 
 apiVersion: v1
@@ -14,7 +19,9 @@ spec:
   type: {{ .Values.service.type }}
   {{- include "mailraft.families" . }}
   selector: {app: {{ $name }}}
-  ports: [{name: client, port: 6379, appProtocol: tcp}]
+  ports:
+    - {name: client, port: 6379, appProtocol: tcp}
+    {{- include "mailraft.sentinelPort" . }}
 ---
 apiVersion: v1
 kind: Service
@@ -29,3 +36,4 @@ spec:
     - {name: admin, port: 8101}
     - {name: client, port: 6379, appProtocol: tcp}
     - {name: operator, port: 6380, appProtocol: tcp}
+    {{- include "mailraft.sentinelPort" . }}

@@ -21,9 +21,10 @@ struct addresses {
 
 struct member {
     raft_id id;
-    struct address peer;   /* for the other members */
-    struct address client; /* for clients; may be none */
-    struct address admin;  /* reserved; may be none */
+    struct address peer;     /* for the other members */
+    struct address client;   /* for clients; may be none */
+    struct address admin;    /* reserved; may be none */
+    struct address sentinel; /* for clients of Redis Sentinel; may be none. Hellos carry it, but the log does not */
 };
 
 struct members {

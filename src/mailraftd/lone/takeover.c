@@ -130,7 +130,7 @@ static int run_node(const struct takeover *takeover, const struct address *clien
     struct sessions_settings *sessions = &config->service.sessions;
     strcpy(config->node.data_dir, takeover->folder);
     config->source[0] = config->disabled_commands[0] = clients->listen_unix[0] = '\0';
-    config->listen_admin.port = clients->listen_operator.port = 0;
+    config->listen_admin.port = clients->listen_operator.port = clients->listen_sentinel.port = 0;
     clients->listen = *client;
     clients->listen_also.count = 0;
     clients->connections_max = MOVER_CLIENTS_MAX;

@@ -106,6 +106,14 @@ static int64_t answered_us(const struct server *server)
     return server->led_us > server->heard_us ? server->led_us : server->heard_us;
 }
 
+/* Returns a member's address as a Sentinel: what it has said, or else what our config says. */
+static struct address sentinel_of(const struct server *server, raft_id id)
+{
+    const struct member *said = &server->peers[server_find(server, id)].said;
+    int in_file = members_find(&server->settings.members, id);
+    return said->id == 0 && in_file >= 0 ? server->settings.members.list[in_file].sentinel : said->sentinel;
+}
+
 struct status *route_status(const struct server *server)
 {
     const struct members *members = &server->configuration.members;
@@ -138,6 +146,8 @@ struct status *route_status(const struct server *server)
     status->snapshot.loading = server_loads(server);
     if (server->configuration.index > 0)
         status->configured = *members;
+    for (int i = 0; i < status->configured.count; i++)
+        status->configured.list[i].sentinel = sentinel_of(server, members->list[i].id);
     for (int i = 0; i < members->count; i++)
         describe_member(server, server_find(server, members->list[i].id), &status->members[i]);
     return status;

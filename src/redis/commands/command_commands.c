@@ -136,32 +136,32 @@ static void put_command(struct mailraft_buffer *reply, const struct command *com
         put_command(reply, each, resp3);
 }
 
-static bool is_enabled(const struct command *command)
+static bool is_enabled(const struct session *session, const struct command *command)
 {
-    return !command_is_disabled(text_from(command->name));
+    return command_is_offered(text_from(command->name), session->is_sentinel);
 }
 
-static size_t count_enabled(void)
+static size_t count_enabled(const struct session *session)
 {
     size_t count = 0;
     for (const struct command *each = COMMANDS; each->name != NULL; each++)
-        count += is_enabled(each);
+        count += is_enabled(session, each);
     return count;
 }
 
 void run_command(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    reply_put_array(session_reply(session), count_enabled());
+    reply_put_array(session_reply(session), count_enabled(session));
     for (const struct command *each = COMMANDS; each->name != NULL; each++)
-        if (is_enabled(each))
+        if (is_enabled(session, each))
             put_command(session_reply(session), each, session_is_resp3(session));
 }
 
 void run_command_count(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    reply_put_integer(session_reply(session), (int64_t)count_enabled());
+    reply_put_integer(session_reply(session), (int64_t)count_enabled(session));
 }
 
 /* Finds "get" or "client|getname". */
@@ -189,7 +189,7 @@ void run_command_info(struct session *session, const struct text *arguments, siz
     reply_put_array(reply, count - 2);
     for (size_t i = 2; i < count; i++) {
         const struct command *command = find_by_full_name(arguments[i]);
-        if (command != NULL && is_enabled(command))
+        if (command != NULL && is_enabled(session, command))
             put_command(reply, command, session_is_resp3(session));
         else
             reply_put_null(reply, session_is_resp3(session));
@@ -227,15 +227,16 @@ static bool passes(const struct command *command, const struct list_filter *filt
 }
 
 /* Puts the names of the commands and subcommands that pass, and returns how many. */
-static size_t put_names(struct mailraft_buffer *names, const struct list_filter *filter, const struct command *commands)
+static size_t put_names(const struct session *session, struct mailraft_buffer *names, const struct list_filter *filter,
+                        const struct command *commands)
 {
     size_t count = 0;
     for (const struct command *each = commands; each != NULL && each->name != NULL; each++) {
-        if (is_enabled(each) && passes(each, filter)) {
+        if (is_enabled(session, each) && passes(each, filter)) {
             reply_put_text(names, each->name);
             count++;
         }
-        count += put_names(names, filter, each->subcommands);
+        count += put_names(session, names, filter, each->subcommands);
     }
     return count;
 }
@@ -263,7 +264,7 @@ void run_command_list(struct session *session, const struct text *arguments, siz
         return;
     }
     struct mailraft_buffer names = {.bytes = NULL};
-    reply_put_array(session_reply(session), put_names(&names, &filter, COMMANDS));
+    reply_put_array(session_reply(session), put_names(session, &names, &filter, COMMANDS));
     mailraft_buffer_put(session_reply(session), names.bytes, names.size);
     buffer_fini(&names);
 }

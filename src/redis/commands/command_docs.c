@@ -196,9 +196,10 @@ static void put_arguments(struct mailraft_buffer *reply, struct text syntax, boo
 }
 
 /* Returns whether a row is about a subcommand of the container. container: NULL: whether it is about a command. */
-static bool belongs_to(const struct command_doc *doc, const struct command_doc *container)
+static bool belongs_to(const struct session *session, const struct command_doc *doc,
+                       const struct command_doc *container)
 {
-    if (command_is_disabled(text_from(doc->name)))
+    if (!command_is_offered(text_from(doc->name), session->is_sentinel))
         return false;
     if (container == NULL)
         return strchr(doc->name, '|') == NULL;
@@ -206,20 +207,22 @@ static bool belongs_to(const struct command_doc *doc, const struct command_doc *
     return strncmp(doc->name, container->name, length) == 0 && doc->name[length] == '|';
 }
 
-static size_t doc_count_of(const struct command_doc *container)
+static size_t doc_count_of(const struct session *session, const struct command_doc *container)
 {
     size_t count = 0;
     for (size_t i = 0; i < DOC_COUNT; i++)
-        count += belongs_to(&DOCS[i], container);
+        count += belongs_to(session, &DOCS[i], container);
     return count;
 }
 
-static void put_docs_of(struct mailraft_buffer *reply, const struct command_doc *container, bool resp3);
+static void put_docs_of(struct session *session, const struct command_doc *container);
 
-static void put_doc(struct mailraft_buffer *reply, const struct command_doc *doc, bool resp3)
+static void put_doc(struct session *session, const struct command_doc *doc)
 {
+    struct mailraft_buffer *reply = session_reply(session);
+    bool resp3 = session_is_resp3(session);
     struct text syntax = {(const uint8_t *)doc->syntax, strlen(doc->syntax)};
-    bool is_container = syntax.size == 0 && doc_count_of(doc) > 0;
+    bool is_container = syntax.size == 0 && doc_count_of(session, doc) > 0;
     reply_put_text(reply, doc->name);
     reply_put_map(reply, 4u + (syntax.size > 0) + is_container, resp3);
     reply_put_pair(reply, "summary", doc->summary);
@@ -230,22 +233,22 @@ static void put_doc(struct mailraft_buffer *reply, const struct command_doc *doc
         put_arguments(reply, syntax, resp3);
     if (is_container) {
         reply_put_text(reply, "subcommands");
-        put_docs_of(reply, doc, resp3);
+        put_docs_of(session, doc);
     }
 }
 
-static void put_docs_of(struct mailraft_buffer *reply, const struct command_doc *container, bool resp3)
+static void put_docs_of(struct session *session, const struct command_doc *container)
 {
-    reply_put_map(reply, doc_count_of(container), resp3);
+    reply_put_map(session_reply(session), doc_count_of(session, container), session_is_resp3(session));
     for (size_t i = 0; i < DOC_COUNT; i++)
-        if (belongs_to(&DOCS[i], container))
-            put_doc(reply, &DOCS[i], resp3);
+        if (belongs_to(session, &DOCS[i], container))
+            put_doc(session, &DOCS[i]);
 }
 
-static const struct command_doc *find_doc(struct text name)
+static const struct command_doc *find_doc(const struct session *session, struct text name)
 {
     for (size_t i = 0; i < DOC_COUNT; i++)
-        if (text_is(name, DOCS[i].name) && !command_is_disabled(name))
+        if (text_is(name, DOCS[i].name) && command_is_offered(name, session->is_sentinel))
             return &DOCS[i];
     return NULL;
 }
@@ -256,7 +259,7 @@ void run_command_docs(struct session *session, const struct text *arguments, siz
     struct mailraft_buffer *reply = session_reply(session);
     bool resp3 = session_is_resp3(session);
     if (count == 2) {
-        put_docs_of(reply, NULL, resp3);
+        put_docs_of(session, NULL);
         return;
     }
     if (count - 2 > COMMAND_NAMES_MAX) {
@@ -266,9 +269,9 @@ void run_command_docs(struct session *session, const struct text *arguments, siz
     const struct command_doc *known[COMMAND_NAMES_MAX];
     size_t known_count = 0;
     for (size_t i = 2; i < count; i++)
-        if ((known[known_count] = find_doc(arguments[i])) != NULL)
+        if ((known[known_count] = find_doc(session, arguments[i])) != NULL)
             known_count++;
     reply_put_map(reply, known_count, resp3);
     for (size_t i = 0; i < known_count; i++)
-        put_doc(reply, known[i], resp3);
+        put_doc(session, known[i]);
 }

@@ -75,10 +75,22 @@ void command_disable(struct text name)
         is_disabled[command_find(name) - COMMANDS] = true;
 }
 
-bool command_is_disabled(struct text name)
+/* None of these reads or changes the data. */
+static bool is_sentinels(const struct command *command)
+{
+    static const char *const NAMES[] = {"auth", "client",     "command",      "hello",      "info",
+                                        "ping", "psubscribe", "punsubscribe", "quit",       "reset",
+                                        "role", "sentinel",   "subscribe",    "unsubscribe"};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++)
+        if (strcmp(command->name, NAMES[i]) == 0)
+            return true;
+    return false;
+}
+
+bool command_is_offered(struct text name, bool by_sentinel)
 {
     const struct command *command = command_find(text_take_until(&name, '|'));
-    return command != NULL && is_disabled[command - COMMANDS];
+    return command != NULL && !is_disabled[command - COMMANDS] && (!by_sentinel || is_sentinels(command));
 }
 
 const struct command *subcommand_find(const struct command *container, struct text name)
@@ -187,6 +199,14 @@ const struct command *command_of(const struct text *arguments, size_t count, str
     if (command_takes(command, count))
         return command;
     reply_put_error(error, "ERR wrong number of arguments for '%s' command", command->name);
+    return NULL;
+}
+
+const struct command *command_of_sentinel(const struct text *arguments, size_t count, struct mailraft_buffer *error)
+{
+    if (command_is_offered(arguments[0], true))
+        return command_of(arguments, count, error);
+    put_unknown_command(arguments, count, error);
     return NULL;
 }
 

@@ -104,11 +104,16 @@ extern const size_t COMMAND_COUNT;
 /* Makes a command unknown to the clients and scripts of this process, with its subcommands. Rules of users can still
  * name it. Does nothing if there is no such command. Call it before a thread starts. */
 void command_disable(struct text name);
-bool command_is_disabled(struct text name); /* of a command, or of a subcommand such as "config|set" */
+
+/* Returns whether clients know a command, or a subcommand such as "config|set". A Sentinel has only a few. */
+bool command_is_offered(struct text name, bool by_sentinel);
 
 /* Finds the command or subcommand of a request, which has at least one argument. If there is none, or the number of
  * arguments is wrong, returns NULL and puts Redis's error. */
 const struct command *command_of(const struct text *arguments, size_t count, struct mailraft_buffer *error);
+
+/* Finds the same among the commands of a Sentinel. */
+const struct command *command_of_sentinel(const struct text *arguments, size_t count, struct mailraft_buffer *error);
 
 /* Finds the same, whatever the number of arguments is, and puts no error. */
 const struct command *command_named(const struct text *words, size_t count);

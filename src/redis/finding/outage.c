@@ -40,7 +40,7 @@ void outage_take_status(struct sessions *sessions, const struct status *status)
 
 static void send_away(struct session *session, const char *reason)
 {
-    if (session->is_operator)
+    if (session->is_operator || session->is_sentinel)
         return;
     session->sessions->outage.closed += !session->closing;
     outcomes_end(session, reason);
@@ -134,4 +134,10 @@ void outage_go_on(struct sessions *sessions, int64_t now_us)
 void outage_put_error(struct mailraft_buffer *reply)
 {
     reply_put_error(reply, "MASTERDOWN " NO_LEADER);
+}
+
+/* rueidis and valkey-go send PING behind UNSUBSCRIBE. They end their program after an error that lacks 'ping'. */
+void outage_refuse_ping(struct mailraft_buffer *reply)
+{
+    reply_put_error(reply, "MASTERDOWN " NO_LEADER ", so 'ping' fails");
 }

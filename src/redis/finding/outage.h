@@ -8,8 +8,8 @@
  * End:       there is a route to a leader.
  * Refusing:  with refuse_without_leader, the port for clients takes no connections while this node cannot serve: in an
  *            outage, before its first leader, and while it is no member, has wrong data or holds back. The clients
- *            that it has are disconnected at once. Those at the address for operators are not refused, and are
- *            disconnected only at the moment when this node is removed or finds its data wrong.
+ *            that it has are disconnected at once. Those at the addresses for operators and for Sentinel are not
+ *            refused, and are disconnected only at the moment when this node is removed or finds its data wrong.
  * Threads:   the clients' thread. */
 #ifndef REDIS_OUTAGE_H
 #define REDIS_OUTAGE_H
@@ -26,7 +26,8 @@ void outage_decide_refusal(struct sessions *sessions);
 int64_t outage_due_us(const struct sessions *sessions);
 void outage_go_on(struct sessions *sessions, int64_t now_us);
 
-/* Puts the error -MASTERDOWN. */
+/* Both put the error -MASTERDOWN. */
 void outage_put_error(struct mailraft_buffer *reply);
+void outage_refuse_ping(struct mailraft_buffer *reply);
 
 #endif

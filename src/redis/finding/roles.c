@@ -62,3 +62,10 @@ struct roles roles_of(const struct sessions *sessions)
     }
     return roles;
 }
+
+const char *roles_mode(const struct session *session)
+{
+    if (session->is_sentinel)
+        return "sentinel";
+    return session->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone";
+}

@@ -28,6 +28,8 @@ struct roles {
 
 struct roles roles_of(const struct sessions *sessions); /* by the newest status */
 
+const char *roles_mode(const struct session *session); /* what kind of server this is, in the words of INFO and HELLO */
+
 /* Returns whether a member is this node, or is connected to it. */
 bool roles_is_connected(const struct sessions *sessions, raft_id id);
 

@@ -4,11 +4,14 @@
  *   master:    the leader
  *   replicas:  the other members that serve clients. Reads from them are not stale, because they ask the leader. They
  *              are listed because some clients do not read at all without replicas (node-redis with a pool of them).
- *   sentinels: all members that serve clients, except the one that is asked
+ *   sentinels: all members that serve clients, except the one that is asked. A client at this node's own address for
+ *              Sentinel is told those addresses of the others, and not of members without one.
  *
  * Questions about the master wait for a leader. In an outage (outage.h), there is neither a master nor a replica: the
  * address is null, both lists are empty, and MASTER is answered with an error. Then redis-py, ioredis, node-redis,
  * jedis and go-redis ask the next sentinel. If MASTER named a master that is down, node-redis would ask us again. */
+#include "redis/finding/sentinel.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -43,15 +46,35 @@ static const struct address *master_address(const struct session *session)
     return address != NULL ? address : &sessions->settings.client;
 }
 
-/* Counts the members that serve clients, without one of them. */
-static int count_others(const struct sessions_settings *settings, raft_id but)
+/* The replicas, or the other sentinels. */
+struct others {
+    int count;
+    struct other {
+        raft_id id;
+        const struct address *address;
+    } list[MEMBERS_MAX];
+};
+
+static struct others others_of(const struct sessions_settings *settings, raft_id but, bool as_sentinels)
 {
-    int count = 0;
+    struct others others = {.count = 0};
     for (int i = 0; i < settings->members.count; i++) {
-        raft_id id = settings->members.list[i].id;
-        count += id != but && client_address_of(settings, id) != NULL;
+        const struct member *member = &settings->members.list[i];
+        const struct address *address = as_sentinels ? &member->sentinel : &member->client;
+        if (member->id != but && address->port != 0)
+            others.list[others.count++] = (struct other){member->id, address};
     }
-    return count;
+    return others;
+}
+
+static struct others replicas_of(const struct session *session)
+{
+    return others_of(&session->sessions->settings, master_id(session->sessions), false);
+}
+
+static struct others sentinels_of(const struct session *session)
+{
+    return others_of(&session->sessions->settings, session->sessions->settings.id, session->is_sentinel);
 }
 
 static int majority_of(const struct sessions *sessions)
@@ -123,8 +146,8 @@ static void put_master(struct session *session)
     put_text(&facts, "role-reported", "master");
     put_number(&facts, "role-reported-time", 0);
     put_number(&facts, "config-epoch", (int64_t)sessions->status.term);
-    put_number(&facts, "num-slaves", count_others(settings, leader_id));
-    put_number(&facts, "num-other-sentinels", count_others(settings, settings->id));
+    put_number(&facts, "num-slaves", replicas_of(session).count);
+    put_number(&facts, "num-other-sentinels", sentinels_of(session).count);
     put_number(&facts, "quorum", majority_of(session->sessions));
     put_number(&facts, "failover-timeout", FAILOVER_TIMEOUT_MS);
     put_number(&facts, "parallel-syncs", 1);
@@ -162,18 +185,26 @@ static void put_sentinel(struct session *session, raft_id id, const struct addre
     put_facts(session, &facts);
 }
 
-/* Puts an array of all members that serve clients, without one of them. */
-static void put_others(struct session *session, raft_id but,
+static void put_others(struct session *session, struct others others,
                        void (*put)(struct session *session, raft_id id, const struct address *address))
 {
-    const struct sessions_settings *settings = &session->sessions->settings;
-    reply_put_array(session_reply(session), (size_t)count_others(settings, but));
-    for (int i = 0; i < settings->members.count; i++) {
-        raft_id id = settings->members.list[i].id;
-        const struct address *address = client_address_of(settings, id);
-        if (id != but && address != NULL)
-            put(session, id, address);
-    }
+    reply_put_array(session_reply(session), (size_t)others.count);
+    for (int i = 0; i < others.count; i++)
+        put(session, others.list[i].id, others.list[i].address);
+}
+
+/* ---- INFO ---- */
+
+void sentinel_put_info(const struct session *session, struct mailraft_buffer *text)
+{
+    buffer_print(text, "sentinel_masters:1\r\nsentinel_tilt:0\r\n");
+    buffer_print(text, "master0:name=%s,", session->sessions->settings.cluster_name);
+    if (session->sessions->status.open)
+        buffer_print(text, "status=ok,address=%s:%u,slaves=%d", master_address(session)->host,
+                     (unsigned)master_address(session)->port, replicas_of(session).count);
+    else
+        buffer_print(text, "status=%s,address=:0,slaves=0", has_master(session) ? "sdown" : "odown");
+    buffer_print(text, ",sentinels=%d\r\n", sentinels_of(session).count + 1);
 }
 
 /* ---- The commands ---- */
@@ -251,7 +282,7 @@ void run_sentinel_get_master_addr_by_name(struct session *session, const struct 
 static void finish_replicas(struct session *session)
 {
     if (has_master(session))
-        put_others(session, master_id(session->sessions), put_replica);
+        put_others(session, replicas_of(session), put_replica);
     else
         reply_put_array(session_reply(session), 0);
 }
@@ -274,7 +305,7 @@ void run_sentinel_replicas(struct session *session, const struct text *arguments
 static void finish_sentinels(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    put_others(session, session->sessions->settings.id, put_sentinel);
+    put_others(session, sentinels_of(session), put_sentinel);
 }
 
 void run_sentinel_sentinels(struct session *session, const struct text *arguments, size_t count)

@@ -21,6 +21,7 @@
 #include "redis/queue/queue.h"
 #include "redis/queue/throttle.h"
 #include "redis/finding/roles.h"
+#include "redis/finding/sentinel.h"
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
@@ -76,14 +77,14 @@ static void put_server(struct info_report *report)
     put(report, "mailraft_version:" MAILRAFT_VERSION);
     put(report, "redis_git_sha1:00000000");
     put(report, "redis_git_dirty:0");
-    put(report, "redis_mode:%s", report->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone");
+    put(report, "redis_mode:%s", roles_mode(report->session));
     put(report, "arch_bits:%zu", sizeof(void *) * 8);
     put(report, "multiplexing_api:epoll");
     const struct sessions_settings *settings = &report->sessions->settings;
     char identity[IDENTITY_TEXT_BYTES];
     put(report, "process_id:%" PRId32, settings->pid);
     put(report, "run_id:%s", identity_of(settings, settings->id, identity));
-    put(report, "tcp_port:%u", (unsigned)settings->client.port);
+    put(report, "tcp_port:%u", (unsigned)(report->session->is_sentinel ? settings->sentinel : settings->client).port);
     put(report, "server_time_usec:%" PRId64, clock_wall_us());
     int64_t up_s = (clock_now_us() - report->sessions->started_us) / 1000000;
     put(report, "uptime_in_seconds:%" PRId64, up_s);
@@ -433,6 +434,11 @@ static void put_raft(struct info_report *report)
         put_member(report, i, &settings->members.list[i]);
 }
 
+static void put_sentinel(struct info_report *report)
+{
+    sentinel_put_info(report->session, &report->text);
+}
+
 static const struct section {
     const char *title, *name;
     void (*put)(struct info_report *report);
@@ -452,6 +458,7 @@ static const struct section {
     {"Cluster", "cluster", put_cluster, true},
     {"Keyspace", "keyspace", put_keyspace, false},
     {"Raft", "raft", put_raft, true},
+    {"Sentinel", "sentinel", put_sentinel, true},
 };
 
 #define SECTION_COUNT (sizeof SECTIONS / sizeof *SECTIONS)
@@ -586,12 +593,19 @@ bool info_is_open(const struct text *words, size_t count)
     return true;
 }
 
+static bool is_shown(const struct session *session, const struct section *section)
+{
+    if (session->is_sentinel)
+        return section->put == put_server || section->put == put_sentinel;
+    return section->put != put_sentinel && (section->is_open || !login_is_stranger(session));
+}
+
 void run_info(struct session *session, const struct text *arguments, size_t count)
 {
     struct wanted_sections *wanted = memory_new(sizeof *wanted);
     *wanted = wanted_by(arguments, count);
-    for (size_t i = 0; i < SECTION_COUNT && login_is_stranger(session); i++)
-        wanted->is_wanted[i] &= SECTIONS[i].is_open;
+    for (size_t i = 0; i < SECTION_COUNT; i++)
+        wanted->is_wanted[i] &= is_shown(session, &SECTIONS[i]);
     gather(session, wanted, finish_info);
 }
 
@@ -687,5 +701,12 @@ void run_module_list(struct session *session, const struct text *arguments, size
 void run_role(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    session_ask_status(session, finish_role, NULL, NULL);
+    if (!session->is_sentinel) {
+        session_ask_status(session, finish_role, NULL, NULL);
+        return;
+    }
+    reply_put_array(session_reply(session), 2);
+    reply_put_text(session_reply(session), "sentinel");
+    reply_put_array(session_reply(session), 1);
+    reply_put_text(session_reply(session), session->sessions->settings.cluster_name);
 }

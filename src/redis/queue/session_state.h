@@ -221,6 +221,7 @@ struct session {
     bool is_login_put_off; /* this node could not judge its last attempt to log in */
     bool is_shut_out;      /* a change of its user has disconnected it (login.h) */
     bool is_operator;      /* it came by the port for operators or the Unix socket, so an outage does not end it */
+    bool is_sentinel;      /* it came by the address where this node is only a Sentinel; an outage does not end it */
     int early_requests;    /* sent while must_log_in was set; 0 after a login */
 
     /* The command CLIENT reports and sets these. */
@@ -307,6 +308,14 @@ struct outage {
     size_t closed;           /* clients that were disconnected */
 };
 
+/* See announcer.h. */
+struct announcer {
+    raft_id leader_id; /* that subscribers know of; NO_ONE at first */
+    bool is_open;      /* there was a route to it at the last status */
+    int prompts_left;
+    int64_t due_us; /* of the next prompt, or CLOCK_NEVER */
+};
+
 /* See startup.h. */
 struct startup {
     bool lasts;
@@ -363,11 +372,11 @@ struct sessions {
     uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
     uint64_t output_bytes;  /* of answers and messages, without TLS; likewise */
     int64_t started_us;
-    raft_id told_leader_id; /* the leader that subscribers know of; NO_ONE at first */
 
     struct status status;    /* the newest from the server; view 0: none has come yet */
     int64_t status_asked_us; /* when the server was asked for the next one; 0: it was not */
     struct startup startup;
+    struct announcer announcer;
     struct outage outage;
     bool removed; /* the node was a member, and is none any more */
     bool stopped; /* the node has stopped */

@@ -1,7 +1,6 @@
 #include "redis/waiting/subscriptions.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -29,13 +28,14 @@ struct topic {
     LIST_ENTRY(topic) in_all;
     LIST_HEAD(, subscription) subscriptions;
     size_t count;
+    size_t registered; /* those of them that have a ticket */
 };
 
 struct subscription {
     LIST_ENTRY(subscription) in_topic;
     struct session *session;
     struct login *login; /* a reference: the one that has subscribed */
-    uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
+    uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (see is_registered) */
 };
 
 /* The trees of the next two structs are sorted by names. Their values are pointers. */
@@ -116,6 +116,7 @@ static bool is_sentinels(struct text name)
                                         "switch-master",
                                         "+slave",
                                         "+sentinel",
+                                        "+reboot",
                                         "+sdown",
                                         "-sdown",
                                         "[-+]sdown",
@@ -128,6 +129,12 @@ static bool is_sentinels(struct text name)
         if (text_equals_string(name, NAMES[i]))
             return true;
     return false;
+}
+
+/* Returns whether a subscription is to hear the messages that clients publish. */
+static bool is_registered(const struct session *session, struct text name)
+{
+    return !session->is_sentinel && !is_sentinels(name);
 }
 
 static size_t bytes_of(struct text name)
@@ -148,8 +155,10 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
     struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
     added->session = session;
     session->subscriptions->bytes += bytes_of(name);
-    if (!is_sentinels(name))
-        added->ticket = census_change(session->sessions, kind, name, topic->count, topic->count + 1);
+    if (is_registered(session, name)) {
+        added->ticket = census_change(session->sessions, kind, name, topic->registered, topic->registered + 1);
+        topic->registered++;
+    }
     LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
     topic->count++;
     audience->count++;
@@ -163,8 +172,10 @@ static void take_out(struct session *session, enum subscription_kind kind, struc
     if (subscription == NULL)
         return;
     struct topic *topic = find(&audience->topics[kind], name);
-    if (subscription->ticket != 0)
-        census_change(session->sessions, kind, name, topic->count, topic->count - 1);
+    if (subscription->ticket != 0) {
+        census_change(session->sessions, kind, name, topic->registered, topic->registered - 1);
+        topic->registered--;
+    }
     identity_release(subscription->login);
     LIST_REMOVE(subscription, in_topic);
     audience->count--;
@@ -205,8 +216,8 @@ static void recount(struct sessions *sessions)
         for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
             struct item item = tree_at(&sessions->audience->topics[kind], i);
             const struct topic *topic = pointer_of(item);
-            if (!is_sentinels(item.name))
-                census_change(sessions, kind, item.name, 0, topic->count);
+            if (topic->registered > 0)
+                census_change(sessions, kind, item.name, 0, topic->registered);
         }
 }
 
@@ -388,7 +399,7 @@ void subscriptions_time_out(struct sessions *sessions, int64_t now_us)
 
 struct delivery {
     struct text channel, body;
-    bool is_logged; /* otherwise this node publishes it, as a Sentinel */
+    bool is_logged; /* otherwise this node publishes it by itself */
 };
 
 static bool is_for(const struct delivery *delivery, const struct subscription *subscription)
@@ -495,28 +506,17 @@ uint64_t subscriptions_take_report(struct sessions *sessions, const struct repor
     return audience->allowance.taken + audience->told * STEPS_PER_TELL - before;
 }
 
-/* ---- Sentinel's messages ---- */
+/* ---- This node's own messages ---- */
 
-static void publish(struct sessions *sessions, const char *channel, const char *news)
+void subscriptions_publish(struct sessions *sessions, const char *channel, const char *body)
 {
-    deliver(sessions, SUBSCRIPTION_CHANNEL, &(struct delivery){text_from(channel), text_from(news), false});
+    deliver(sessions, SUBSCRIPTION_CHANNEL, &(struct delivery){text_from(channel), text_from(body), false});
 }
 
-void subscriptions_publish(struct sessions *sessions)
+void subscriptions_publish_without_patterns(struct sessions *sessions, const char *channel, const char *body)
 {
-    const struct sessions_settings *settings = &sessions->settings;
-    raft_id old_id = sessions->told_leader_id, new_id = sessions->status.leader_id;
-    if (new_id == NO_ONE || new_id == old_id || !sessions->status.open)
-        return;
-    sessions->told_leader_id = new_id;
-    const struct address *from = client_address_of(settings, old_id), *to = client_address_of(settings, new_id);
-    if (from == NULL || to == NULL)
-        return;
-    char news[4 * ADDRESS_TEXT_MAX + CLUSTER_NAME_MAX], name[ADDRESS_TEXT_MAX];
-    snprintf(news, sizeof news, "%s %s %u %s %u", settings->cluster_name, from->host, (unsigned)from->port, to->host,
-             (unsigned)to->port);
-    publish(sessions, "+switch-master", news);
-    snprintf(news, sizeof news, "slave %s %s %u @ %s %s %u", address_format(from, name, sizeof name), from->host,
-             (unsigned)from->port, settings->cluster_name, to->host, (unsigned)to->port);
-    publish(sessions, "+slave", news);
+    const struct topic *topic = find(&sessions->audience->topics[SUBSCRIPTION_CHANNEL], text_from(channel));
+    if (topic != NULL)
+        tell_all(topic, SUBSCRIPTION_CHANNEL, text_from(channel),
+                 &(struct delivery){text_from(channel), text_from(body), false});
 }

@@ -3,11 +3,8 @@
  * Messages come from the log, as news (store/news.h). A subscription hears them from its registration on (census.h). A
  * subscriber that may miss a message is disconnected.
  *
- * The node also publishes by itself. When another member becomes leader, it tells its subscribers in Sentinel's words,
- * so that clients look for the leader again. Sentinel's channels are not registered, so they need no leader.
- *
- *     +switch-master NAME OLD-IP OLD-PORT NEW-IP NEW-PORT
- *     +slave slave OLD-IP:OLD-PORT OLD-IP OLD-PORT @ NAME NEW-IP NEW-PORT     (node-redis listens for this one)
+ * The node also publishes by itself (finding/announcer.h). Subscriptions to Sentinel's channels are not registered, so
+ * they need no leader. Nor are any that are made at the Sentinel's own address.
  *
  * Patterns:  a session pays for the steps of matching its patterns, and is disconnected if they are too many
  *            (allowance.h). Nobody else loses a message.
@@ -48,7 +45,8 @@ uint64_t subscriptions_take_report(struct sessions *sessions, const struct repor
 int64_t subscriptions_due_us(const struct sessions *sessions);
 void subscriptions_time_out(struct sessions *sessions, int64_t now_us);
 
-/* Tells all subscribers if sessions->status names another leader than they know of. */
-void subscriptions_publish(struct sessions *sessions);
+/* Both hand a message to the subscribers of this node alone. */
+void subscriptions_publish(struct sessions *sessions, const char *channel, const char *body);
+void subscriptions_publish_without_patterns(struct sessions *sessions, const char *channel, const char *body);
 
 #endif

@@ -130,7 +130,7 @@ void run_client_tracking(struct session *session, const struct text *arguments, 
     for (size_t at = 3; at < count; at++)
         if (!read_option(session, arguments, count, &at, &request))
             return;
-    if (text_is(arguments[2], "off"))
+    if (text_is(arguments[2], "off") || session->is_sentinel) /* a Sentinel has no keys, but rueidis asks it, too */
         tracking_end(session);
     else if (text_is(arguments[2], "on") ? !turn_on(session, &request) : !refuse(session, "syntax error"))
         return;

@@ -131,17 +131,21 @@ static void advise_renewal(struct advice *advice)
 static void report_node(struct advice *advice, int position, struct json_object *list)
 {
     const struct site *site = &advice->setup->layout.sites[position];
-    char folder[DISK_PATH_MAX], client[ADDRESS_TEXT_MAX];
+    char folder[DISK_PATH_MAX], client[ADDRESS_TEXT_MAX], sentinel[24] = "";
+    if (site->member.sentinel.port != 0)
+        snprintf(sentinel, sizeof sentinel, ", Sentinel %u", site->member.sentinel.port);
     snprintf(folder, sizeof folder, "%s/" SETUP_NODE, advice->setup->folder, site->member.id);
-    tool_say(advice->tool, "    %s  %s (ports: operator %u, peer %u, HTTP %u)", folder,
+    tool_say(advice->tool, "    %s  %s (ports: operator %u, peer %u, HTTP %u%s)", folder,
              address_format(&site->member.client, client, sizeof client), site->operator.port, site->member.peer.port,
-             site->member.admin.port);
+             site->member.admin.port, sentinel);
     struct json_object *node = json_object_new_object();
     add_number(node, "id", (uint64_t)site->member.id);
     add_text(node, "folder", folder);
     add_address(node, "client", &site->member.client);
     add_address(node, "peer", &site->member.peer);
     add_address(node, "admin", &site->member.admin);
+    if (site->member.sentinel.port != 0)
+        add_address(node, "sentinel", &site->member.sentinel);
     json_object_array_add(list, node);
     if (advice->setup->is_unknown[position])
         tool_warn(advice->tool, "this machine does not know the host %s. Its node will listen on IPv4 only",

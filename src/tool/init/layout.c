@@ -11,6 +11,7 @@
 #define OPERATOR_DISTANCE (6380 - LAYOUT_CLIENT_PORT)
 #define PEER_DISTANCE     (7101 - LAYOUT_CLIENT_PORT)
 #define ADMIN_DISTANCE    (8101 - LAYOUT_CLIENT_PORT)
+#define SENTINEL_DISTANCE (26379 - LAYOUT_CLIENT_PORT)
 
 #define LOOKUP_US 2000000
 
@@ -61,8 +62,9 @@ static const struct member *holder_of(const struct layout *layout, const struct 
 {
     for (const struct site *site = layout->sites; site < layout->sites + layout->count; site++) {
         const struct member *member = &site->member;
-        if (is_same_host(*host, member->peer) && (port == member->peer.port || port == member->client.port ||
-                                                  port == member->admin.port || port == site->operator.port))
+        if (is_same_host(*host, member->peer) &&
+            (port == member->peer.port || port == member->client.port || port == member->admin.port ||
+             port == site->operator.port || port == member->sentinel.port))
             return member;
     }
     return NULL;
@@ -75,7 +77,7 @@ static bool choose_port(struct layout *layout, struct address *address, int want
         wanted++;
     if (wanted > UINT16_MAX)
         return error_raise(err, &CONFIG_ERROR, "%s needs ports up to %d above that for clients; choose a lower one",
-                           address->host, ADMIN_DISTANCE + MEMBERS_MAX);
+                           address->host, (layout->has_sentinels ? SENTINEL_DISTANCE : ADMIN_DISTANCE) + MEMBERS_MAX);
     address->port = (uint16_t)wanted;
     return true;
 }
@@ -91,7 +93,8 @@ static bool choose_ports(struct layout *layout, uint16_t client_port, struct mai
         int port = site->member.client.port;
         if (!choose_port(layout, &site->operator, port + OPERATOR_DISTANCE, err) ||
             !choose_port(layout, &site->member.peer, port + PEER_DISTANCE, err) ||
-            !choose_port(layout, &site->member.admin, port + ADMIN_DISTANCE, err))
+            !choose_port(layout, &site->member.admin, port + ADMIN_DISTANCE, err) ||
+            (layout->has_sentinels && !choose_port(layout, &site->member.sentinel, port + SENTINEL_DISTANCE, err)))
             return false;
     }
     return true;
@@ -116,7 +119,8 @@ static bool add_site(struct layout *layout, const char *text, raft_id id, struct
         return error_raise(err, &CONFIG_ERROR, "%s is taken by node %d", text, holder->id);
     host = client;
     host.port = 0;
-    layout->sites[layout->count++] = (struct site){{id, .peer = host, .client = client, .admin = host}, host};
+    layout->sites[layout->count++] =
+        (struct site){{id, .peer = host, .client = client, .admin = host, .sentinel = host}, host};
     return true;
 }
 
@@ -165,6 +169,8 @@ static struct json_object *list_members(const struct layout *layout)
         add_address(member, "peer", &site->member.peer);
         add_address(member, "client", &site->member.client);
         add_address(member, "admin", &site->member.admin);
+        if (site->member.sentinel.port != 0)
+            add_address(member, "sentinel", &site->member.sentinel);
         json_object_array_add(list, member);
     }
     return list;
@@ -182,6 +188,9 @@ bool layout_configure(const struct layout *layout, int position, struct json_obj
     add_listen(listen, "client", host, site->member.client);
     add_listen(listen, "operator", host, site->operator);
     add_listen(listen, "admin", host, site->member.admin);
+    json_object_object_del(listen, "sentinel");
+    if (site->member.sentinel.port != 0)
+        add_listen(listen, "sentinel", host, site->member.sentinel);
     add_number(config, "id", (uint64_t)site->member.id);
     json_object_object_add(json_object_object_get(config, "cluster"), "members", list_members(layout));
     return is_known;

@@ -2,6 +2,7 @@
  *
  * Ports:     clients use 6379, unless the host is given with another port. The ports for operators, peers and HTTP lie
  *            as far from it as 6380, 7101 and 8101 do. If one is taken on that host, the next free one is used.
+ *            The same holds for the Sentinel's 26379, if the nodes have that.
  * Errors:    CONFIG_ERROR. */
 #ifndef TOOL_INIT_LAYOUT_H
 #define TOOL_INIT_LAYOUT_H
@@ -15,7 +16,8 @@ struct json_object;
 
 struct layout {
     int count;
-    int first_new; /* the nodes before this position have their configs already */
+    int first_new;      /* the nodes before this position have their configs already */
+    bool has_sentinels; /* new nodes get an address for Sentinel */
     struct site {
         struct member member;
         struct address operator; /* has the member's host; port 0: none */

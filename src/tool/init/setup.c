@@ -106,6 +106,7 @@ static bool read_node(struct setup *setup, raft_id id, struct config *config, st
         layout->sites[position] = layout->sites[position - 1];
     layout->sites[position] =
         (struct site){members->list[members_find(members, id)], config->service.clients.listen_operator};
+    layout->has_sentinels |= layout->sites[position].member.sentinel.port != 0;
     if (setup->last_id < members->list[members->count - 1].id)
         setup->last_id = members->list[members->count - 1].id;
     return true;

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "unit/lib/desk.h"
 
-#define DOWN    "-MASTERDOWN no leader answers this node\r\n"
+#define DOWN    "-MASTERDOWN no leader answers this node, so 'ping' fails\r\n" /* rueidis needs the quotes */
 #define REFUSED "-CLUSTERDOWN no leader answers this node; not executed\r\n"
 #define SECOND  INT64_C(1000000)
 
@@ -147,8 +147,7 @@ Test(outage, begins_at_once_on_a_node_that_is_not_a_member)
     cr_assert(client_is_closing(old));
     struct client *later = client_open();
     client_says(later, "PING\r\nGET a\r\n");
-    cr_assert_str_eq(client_hears(later), "-MASTERDOWN no leader answers this node\r\n"
-                                          "-CLUSTERDOWN this node is not a member; not executed\r\n");
+    cr_assert_str_eq(client_hears(later), DOWN "-CLUSTERDOWN this node is not a member; not executed\r\n");
 }
 
 /* ---- Refusing ---- */

@@ -231,3 +231,95 @@ Test(sentinel, an_outage_has_no_master_so_that_clients_ask_another_sentinel)
     tell(NO_ONE);
     cr_assert_eq(strncmp(client_hears(client), "*2\r\n", 4), 0, "the others may know more");
 }
+
+/* ---- The Sentinel's own address ---- */
+
+/* Members 1 and 3 have such an address. */
+static void go_to_sentinel(void)
+{
+    struct sessions_settings *settings = &desk_sessions()->settings;
+    settings->sentinel = settings->members.list[0].sentinel = (struct address){"10.0.0.1", 26401};
+    settings->members.list[2].sentinel = (struct address){"10.0.0.3", 26403};
+    client = client_open();
+    sessions_calls(desk_sessions()).mark_sentinel(client_session(client));
+}
+
+static const char *ask_led_by(raft_id leader_id, const char *line)
+{
+    client_says(client, line);
+    tell(leader_id);
+    return words_of(client_hears(client));
+}
+
+#define assert_has(Text, Part) cr_assert_not_null(strstr(Text, Part), "%s", Text)
+
+Test(sentinel, its_own_address_says_that_it_is_a_sentinel_and_nothing_else)
+{
+    go_to_sentinel();
+    check("ROLE\r\n", "*2\r\n$8\r\nsentinel\r\n*1\r\n$4\r\ntest\r\n");
+    const char *info = ask_led_by(2, "INFO everything\r\n");
+    assert_has(info, " redis_mode:sentinel ");
+    assert_has(info, " tcp_port:26401 ");
+    cr_assert_str_eq(strchr(strchr(info, '#') + 1, '#'),
+                     "# Sentinel sentinel_masters:1 sentinel_tilt:0 "
+                     "master0:name=test,status=ok,address=10.0.0.1:6402,slaves=2,sentinels=2 ");
+    cr_assert_str_eq(ask_led_by(2, "INFO replication\r\n"), "");
+    const char *hello = ask_led_by(2, "HELLO 3\r\n");
+    cr_assert_eq(strncmp(hello, "%6 ", 3), 0);
+    assert_has(hello, " mode sentinel modules *0");
+}
+
+Test(sentinel, the_port_for_clients_is_no_sentinel_in_info)
+{
+    cr_assert_str_eq(ask_led_by(2, "INFO sentinel\r\n"), "");
+}
+
+Test(sentinel, its_own_address_names_those_of_the_others_and_the_master_for_clients)
+{
+    go_to_sentinel();
+    const char *others = ask_led_by(2, "SENTINEL SENTINELS test\r\n");
+    cr_assert_eq(strncmp(others, "*1 ", 3), 0);
+    assert_has(others, " ip 10.0.0.3 port 26403 ");
+    const char *master = ask_led_by(2, "SENTINEL MASTER test\r\n");
+    assert_has(master, " ip 10.0.0.1 port 6402 ");
+    assert_has(master, " num-slaves 2 num-other-sentinels 1 ");
+}
+
+Test(sentinel, its_own_address_has_no_command_for_data)
+{
+    go_to_sentinel();
+    tell(2);
+    size_t known = 0;
+    for (const struct command *each = COMMANDS; each->name != NULL; each++) {
+        char line[100];
+        snprintf(line, sizeof line, "COMMAND INFO %s\r\n", each->name);
+        if (strcmp(ask_led_by(2, line), "*1") != 0) {
+            cr_assert(each->op == 0 && each->first_key == 0, "%s", each->name);
+            known++;
+            continue;
+        }
+        snprintf(line, sizeof line, "%s a\r\n", each->name);
+        const char *answer = ask_led_by(2, line);
+        assert_has(answer, " unknown command ");
+    }
+    cr_assert_eq(known, 14);
+    check("COMMAND COUNT\r\n", ":14\r\n");
+    check("COMMAND DOCS get\r\n", "*0\r\n");
+    cr_assert_str_eq(desk_asked(), "");
+}
+
+Test(sentinel, its_own_address_stays_open_and_answers_at_once_in_an_outage)
+{
+    go_to_sentinel();
+    desk_pass(DESK_OUTAGE_US);
+    desk_pass(2 * DESK_OUTAGE_US);
+    cr_assert_not(client_is_closing(client));
+    check("CLIENT TRACKING ON OPTIN\r\nPING\r\n", "+OK\r\n+PONG\r\n");
+    const char *info = ask_led_by(NO_ONE, "INFO\r\n");
+    assert_has(info, "master0:name=test,status=odown,");
+    check("PSUBSCRIBE *\r\n", "*3\r\n$10\r\npsubscribe\r\n$1\r\n*\r\n:1\r\n");
+    tell(2);
+    tell(3);
+    const char *news = words_of(client_hears(client));
+    assert_has(news, "pmessage * +switch-master test 10.0.0.1 6402 10.0.0.1 6403");
+}

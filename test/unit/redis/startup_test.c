@@ -68,6 +68,6 @@ Test(startup, ends_if_the_node_has_loaded_all_and_cannot_lead)
     pass_seconds(4);
     cr_assert_str_eq(ping(client_open()), LOADING);
     pass_seconds(2);
-    cr_assert_str_eq(ping(client_open()), "-MASTERDOWN no leader answers this node\r\n");
+    cr_assert_str_eq(ping(client_open()), "-MASTERDOWN no leader answers this node, so 'ping' fails\r\n");
     cr_assert_not(stats.is_loading);
 }

@@ -456,6 +456,44 @@ Test(subscriptions, subscribers_hear_when_another_member_leads)
     cr_assert_str_eq(client_hears(client), "");
 }
 
+Test(subscriptions, at_a_sentinel_they_neither_count_nor_hear_what_clients_publish)
+{
+    serve(FEATURE_TYPES);
+    struct client *sentinel = client_open();
+    sessions_calls(desk_sessions()).mark_sentinel(client_session(sentinel));
+    client_says(sentinel, "SUBSCRIBE a\r\nPSUBSCRIBE *\r\n");
+    client_hears(sentinel);
+    struct client *client = subscriber("SUBSCRIBE a\r\n");
+    cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":1\r\n");
+    cr_assert_str_eq(client_hears(client), MESSAGE);
+    client_says(client, "UNSUBSCRIBE\r\n");
+    cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":0\r\n");
+    cr_assert_str_eq(client_hears(sentinel), "");
+}
+
+#define PROMPT "*3\r\n$7\r\nmessage\r\n$26\r\n__Booksleeve_MasterChanged\r\n$1\r\n*\r\n"
+
+Test(subscriptions, with_replicas_a_new_route_prompts_stackexchange_redis_for_some_seconds)
+{
+    serve(FEATURE_TYPES);
+    struct client *client = subscriber("SUBSCRIBE __Booksleeve_MasterChanged\r\n");
+    struct client *pattern = subscriber("PSUBSCRIBE __*\r\n");
+    lead(2, 3);
+    cr_assert_str_eq(client_hears(client), "", "each node is a master");
+    desk_sessions()->settings.present_as = PRESENT_REPLICAS;
+    lead(2, 3);
+    lead(3, NO_ONE);
+    cr_assert_str_eq(client_hears(client), "");
+    lead(4, 3);
+    for (int64_t second = 1; second <= 10; second++) {
+        cr_assert_str_eq(client_hears(client), second <= 8 ? PROMPT : "");
+        desk_pass(second * 1000000);
+    }
+    lead(5, 1);
+    cr_assert_str_eq(client_hears(client), PROMPT);
+    cr_assert_str_eq(client_hears(pattern), "");
+}
+
 Test(subscriptions, patterns_hear_of_the_channels_that_they_match)
 {
     serve(FEATURE_SCRIPTS);

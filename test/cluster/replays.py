@@ -1,0 +1,127 @@
+"""replays.py TEST - sends what libraries for .NET, Java and Go send to find the master. It is run as lone.py is.
+
+The libraries themselves do not run here. Each test names the library whose commands and conclusions it repeats."""
+import json
+import subprocess
+from pathlib import Path
+
+import redis
+
+from eviction import configure, follower, kill, leader, member, nodes, run_nodes
+from lone import MAILRAFT, MAILRAFTD, WAIT_S, client, error_of, listens, main
+from processes import spawn, wait_for
+
+NAME = "cache"
+
+
+# ---- Tools ----
+
+def start(**settings):
+    """Starts three nodes. Each config has only that node's address for Sentinel, as during a rolling change."""
+    configure(3, **settings)
+    for id in 1, 2, 3:
+        config = json.loads(Path(f"{id}.json").read_text())
+        config["cluster"]["members"][id - 1]["sentinel"] = f"127.0.0.1:{27000 + id}"
+        Path(f"{id}.json").write_text(json.dumps(config))
+    run_nodes(1, 2, 3)
+
+
+def connect(port):
+    return redis.Connection("127.0.0.1", port, decode_responses=True, socket_timeout=WAIT_S)
+
+
+def converse(connection, *lines):
+    """Sends commands in one piece. Returns their replies as they are, and errors as exceptions."""
+    connection.send_packed_command(connection.pack_commands(line.split() for line in lines))
+    return [reply_of(connection) for _ in lines]
+
+
+def reply_of(connection):
+    try:
+        return connection.read_response()
+    except redis.ResponseError as error:
+        return error
+
+
+def facts_of(words):
+    return dict(zip(words[::2], words[1::2]))
+
+
+def master_port(sentinel):
+    return int(converse(sentinel, f"SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")[0][1])
+
+
+# ---- The address for Sentinel ----
+
+def stackexchange_redis_finds_all_sentinels_and_follows_the_master():
+    start(present_as="replicas")
+    old, asked = leader(), follower()
+    sentinel, listener = connect(27000 + asked), connect(27000 + asked)
+    masters, replication, server, pong = converse(
+        sentinel, "SENTINEL MASTERS", "INFO replication", "INFO server", "PING")
+    assert facts_of(masters[0])["name"] == NAME and "role:" not in replication and pong == "PONG"
+    assert "redis_mode:sentinel\r\n" in server, server
+    others = {str(27000 + id) for id in nodes if id != asked}
+    wait_for("the other sentinels", lambda: others == {
+        facts_of(each)["port"] for each in converse(sentinel, f"SENTINEL SENTINELS {NAME}")[0]})
+    assert master_port(sentinel) == 7000 + old
+    server, role = converse(connect(7000 + old), "INFO server", "ROLE")
+    assert "redis_mode:standalone\r\n" in server and role[0] == "master"
+
+    converse(listener, "SUBSCRIBE +switch-master")
+    kill(old)
+    port = int(reply_of(listener)[2].split()[4])
+    assert port != 7000 + old and client(port).set("a", 1)
+    assert master_port(sentinel) == 7000 + leader()
+
+
+def rueidis_gets_the_answers_that_it_needs_without_a_leader():
+    start(present_as="replicas", client_timeout_ms=2000)
+    alone = follower()
+    kill(*set(nodes) - {alone})
+    wait_for("the outage", lambda: "MASTERDOWN" in str(converse(connect(7000 + alone), "PING")[0]))
+    channels = "+sentinel +slave -sdown +sdown +switch-master +reboot".split()
+    for port, wanted in (27000 + alone, "PONG"), (7000 + alone, "'ping'"):
+        connection = connect(port)
+        assert converse(connection, "CLIENT TRACKING ON OPTIN", "CLIENT SETINFO LIB-NAME rueidis") == ["OK", "OK"]
+        sentinels, master, replicas = converse(connection, *(
+            f"SENTINEL {word} {NAME}" for word in ("SENTINELS", "GET-MASTER-ADDR-BY-NAME", "REPLICAS")))
+        assert (len(sentinels), master, replicas) == (2, None, [])
+        for verb in "subscribe", "unsubscribe":
+            connection.send_command(verb, *channels)
+            assert [reply_of(connection)[:2] for _ in channels] == [[verb, each] for each in channels]
+        assert wanted in str(converse(connection, "PING")[0])
+
+
+def a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_leader():
+    subprocess.run([MAILRAFT, "init", "--sentinel", "--dir", "c", "localhost", "localhost"], check=True)
+    password = Path("c/client/password").read_text().strip()
+    login = {"ssl": True, "ssl_ca_certs": "c/client/ca.crt", "password": password, "socket_timeout": WAIT_S}
+    spawn(MAILRAFTD, "c/node1/mailraft.json", log="log1")
+    wait_for("PONG", redis.Redis("localhost", 26379, **login).ping)
+    wait_for("the refusal of clients", lambda: not listens("localhost"))
+    assert "uthentication required" in error_of(redis.Redis("localhost", 26379, **login | {"password": None}), "ROLE")
+    assert "no error" not in error_of(client(26379, password=password), "PING")
+
+    spawn(MAILRAFTD, "c/node2/mailraft.json", log="log2")
+    sentinel = redis.Sentinel([("localhost", 26379)], min_other_sentinels=1, sentinel_kwargs=login, **login)
+    wait_for("a write", lambda: sentinel.master_for("mailraft").set("a", 1))
+    assert "unknown command" in error_of(redis.Redis("localhost", 26380, **login), "GET", "a")
+
+
+# ---- A list of nodes ----
+
+def stackexchange_redis_is_prompted_to_ask_for_the_roles_again():
+    start(present_as="replicas")
+    old = leader()
+    listener = connect(7000 + follower())
+    converse(listener, "SUBSCRIBE __Booksleeve_MasterChanged")
+    kill(old)
+    roles = []
+    while "master" not in roles:
+        assert reply_of(listener) == ["message", "__Booksleeve_MasterChanged", "*"]
+        roles = [member(id).info("replication")["role"] for id in nodes]
+
+
+if __name__ == "__main__":
+    main(globals())
