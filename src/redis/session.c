@@ -9,6 +9,7 @@
 #include "redis/users/acl.h"
 #include "redis/waiting/blocked.h"
 #include "redis/queue/continuation.h"
+#include "redis/finding/local_counts.h"
 #include "redis/inquiry.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
@@ -138,7 +139,8 @@ static void begin(struct session *session, const struct command *command, const 
         bool is_fast_query = command->flags == (CMD_READONLY | CMD_FAST);
         session->took_shortcut = is_fast_query && session_read_now(session, command->op, arguments + 1, count - 1);
         if (!session->took_shortcut)
-            session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
+            session_ask_store(session, command->op, arguments + 1, count - 1,
+                              local_counts_finish_of(session, command->op), NULL, NULL);
         if (session->tracker != NULL)
             tracking_note_keys(session, command, arguments, count);
     } else {

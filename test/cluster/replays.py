@@ -8,7 +8,7 @@ from pathlib import Path
 import redis
 
 from eviction import configure, follower, kill, leader, member, nodes, run_nodes
-from lone import MAILRAFT, MAILRAFTD, WAIT_S, client, error_of, listens, main
+from lone import CLIENTS, MAILRAFT, MAILRAFTD, WAIT_S, client, error_of, listens, main
 from processes import spawn, wait_for
 
 NAME = "cache"
@@ -121,6 +121,42 @@ def stackexchange_redis_is_prompted_to_ask_for_the_roles_again():
     while "master" not in roles:
         assert reply_of(listener) == ["message", "__Booksleeve_MasterChanged", "*"]
         roles = [member(id).info("replication")["role"] for id in nodes]
+
+
+# ---- A Cluster ----
+
+def the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard():
+    start(present_as="cluster")
+    real = [6379, 6380, 6381]
+    for port in real:
+        spawn(CLIENTS / "redis/bin/redis-server", "--port", str(port), "--cluster-enabled", "yes", "--save", "",
+              "--cluster-config-file", f"{port}.conf", "--dbfilename", f"{port}.rdb", "--repl-diskless-sync-delay", "0",
+              log=f"log{port}")
+        wait_for("Redis", client(port).ping)
+    _, master = converse(connect(6379), "CLUSTER ADDSLOTSRANGE 0 16383", "CLUSTER MYID")
+    for port in real[1:]:
+        converse(connect(port), "CLUSTER MEET 127.0.0.1 6379")
+        wait_for("a replica", lambda: converse(connect(port), f"CLUSTER REPLICATE {master}") == ["OK"])
+    ours = sorted((7000 + id for id in nodes), key=lambda port: port != 7000 + leader())
+
+    def answers(ports):
+        wait_for("all copies", lambda: client(ports[0]).set("a", 1) and all(client(port).dbsize() for port in ports))
+        listeners = [connect(ports[1]), connect(ports[1]), connect(ports[2]), connect(ports[0])]
+        for listener, line in zip(listeners, ("SUBSCRIBE c", "PSUBSCRIBE p*", "SUBSCRIBE c", "SSUBSCRIBE s")):
+            converse(listener, line)
+        return [converse(connect(port), "PUBSUB NUMSUB c d", "PUBSUB CHANNELS", "PUBSUB NUMPAT", "PUBSUB SHARDCHANNELS",
+                         "PUBSUB SHARDNUMSUB s", "DBSIZE", "KEYS *", "SCAN 0", "SCRIPT LOAD return", "SCRIPT FLUSH",
+                         "SLOWLOG RESET", "LATENCY RESET", "CONFIG RESETSTAT", "ACL SETUSER a") for port in ports]
+
+    assert answers(ours) == answers(real)
+
+
+def redis_cli_backs_up_a_cluster_but_no_replica_is_fed():
+    start(present_as="cluster")
+    wait_for("the master", lambda: member(1).set("a", 1))
+    subprocess.run(["redis-cli", "--cluster", "backup", "127.0.0.1:7001", "."], check=True, timeout=WAIT_S)
+    assert b"1 keys read" in subprocess.check_output(["redis-check-rdb", *Path().glob("redis-node-*.rdb")])
+    assert "feeds no replicas" in str(converse(connect(7001), "REPLCONF listening-port 1", "SYNC")[1])
 
 
 if __name__ == "__main__":

@@ -10,3 +10,10 @@ SCRIPTED(stackexchange_redis_finds_all_sentinels_and_follows_the_master)
 SCRIPTED(rueidis_gets_the_answers_that_it_needs_without_a_leader)
 SCRIPTED(a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_leader)
 SCRIPTED(stackexchange_redis_is_prompted_to_ask_for_the_roles_again)
+SCRIPTED(redis_cli_backs_up_a_cluster_but_no_replica_is_fed)
+
+Test(replays, the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard)
+{
+    isolated_run_with("test/cluster/replays.py", "the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard",
+                      "test -x \"$CLIENTS/redis/bin/redis-server\"", "Redis 8");
+}

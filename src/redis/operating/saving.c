@@ -328,10 +328,16 @@ static void take_turn_of_sync(struct session *session)
     ask_read_index(session);
 }
 
+/* redis-cli --cluster backup sends a bare SYNC, and understands marks. A replica always sends REPLCONF first. */
+static bool is_backup_of_cluster(const struct session *session)
+{
+    return session->sessions->settings.present_as == PRESENT_CLUSTER && !session->saving.has_sent_replconf;
+}
+
 void run_sync(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    if (session->saving.knows_marks && session->saving.wants_only_rdb)
+    if ((session->saving.knows_marks && session->saving.wants_only_rdb) || is_backup_of_cluster(session))
         session_await_turn(session, take_turn_of_sync);
     else
         reply_put_error(session_reply(session), "ERR mailraft feeds no replicas of Redis. To get an RDB file, use "
@@ -340,6 +346,7 @@ void run_sync(struct session *session, const struct text *arguments, size_t coun
 
 void run_replconf(struct session *session, const struct text *arguments, size_t count)
 {
+    session->saving.has_sent_replconf = true;
     if (count % 2 == 0) {
         reply_put_error(session_reply(session), "ERR syntax error");
         return;

@@ -95,6 +95,21 @@ size_t subscriptions_topic_count(const struct sessions *sessions, enum subscript
     return sessions->audience->topics[kind].tally.count;
 }
 
+size_t subscriptions_registered(const struct sessions *sessions, enum subscription_kind kind, struct text name)
+{
+    const struct topic *topic = find(&sessions->audience->topics[kind], name);
+    return topic != NULL ? topic->registered : 0;
+}
+
+size_t subscriptions_registered_patterns(const struct sessions *sessions)
+{
+    struct tree_reader reader = {.tree = &sessions->audience->topics[SUBSCRIPTION_PATTERN]};
+    size_t count = 0;
+    for (size_t i = 0; i < reader.tree->tally.count; i++)
+        count += ((const struct topic *)pointer_of(tree_read(&reader, i)))->registered > 0;
+    return count;
+}
+
 /* Returns the number that a confirmation reports. Shard channels are counted apart from the rest. */
 static size_t count_with(const struct session *session, enum subscription_kind kind)
 {

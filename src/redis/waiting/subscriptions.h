@@ -21,6 +21,11 @@ void subscriptions_fini(struct sessions *sessions); /* after the last session */
 
 size_t subscriptions_topic_count(const struct sessions *sessions, enum subscription_kind kind); /* distinct names */
 size_t subscriptions_count(const struct session *session, enum subscription_kind kind);
+
+/* Both count only the subscriptions at this node that are to hear what clients publish. */
+size_t subscriptions_registered(const struct sessions *sessions, enum subscription_kind kind, struct text name);
+size_t subscriptions_registered_patterns(const struct sessions *sessions); /* distinct ones */
+
 void subscriptions_forget(struct session *session); /* ends all of a session's subscriptions */
 
 /* Returns whether a command of run_subscription() names only the channels of Sentinel, which carry no data. */

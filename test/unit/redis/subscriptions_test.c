@@ -471,6 +471,24 @@ Test(subscriptions, at_a_sentinel_they_neither_count_nor_hear_what_clients_publi
     cr_assert_str_eq(client_hears(sentinel), "");
 }
 
+Test(subscriptions, as_a_cluster_pubsub_counts_only_those_of_this_node)
+{
+    serve(FEATURE_TYPES);
+    desk_sessions()->process_id++; /* these stay in the store, like those of another node */
+    struct client *other = subscriber("SUBSCRIBE a b\r\nPSUBSCRIBE p*\r\nSSUBSCRIBE a t\r\n");
+    desk_sessions()->process_id--;
+    client_close(other);
+    subscriber("SUBSCRIBE a\r\nPSUBSCRIBE q*\r\nSSUBSCRIBE t\r\n");
+    cr_assert_str_eq(desk_answers("PUBSUB NUMSUB a\r\nPUBSUB NUMPAT\r\n"), "*2\r\n$1\r\na\r\n:2\r\n:2\r\n");
+    desk_sessions()->settings.present_as = PRESENT_CLUSTER;
+    cr_assert_str_eq(desk_answers("PUBSUB NUMSUB a b\r\n"), "*4\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n:0\r\n");
+    cr_assert_str_eq(desk_answers("PUBSUB SHARDNUMSUB a t\r\n"), "*4\r\n$1\r\na\r\n:0\r\n$1\r\nt\r\n:1\r\n");
+    cr_assert_str_eq(desk_answers("PUBSUB CHANNELS\r\nPUBSUB CHANNELS b*\r\n"), "*1\r\n$1\r\na\r\n*0\r\n");
+    cr_assert_str_eq(desk_answers("PUBSUB SHARDCHANNELS\r\nPUBSUB NUMPAT\r\n"), "*1\r\n$1\r\nt\r\n:1\r\n");
+    cr_assert_eq(strncmp(desk_answers("PUBSUB CHANNELS a b\r\n"), "-ERR unknown subcommand or wrong", 32), 0);
+    cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":2\r\n");
+}
+
 #define PROMPT "*3\r\n$7\r\nmessage\r\n$26\r\n__Booksleeve_MasterChanged\r\n$1\r\n*\r\n"
 
 Test(subscriptions, with_replicas_a_new_route_prompts_stackexchange_redis_for_some_seconds)

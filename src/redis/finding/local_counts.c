@@ -1,0 +1,76 @@
+#include "redis/finding/local_counts.h"
+
+#include "base/buffer.h"
+#include "redis/waiting/subscriptions.h"
+#include "resp/number.h"
+
+/* Takes a line that begins with this type, and has a number. Returns false if there is none. */
+static bool take_number(struct text *rest, const char *type, int64_t *number)
+{
+    if (!text_begins(*rest, type))
+        return false;
+    struct text line = text_behind(text_take_until(rest, '\r'), 1);
+    text_take_until(rest, '\n');
+    return number_read(line, number);
+}
+
+static bool take_name(struct text *rest, struct text *name)
+{
+    int64_t size;
+    if (!take_number(rest, "$", &size) || size < 0 || (uint64_t)size + 2 > rest->size)
+        return false;
+    *name = (struct text){rest->bytes, (size_t)size};
+    *rest = text_behind(*rest, (size_t)size + 2);
+    return true;
+}
+
+/* The answer is an error, a number of patterns, an array of channels, or one of channels and their counts. */
+static void cut_down(struct session *session, enum subscription_kind kind, struct text answer)
+{
+    struct mailraft_buffer *reply = session_reply(session), items = {.bytes = NULL};
+    struct text rest = answer, name;
+    int64_t ignored;
+    if (take_number(&rest, ":", &ignored)) {
+        reply_put_integer(reply, (int64_t)subscriptions_registered_patterns(session->sessions));
+        return;
+    }
+    if (!take_number(&rest, "*", &ignored)) {
+        mailraft_buffer_put(reply, answer.bytes, answer.size);
+        return;
+    }
+    size_t count = 0;
+    while (take_name(&rest, &name)) {
+        size_t subscribers = subscriptions_registered(session->sessions, kind, name);
+        bool has_count = take_number(&rest, ":", &ignored);
+        if (!has_count && subscribers == 0)
+            continue;
+        reply_put_bulk(&items, name.bytes, name.size);
+        if (has_count)
+            reply_put_integer(&items, (int64_t)subscribers);
+        count += has_count ? 2 : 1;
+    }
+    reply_put_array(reply, count);
+    mailraft_buffer_put(reply, items.bytes, items.size);
+    buffer_fini(&items);
+}
+
+static void finish_plain(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    cut_down(session, SUBSCRIPTION_CHANNEL, (struct text){bytes, size});
+}
+
+static void finish_shard(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    cut_down(session, SUBSCRIPTION_SHARD, (struct text){bytes, size});
+}
+
+finish_function *local_counts_finish_of(const struct session *session, enum store_op op)
+{
+    if (session->sessions->settings.present_as != PRESENT_CLUSTER)
+        return NULL;
+    if (op == STORE_PUBSUB_CHANNELS || op == STORE_PUBSUB_NUMSUB || op == STORE_PUBSUB_NUMPAT)
+        return finish_plain;
+    return op == STORE_PUBSUB_SHARDCHANNELS || op == STORE_PUBSUB_SHARDNUMSUB ? finish_shard : NULL;
+}
