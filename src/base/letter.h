@@ -72,7 +72,7 @@ enum letter_kind {
     /* To the server, in the clients' lane. */
     LETTER_PROPOSE,       /* a client's request that changes the state [request, proposer, view, is_once] */
     LETTER_READ,          /* a client's query [request, proposer, view, behind] */
-    LETTER_REPLICAS,      /* on how many other members is the entry at this index durable? [index, proposer, view] */
+    LETTER_REPLICAS,      /* how many other members have this entry on disk? [index, request, proposer, view] */
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: committed; it should hold it] */

@@ -203,7 +203,7 @@ static void take_request(struct server *server)
     else if (kind == REQUEST_COMMAND)
         proposals_take(server);
     else if (kind == REQUEST_REPLICAS)
-        proposals_count(server, letter->index, &letter->proposer);
+        replicas_ask(server, letter->index, letter->request.bytes, letter->request.size, &letter->proposer);
     else if (kind == REQUEST_ADMIN)
         changes_take(server, letter->request.bytes, letter->request.size, &letter->proposer);
     else

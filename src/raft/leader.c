@@ -29,6 +29,7 @@ static void begin(struct server *server)
 static void end(struct server *server)
 {
     reads_abandon(server);
+    replicas_end(server);
     healing_led(server);
     server->handover.successor_id = 0;
     server->led_us = heartbeat_quorum_us(server);
@@ -56,6 +57,7 @@ static void handle_answer(struct server *server)
     room_answered(server);
     digest_reported(server);
     replication_answered(server);
+    replicas_check(server);
     install_heal(server);
     joining_answered(server);
     transfer_go_on(server);
@@ -164,6 +166,7 @@ static int64_t next_deadline_us(const struct server *server)
         due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
     due_us = clock_earlier(due_us, replication_next_us(server));
     due_us = clock_earlier(due_us, trials_next_us(server));
+    due_us = clock_earlier(due_us, replicas_next_us(server));
     return clock_earlier(clock_earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
 }
 
@@ -175,6 +178,7 @@ static void meet_deadlines(struct server *server)
         !transfer_check(server))
         return;
     append_time(server);
+    replicas_check(server);
     replication_send(server);
     if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);

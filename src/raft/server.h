@@ -70,6 +70,7 @@
 #include "raft/requests/lease.h"
 #include "raft/requests/proposals.h"
 #include "raft/requests/reads.h"
+#include "raft/requests/replicas.h"
 #include "raft/requests/route.h"
 #include "raft/requests/tags.h"
 #include "raft/settings.h"
@@ -229,6 +230,7 @@ struct server {
     struct cluster_time time;
     struct proposals proposals;
     struct reads reads;
+    struct replicas replicas;
     struct read_lease lease;
     struct forwarding forwarding;
     struct tags tags;

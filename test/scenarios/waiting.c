@@ -337,3 +337,31 @@ Test(waiting, a_lease_that_only_a_snapshot_holds_ends)
     expect("PUBSUB NUMSUB c", "[\"c\", 0]");
     finish();
 }
+
+/* ---- WAIT ---- */
+
+Test(waiting, wait_ends_when_the_last_follower_has_the_write)
+{
+    begin(NULL);
+    raft_id leader = sim_leader(sim), slow = leader % 3 + 1;
+    const raft_id asked[] = {leader, slow % 3 + 1};
+    for (int64_t late_us = 3 * MS; late_us < 40 * MS; late_us += 3 * MS)
+        for (int i = 0; i < 2; i++) {
+            struct caller *caller = caller_open(sim, asked[i]);
+            sim_disk_delay(sim, slow, late_us);
+            caller_ask(caller, "INCR a");
+            raft_index index = sim_server(sim, leader)->commit_index;
+            caller_say(caller, "WAIT 2 0");
+            const struct server *server = sim_server(sim, leader);
+            while (server->peers[server_find(server, slow)].progress.match_index < index) {
+                cr_assert_not(caller_has_answer(caller));
+                sim_run_us(sim, 100);
+            }
+            int64_t had_us = sim_now_us(sim);
+            cr_assert_str_eq(caller_wait(caller), "2");
+            cr_assert_lt(sim_now_us(sim) - had_us, MS);
+            cr_assert_str_eq(caller_ask(caller, "WAIT 3 5"), "2", "the newest count is at hand at the timeout");
+            caller_close(caller);
+        }
+    finish();
+}

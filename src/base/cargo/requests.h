@@ -33,6 +33,8 @@
 #define REQUESTS_LARGE_BYTES  (64 * 1024)
 #define REQUESTS_GATHER_BYTES (48 * 1024) /* a body of this size leaves at once */
 
+#define REPLICAS_HOLD_US 10000 /* how long a leader may hold a REQUEST_REPLICAS (raft/requests/replicas.h) */
+
 enum request_kind {
     REQUEST_COMMAND = 1,      /* LETTER_PROPOSE */
     REQUEST_QUERY = 2,        /* LETTER_READ */

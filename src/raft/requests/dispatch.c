@@ -117,7 +117,7 @@ static void take_request(struct server *server, const struct request *request, c
         changes_take(server, request->bytes, request->size, proposer);
         break;
     case REQUEST_REPLICAS:
-        proposals_count(server, request->index, proposer);
+        replicas_ask(server, request->index, request->bytes, request->size, proposer);
         break;
     case REQUEST_FENCE:
         trials_fence(server, proposer);

@@ -176,16 +176,6 @@ void proposals_take(struct server *server)
     server->letter = NULL;
 }
 
-void proposals_count(struct server *server, raft_index index, const struct proposer *proposer)
-{
-    raft_index count = 0;
-    for (int i = 0; i < server->peer_count; i++)
-        if (i != server->self && quorum_counts(server, i) && server_is_answered(server, i) &&
-            server->peers[i].progress.match_index >= index)
-            count++;
-    applier_reply(proposer, OUTCOME_COUNTED, count, NO_ONE, NULL);
-}
-
 /* ---- Outcomes ---- */
 
 /* Ends the wait for an entry without an answer. */

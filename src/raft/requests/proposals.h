@@ -49,9 +49,6 @@ void proposals_answer_at_commit(struct server *server, struct letter_list *tried
 /* Adds the time until now to LAP_DISK of each proposal that is not durable. Call it before durable_index grows. */
 void proposals_time_disk(struct server *server);
 
-/* Answers on how many other members an entry is durable. */
-void proposals_count(struct server *server, raft_index index, const struct proposer *proposer);
-
 /* Takes the next committed entry, and answers the proposals that it shows were never executed. Returns whether a
  * proposer waits for this entry, and then fills in *wait. */
 bool proposals_settle(struct server *server, const struct entry *entry, struct wait *wait);

@@ -339,7 +339,7 @@ static void ask_leader(struct session *session)
 {
     int64_t until_us = clock_now_us() + session->sessions->settings.client_timeout_us;
     if (has_master(session))
-        session_ask_replicas(session, until_us, finish_ckquorum);
+        session_ask_replicas(session, 0, until_us, finish_ckquorum);
     else
         finish_ckquorum(session, NULL, NULL, 0);
 }

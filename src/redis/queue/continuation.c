@@ -109,8 +109,9 @@ void session_ask_status(struct session *session, finish_function *finish, void (
         sessions->status_asked_us = clock_now_us();
 }
 
-void session_ask_replicas(struct session *session, int64_t until_us, finish_function *finish)
+void session_ask_replicas(struct session *session, uint64_t least, int64_t until_us, finish_function *finish)
 {
+    session->wait.least = least;
     await(session, NEEDS_REPLICAS, (struct continuation){.finish = finish});
     queue_wake_at(session->current, until_us);
 }

@@ -46,8 +46,9 @@ void session_try_store(struct session *session, enum store_op op, const struct t
 void session_ask_status(struct session *session, finish_function *finish, void (*drop)(void *context), void *context);
 
 /* Asks the leader how many other members have the session's last write on disk. `finish` gets a raft_index with that
- * number, or NULL if there is no answer by until_us. Nothing else of the client is read until then. */
-void session_ask_replicas(struct session *session, int64_t until_us, finish_function *finish);
+ * number, or NULL if there is no answer by until_us. The leader waits a moment for the number to reach `least`.
+ * Nothing else of the client is read until then. */
+void session_ask_replicas(struct session *session, uint64_t least, int64_t until_us, finish_function *finish);
 
 /* Sends session->admin to the leader. `finish` gets the answer, or NULL if there is none by until_us. Nothing else of
  * the client is read until then. */

@@ -234,6 +234,8 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     if (exchange->needs == NEEDS_REPLICAS) {
         struct letter *letter = letter_new(LETTER_REPLICAS);
         letter->index = session->outcomes.last_index;
+        uint64_t least = session->wait.least;
+        text_put_u64s(&letter->request, &least, 1);
         return letter;
     }
     if (exchange->needs == NEEDS_ADMIN) {

@@ -175,6 +175,8 @@ struct convoy_state {
 /* wait.c. A session carries out one WAIT at a time, because WAIT blocks it. */
 struct wait_state {
     int64_t replicas_wanted, replicas_counted;
+    uint64_t least;       /* of the present session_ask_replicas() */
+    int64_t asked_us;     /* when WAIT last asked the leader */
     bool waits_for_disks; /* the command is WAITAOF */
     int64_t wait_us;      /* how long it may take from its turn on; or CLOCK_NEVER */
 };

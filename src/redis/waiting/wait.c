@@ -1,19 +1,20 @@
 /* wait.c - WAIT numreplicas timeout: waits until enough other members have the client's last write on disk, and answers
  * with their number.
  *
- * WAIT begins when all earlier requests are answered, because only then is the last write known. It asks the leader
- * every ASK_AGAIN_US until there are enough, or until the time is over. As in Redis, the first number is the answer if
- * WAIT is part of a transaction.
+ * WAIT begins when all earlier requests are answered, because only then is the last write known. It asks the leader,
+ * which answers when one more member has the write, or after REPLICAS_HOLD_US. So the newest number is at hand when the
+ * time is over. An older leader answers at once, and is not asked more often for that. As in Redis, the first number is
+ * the answer if WAIT is part of a transaction.
  *
  * WAITAOF numlocal numreplicas timeout does the same. Its first number is always 1, because an answered write is on the
  * disks of a majority. */
 #include <string.h>
 
+#include "base/cargo/requests.h"
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
 #include "resp/number.h"
 
-#define ASK_AGAIN_US   10000
 #define TIMEOUT_MS_MAX (INT64_MAX / 1000000) /* a longer one, of centuries, is the same as none */
 
 /* Reads the timeout. Returns false, with an error in session_reply(), if it is invalid. *wait_us: CLOCK_NEVER for 0. */
@@ -46,7 +47,7 @@ static void ask(struct session *session);
 static void take_count(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)size;
-    int64_t again_us = clock_now_us() + ASK_AGAIN_US;
+    int64_t before = session->wait.replicas_counted, now_us = clock_now_us();
     if (bytes != NULL)
         memcpy(&session->wait.replicas_counted, bytes, sizeof session->wait.replicas_counted);
     if (bytes == NULL || session->wait.replicas_counted >= session->wait.replicas_wanted) {
@@ -54,15 +55,21 @@ static void take_count(struct session *session, void *context, const uint8_t *by
         return;
     }
     session->current->has_slept = true;
-    if (again_us < session->wait_until_us)
+    int64_t again_us = session->wait.replicas_counted > before ? now_us : session->wait.asked_us + REPLICAS_HOLD_US;
+    if (again_us >= session->wait_until_us || now_us >= session->wait_until_us)
+        session_await_time(session, session->wait_until_us, answer);
+    else if (again_us > now_us)
         session_await_time(session, again_us, ask);
     else
-        session_await_time(session, session->wait_until_us, answer);
+        ask(session);
 }
 
 static void ask(struct session *session)
 {
-    session_ask_replicas(session, session->wait_until_us, take_count);
+    struct wait_state *wait = &session->wait;
+    wait->asked_us = clock_now_us();
+    uint64_t least = wait->replicas_counted < wait->replicas_wanted ? (uint64_t)wait->replicas_counted + 1 : 0;
+    session_ask_replicas(session, least, session->wait_until_us, take_count);
 }
 
 static void begin(struct session *session)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "resp/text.h"
 #include "sim/world.h"
 
 struct counter stage_counter;
@@ -267,9 +268,10 @@ void stage_ask_query(struct sim *sim, uint64_t number, const char *query, bool b
     ask(sim, request, stage_server(sim)->routing.view, number);
 }
 
-void stage_ask_count(struct sim *sim, uint64_t number, raft_index index)
+void stage_ask_count(struct sim *sim, uint64_t number, raft_index index, uint64_t least)
 {
     struct letter *request = request_new(sim, LETTER_REPLICAS, "");
+    text_put_u64s(&request->request, &least, 1);
     request->index = index;
     ask(sim, request, stage_server(sim)->routing.view, number);
 }

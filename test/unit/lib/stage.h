@@ -66,7 +66,7 @@ void stage_propose_line(struct sim *sim, uint64_t number, const char *request);
  * disk. behind: the query must see all commands that were proposed before it. */
 void stage_ask_command(struct sim *sim, uint64_t number, const char *request);
 void stage_ask_query(struct sim *sim, uint64_t number, const char *query, bool behind);
-void stage_ask_count(struct sim *sim, uint64_t number, raft_index index);
+void stage_ask_count(struct sim *sim, uint64_t number, raft_index index, uint64_t least);
 /* Does so with any view, even a wrong one. */
 void stage_ask_over(struct sim *sim, uint64_t view, enum letter_kind kind, uint64_t number, const char *request);
 

@@ -102,35 +102,6 @@ Test(proposals, are_counted_with_all_the_memory_that_they_take)
     stage_close(sim);
 }
 
-Test(proposals, are_counted_on_the_other_members_that_have_them)
-{
-    struct sim *sim = open_leader();
-    stage_propose_line(sim, 1, "add 5");
-    stage_ask_count(sim, 2, 2);
-    cr_assert_str_eq(stage_reply(sim), "2 COUNTED 0");
-    stage_acknowledge(sim, 3, 1, 2);
-    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 5");
-    stage_ask_count(sim, 3, 2);
-    cr_assert_str_eq(stage_reply(sim), "3 COUNTED 1");
-    stage_close(sim);
-}
-
-Test(proposals, are_not_counted_on_members_that_do_not_answer)
-{
-    struct sim *sim = open_leader();
-    stage_propose_line(sim, 1, "add 5");
-    stage_acknowledge(sim, 2, 1, 2);
-    stage_acknowledge(sim, 3, 1, 2);
-    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 5");
-    for (int i = 0; i < 7; i++) { /* 350 ms, and the longest election timeout is 300 */
-        sim_run_us(sim, 50 * US);
-        peer_answers_round(sim, 2, stage_server(sim)->heartbeats.round);
-    }
-    stage_ask_count(sim, 2, 2);
-    cr_assert_str_eq(stage_reply(sim), "2 COUNTED 1");
-    stage_close(sim);
-}
-
 /* ---- Outcomes ---- */
 
 Test(proposals, are_answered_by_the_machine_once_they_are_committed)

@@ -60,8 +60,8 @@ Test(wait, wait_asks_again_until_there_are_enough_replicas)
     desk_pass(AGAIN_US);
     cr_assert_str_eq(desk_asked(), "COUNT 0");
     counts(1, 1);
+    cr_assert_str_eq(desk_asked(), "COUNT 0", "the count has grown, so the next question leaves at once");
     desk_pass(DESK_TIMEOUT_US * 10);
-    cr_assert_str_eq(desk_asked(), "COUNT 0");
     cr_assert_str_eq(client_hears(client), "");
     counts(2, 2);
     cr_assert_str_eq(client_hears(client), ":2\r\n");
