@@ -57,7 +57,8 @@ CHECK_L  := $(if $(SANITIZE),,-lcriterion)
 
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl git \
-                 ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis python3-yaml
+                 ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis python3-yaml \
+                 golang-go golang-github-gomodule-redigo-dev
 RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript

@@ -75,6 +75,32 @@ def stackexchange_redis_finds_all_sentinels_and_follows_the_master():
     assert master_port(sentinel) == 7000 + leader()
 
 
+def jedis_lettuce_and_redisson_follow_the_master_at_both_kinds_of_address():
+    start(present_as="replicas")
+    old, asked = leader(), follower()
+    bases = 7000, 27000
+    subscriptions = "SUBSCRIBE +switch-master", "PSUBSCRIBE *"  # of Jedis and of Lettuce
+    listeners = []
+    for base in bases:
+        *greetings, address = converse(connect(base + asked), "CLIENT SETINFO LIB-NAME jedis", "PING",
+                                       f"SENTINEL get-master-addr-by-name {NAME}")
+        assert greetings == ["OK", "PONG"] and address == ["127.0.0.1", str(7000 + old)]
+        for line in subscriptions:
+            listeners.append(connect(base + asked))
+            converse(listeners[-1], line)
+        wait_for("what Redisson checks", lambda: [
+            [facts_of(each)["flags"] for each in reply] for reply in
+            converse(connect(base + asked), f"SENTINEL SLAVES {NAME}", f"SENTINEL SENTINELS {NAME}")
+        ] == [["slave"] * 2, ["sentinel"] * 2])
+    assert converse(connect(7000 + old), "SET lock 1", "WAIT 2 60000") == ["OK", 2]
+
+    kill(old)
+    for listener in listeners:
+        *_, channel, news = reply_of(listener)
+        assert channel == "+switch-master" and news.startswith(f"{NAME} 127.0.0.1 {7000 + old} 127.0.0.1 ")
+        assert client(int(news.split()[4])).get("lock") == "1"
+
+
 def rueidis_gets_the_answers_that_it_needs_without_a_leader():
     start(present_as="replicas", client_timeout_ms=2000)
     alone = follower()

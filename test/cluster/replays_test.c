@@ -7,6 +7,7 @@ TestSuite(replays, .timeout = 300);
 #define SCRIPTED(Name) TEST_DOES(replays, Name, isolated_run("test/cluster/replays.py", #Name))
 
 SCRIPTED(stackexchange_redis_finds_all_sentinels_and_follows_the_master)
+SCRIPTED(jedis_lettuce_and_redisson_follow_the_master_at_both_kinds_of_address)
 SCRIPTED(rueidis_gets_the_answers_that_it_needs_without_a_leader)
 SCRIPTED(a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_leader)
 SCRIPTED(stackexchange_redis_is_prompted_to_ask_for_the_roles_again)
