@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import redis
-from processes import WAIT_S, end, spawn, wait_for
+from processes import WAIT_S, end, spawn, spawned, wait_for
 
 SOURCE = Path.cwd()
 MAILRAFTD = str(SOURCE / os.environ["MAILRAFTD"])
@@ -477,6 +477,8 @@ def main(tests: dict[str, Any]) -> None:
     os.chdir(folder)
     os.symlink(shutil.which("redis-check-rdb"), REDIS_7)
     tests[sys.argv[1]]()
+    for process in spawned:  # a node that runs would make new files
+        end(process)
     shutil.rmtree(folder)
 
 

@@ -7,13 +7,15 @@ import redis
 
 WAIT_S = 120
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with the thread that has started it
+spawned = []
 failures = []  # exceptions of other threads, which end the present wait
 
 
 def spawn(*words, log=None, **options):
     """Starts a mortal process. log: the path of a new file for all its output."""
     if log is None:
-        return subprocess.Popen([*MORTAL, *words], **options)
+        spawned.append(process := subprocess.Popen([*MORTAL, *words], **options))
+        return process
     with open(log, "w") as file:
         return spawn(*words, stdout=file, stderr=file, **options)
 
