@@ -75,7 +75,8 @@ Test(init, sentinels_get_ports_of_their_own_and_further_nodes_get_one_too)
               "has c/node1 admin:localhost:8101,sentinel:localhost:26379}; has c/node1 present_as:replicas\n"
               "has c/node3 admin:localhost:8722,sentinel:localhost:27000}\n"
               "for id in 1 2 3; do \"$daemon\" --check c/node$id/mailraft.json; done\n"
-              "refuses 2 'does not take --sentinel' --renew --sentinel --dir c\n"
+              "refuses 2 'takes --sentinel' --renew --sentinel --dir c\n"
+              "refuses 2 'takes --sentinel' --add localhost --sentinel --dir c\n"
               "refuses 2 'choose a lower one' --sentinel localhost:50000");
 }
 

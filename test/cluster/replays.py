@@ -2,6 +2,8 @@
 
 The libraries themselves do not run here. Each test names the library whose commands and conclusions it repeats."""
 import json
+import re
+import socket
 import subprocess
 from pathlib import Path
 
@@ -65,6 +67,8 @@ def stackexchange_redis_finds_all_sentinels_and_follows_the_master():
     wait_for("the other sentinels", lambda: others == {
         facts_of(each)["port"] for each in converse(sentinel, f"SENTINEL SENTINELS {NAME}")[0]})
     assert master_port(sentinel) == 7000 + old
+    replicas = converse(sentinel, f"SENTINEL REPLICAS {NAME}")[0]
+    assert {int(facts_of(each)["port"]) for each in replicas} == {7000 + id for id in nodes if id != old}
     server, role = converse(connect(7000 + old), "INFO server", "ROLE")
     assert "redis_mode:standalone\r\n" in server and role[0] == "master"
 
@@ -106,17 +110,16 @@ def rueidis_gets_the_answers_that_it_needs_without_a_leader():
     alone = follower()
     kill(*set(nodes) - {alone})
     wait_for("the outage", lambda: "MASTERDOWN" in str(converse(connect(7000 + alone), "PING")[0]))
-    channels = "+sentinel +slave -sdown +sdown +switch-master +reboot".split()
-    for port, wanted in (27000 + alone, "PONG"), (7000 + alone, "'ping'"):
-        connection = connect(port)
-        assert converse(connection, "CLIENT TRACKING ON OPTIN", "CLIENT SETINFO LIB-NAME rueidis") == ["OK", "OK"]
-        sentinels, master, replicas = converse(connection, *(
-            f"SENTINEL {word} {NAME}" for word in ("SENTINELS", "GET-MASTER-ADDR-BY-NAME", "REPLICAS")))
-        assert (len(sentinels), master, replicas) == (2, None, [])
-        for verb in "subscribe", "unsubscribe":
-            connection.send_command(verb, *channels)
-            assert [reply_of(connection)[:2] for _ in channels] == [[verb, each] for each in channels]
-        assert wanted in str(converse(connection, "PING")[0])
+    channels = "+sentinel +slave -sdown +sdown +switch-master +reboot"
+    lines = ["HELLO 3", "CLIENT TRACKING ON OPTIN", "CLIENT SETINFO LIB-NAME rueidis", f"SUBSCRIBE {channels}",
+             *(f"SENTINEL {word} {NAME}" for word in ("SENTINELS", "GET-MASTER-ADDR-BY-NAME", "REPLICAS")),
+             f"UNSUBSCRIBE {channels}", "PING", "QUIT"]
+    for port, pong in (27000 + alone, r"\+PONG"), (7000 + alone, "-MASTERDOWN .*'ping'.*"):
+        with socket.create_connection(("127.0.0.1", port), WAIT_S) as connection:  # this redis-py has no RESP3
+            connection.sendall("".join(f"{line}\r\n" for line in lines).encode())
+            heard = " ".join(re.sub(r"\$\d+\n", "", connection.makefile().read()).split())
+        assert re.fullmatch(r"%\d server redis .* \+OK \+OK (>3 subscribe \S+ :\d ){6}\*2 %.* _ \*0 "
+                            rf"(>3 unsubscribe \S+ :\d ){{6}}{pong} \+OK", heard), heard
 
 
 def a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_leader():
@@ -175,6 +178,19 @@ def the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard():
                          "SLOWLOG RESET", "LATENCY RESET", "CONFIG RESETSTAT", "ACL SETUSER a") for port in ports]
 
     assert answers(ours) == answers(real)
+
+
+def stackexchange_redis_finds_the_new_master_of_a_cluster():
+    def master_of(id):
+        server, lines = converse(connect(7000 + id), "INFO server", "CLUSTER NODES")
+        assert "redis_mode:cluster\r\n" in server
+        return re.findall(r":(\d+)@\S+ (?:myself,)?master - .* connected 0-16383$", str(lines), re.MULTILINE)
+
+    start(present_as="cluster")
+    old, asked = leader(), follower()
+    wait_for("the master", lambda: master_of(asked) == [str(7000 + old)])
+    kill(old)
+    wait_for("the next master", lambda: master_of(asked) == [str(7000 + leader())])
 
 
 def redis_cli_backs_up_a_cluster_but_no_replica_is_fed():

@@ -187,19 +187,27 @@ static enum client_type type_of(struct session *session, struct text type)
     return TYPE_UNKNOWN;
 }
 
-static void put_of_type(struct mailraft_buffer *out, const struct sessions *sessions, enum client_type type)
+/* Returns whether a session may list or end another, which may be NULL. A Sentinel knows only its own clients. */
+static bool sees(const struct session *session, const struct session *other)
+{
+    return other != NULL && (!session->is_sentinel || other->is_sentinel);
+}
+
+/* asker: NULL if another node asks. */
+static void put_of_type(struct mailraft_buffer *out, const struct sessions *sessions, const struct session *asker,
+                        enum client_type type)
 {
     int64_t now_us = clock_now_us();
     const struct session *each;
     TAILQ_FOREACH (each, &sessions->all, in_all)
-        if (is_of_type(each, type))
+        if (is_of_type(each, type) && (asker == NULL || sees(asker, each)))
             put_client(out, each, now_us);
 }
 
 static void list_by_type(struct session *session, enum client_type type)
 {
     struct mailraft_buffer lines = {.bytes = NULL};
-    put_of_type(&lines, session->sessions, type);
+    put_of_type(&lines, session->sessions, session, type);
     put_lines(session, &lines);
 }
 
@@ -219,7 +227,7 @@ static void list_by_id(struct session *session, const struct text *ids, size_t c
             return;
         }
         const struct session *found = session_find(session->sessions, id);
-        if (found != NULL)
+        if (sees(session, found))
             put_client(&lines, found, now_us);
     }
     put_lines(session, &lines);
@@ -227,12 +235,12 @@ static void list_by_id(struct session *session, const struct text *ids, size_t c
 
 void client_put_all(struct mailraft_buffer *out, const struct sessions *sessions)
 {
-    put_of_type(out, sessions, TYPE_ANY);
+    put_of_type(out, sessions, NULL, TYPE_ANY);
 }
 
 void run_client_list(struct session *session, const struct text *arguments, size_t count)
 {
-    if (count == 2 && session->sessions->settings.list_all_clients) {
+    if (count == 2 && session->sessions->settings.list_all_clients && !session->is_sentinel) {
         roll_call_begin(session);
     } else if (count == 2) {
         list_by_type(session, TYPE_ANY);
@@ -320,7 +328,7 @@ static int64_t kill_all(struct session *self, const struct kill_filter *filter)
     int64_t killed = 0;
     struct session *each;
     TAILQ_FOREACH (each, &self->sessions->all, in_all) {
-        if (!passes(each, filter) || (filter->spare_self && each == self))
+        if (!sees(self, each) || !passes(each, filter) || (filter->spare_self && each == self))
             continue;
         queue_dismiss(each);
         killed++;
@@ -431,7 +439,7 @@ void run_client_unblock(struct session *session, const struct text *arguments, s
         reply_put_error(reply, "ERR value is not an integer or out of range");
     } else {
         struct session *found = session_find(session->sessions, id);
-        bool is_blocked = found != NULL && unblock(found, session->id, wants_error);
+        bool is_blocked = sees(session, found) && unblock(found, session->id, wants_error);
         if (is_blocked && found->blocking->is_repeatable)
             await_unblocked(session, found->blocking);
         else

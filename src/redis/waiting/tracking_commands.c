@@ -28,7 +28,8 @@ static bool read_redirect(struct session *session, struct text word, int64_t *id
         return refuse(session, "A client can only redirect to a single other client");
     if (!number_read(word, id))
         return refuse(session, "value is not an integer or out of range");
-    return session_find(session->sessions, *id) != NULL ||
+    const struct session *target = session_find(session->sessions, *id);
+    return (target != NULL && target->is_sentinel == session->is_sentinel) ||
            refuse(session, "The client ID you want redirect to does not exist");
 }
 
@@ -130,9 +131,10 @@ void run_client_tracking(struct session *session, const struct text *arguments, 
     for (size_t at = 3; at < count; at++)
         if (!read_option(session, arguments, count, &at, &request))
             return;
-    if (text_is(arguments[2], "off") || session->is_sentinel) /* a Sentinel has no keys, but rueidis asks it, too */
+    bool is_on = text_is(arguments[2], "on");
+    if (text_is(arguments[2], "off") || (is_on && session->is_sentinel)) /* it has no keys, but rueidis asks it, too */
         tracking_end(session);
-    else if (text_is(arguments[2], "on") ? !turn_on(session, &request) : !refuse(session, "syntax error"))
+    else if (is_on ? !turn_on(session, &request) : !refuse(session, "syntax error"))
         return;
     reply_put_simple(session_reply(session), "OK");
 }

@@ -30,7 +30,7 @@ static const struct tool_option OPTIONS[] = {
     {"name", "NAME", "of a new cluster. Default: " DEFAULT_NAME},
     {"data-dir", "PATH", "where new nodes keep their data. Default: data, beside the config"},
     {"alias", "HOST", "a further name or address for the certificates, such as a load balancer's; may be repeated"},
-    {"sentinel", NULL, "new nodes are also Sentinels at port 26379. Default: if the cluster's other nodes are"},
+    {"sentinel", NULL, "the nodes are also Sentinels, at 26379 or PORT + 20000. With --add: as the other nodes"},
     {"days", "N", "how long the certificates are valid. Default: 365"},
     {.name = NULL},
 };
@@ -49,8 +49,9 @@ static bool take_mode(struct init *init)
     init->mode = grows ? MODE_GROW : adds ? MODE_ADD : renews ? MODE_RENEW : MODE_FOUND;
     if (renews && (tool->count > 0 || tool_flag(tool, "data-dir")))
         return refuse(tool, "--renew takes neither hosts nor --data-dir");
-    if (renews && tool_flag(tool, "sentinel"))
-        return refuse(tool, "--renew changes no config, so it does not take --sentinel");
+    if ((renews || adds) && tool_flag(tool, "sentinel"))
+        return refuse(tool,
+                      "only a new cluster takes --sentinel; further nodes are Sentinels if the others' configs say so");
     if (!renews && tool->count < 1 + grows)
         return refuse(tool, grows ? "--grow needs the node's own host, and then the new ones" : "missing hosts");
     if (init->mode != MODE_FOUND && tool_flag(tool, "name"))
@@ -140,11 +141,10 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
         return error_raise(&tool->err, &CONFIG_ERROR, "there are not enough ids above %d", last_id);
     if (tool_flag(tool, "data-dir"))
         add_text(setup->config, "data_dir", tool_option(tool, "data-dir"));
-    if (tool_flag(tool, "sentinel"))
+    if (tool_flag(tool, "sentinel")) {
         setup->layout.has_sentinels = true;
-    if (tool_flag(tool, "sentinel") && !json_object_object_get_ex(setup->config, "present_as", NULL) &&
-        init->mode != MODE_ADD)
         add_text(setup->config, "present_as", "replicas"); /* as behind a real Sentinel */
+    }
     if (init->mode != MODE_FOUND)
         add_text(json_object_object_get(setup->config, "cluster"), "birth", "never");
     return layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err) && check_data_dirs(init) &&

@@ -308,6 +308,19 @@ Test(sentinel, its_own_address_has_no_command_for_data)
     cr_assert_str_eq(desk_asked(), "");
 }
 
+Test(sentinel, its_own_address_neither_reaches_the_other_clients_nor_hears_of_their_keys)
+{
+    struct client *other = client; /* its id is 1, and that at the Sentinel is 2 */
+    go_to_sentinel();
+    tell(2);
+    client_says(other, "CLIENT TRACKING ON BCAST REDIRECT 2\r\nWAIT 1 0\r\n");
+    cr_assert_str_eq(client_hears(other), "-ERR The client ID you want redirect to does not exist\r\n");
+    check("CLIENT KILL TYPE normal\r\nCLIENT UNBLOCK 1\r\nCLIENT LIST ID 1\r\n", ":0\r\n:0\r\n$0\r\n\r\n");
+    const char *list = ask_led_by(2, "CLIENT LIST\r\n");
+    cr_assert(strncmp(list, "id=2 ", 5) == 0 && strstr(list, "\nid=") == NULL, "%s", list);
+    check("CLIENT TRACKING sideways\r\n", "-ERR syntax error\r\n");
+}
+
 Test(sentinel, its_own_address_stays_open_and_answers_at_once_in_an_outage)
 {
     go_to_sentinel();
