@@ -106,6 +106,7 @@ static void free_contents(struct letter *letter)
         buffer_fini(&letter->large);
         break;
     case LETTER_ADMIN:
+    case LETTER_REPLICAS:
     case LETTER_PROPOSE:
     case LETTER_READ:
     case LETTER_QUERY:
