@@ -146,7 +146,8 @@ Test(init, a_node_grows_only_with_its_own_folder_and_password)
     start_script(&node, "MAILRAFT_PASSWORD='open sesame' exec \"$daemon\" --port $port --maxmemory 5m "
                         "--unixsocket socket --unixsocketperm 770");
     process_expect(&node, EVENT_BORN);
-    run("grow=(localhost localhost --node 127.0.0.1:$port --grow); cp -r mailraft-data ../copy\n"
+    run("grow=(localhost localhost --node 127.0.0.1:$port --grow)\n"
+        "mkdir ../copy; cp mailraft-data/{identity,lock} ../copy\n" /* the node still makes and renames other files */
         "refuses 1 'needs a password' \"${grow[@]}\" mailraft-data\n"
         "REDISCLI_AUTH=wrong refuses 1 WRONGPASS \"${grow[@]}\" mailraft-data\n"
         "export REDISCLI_AUTH='open sesame'\n"

@@ -210,7 +210,8 @@ Test(tool, waits_for_a_new_node_and_goes_on_when_its_own_node_dies)
     cluster_free(cluster);
 }
 
-/* Node 4 cannot save what it gets, so the change stays under way until the test lets it. */
+/* Node 4 cannot save what it gets, so the change stays under way until the test lets it. It is a learner first, because
+ * a node that cannot save the term does not answer at all. */
 Test(tool, learns_the_outcome_of_a_change_whose_answer_was_lost)
 {
     struct cluster *cluster = found(STEADY);
@@ -218,7 +219,11 @@ Test(tool, learns_the_outcome_of_a_change_whose_answer_was_lost)
     bad_machine_init(&bad, cluster, "armed", "stall");
     cluster_start_node(cluster, 4, bad.environment);
     cluster_expect(cluster, 4, "This node is not a member yet");
+    tool_expect(cluster, 0, "Node 4 is a learner", "mailraft add 4 --learner --config node2.json");
+    tool_expect(cluster, 0, "All is well", "mailraft status --config node2.json " WAIT);
     bad_machine_arm(&bad);
+    assert_answer_of(cluster, 1, "OK", "SET a 1");
+    tool_await(cluster, 3, "Node 4 is catching up", "mailraft status --config node2.json");
     tool_await(cluster, 4, "The change may go on", "mailraft replace 3 4 --config node2.json --timeout 1");
 
     struct process tool = {0};
