@@ -17,6 +17,10 @@
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
 #define STEPS_PER_TELL     100                 /* handing a message to a subscriber takes about as long */
 
+/* rueidis subscribes to these two of Sentinel's channels, in this order. Alone, the second is an ordinary one. */
+#define SWITCH_MASTER "+switch-master"
+#define REBOOT        "+reboot"
+
 static const struct {
     const char *subscribe, *unsubscribe, *message;
 } WORDS[SUBSCRIPTION_KIND_COUNT] = {{"subscribe", "unsubscribe", "message"},
@@ -131,7 +135,6 @@ static bool is_sentinels(struct text name)
                                         "switch-master",
                                         "+slave",
                                         "+sentinel",
-                                        "+reboot",
                                         "+sdown",
                                         "-sdown",
                                         "[-+]sdown",
@@ -147,8 +150,10 @@ static bool is_sentinels(struct text name)
 }
 
 /* Returns whether a subscription is to hear the messages that clients publish. */
-static bool is_registered(const struct session *session, struct text name)
+static bool is_registered(const struct session *session, enum subscription_kind kind, struct text name)
 {
+    if (text_equals_string(name, REBOOT) && subscription_of(session, kind, text_from(SWITCH_MASTER)) != NULL)
+        return false;
     return !session->is_sentinel && !is_sentinels(name);
 }
 
@@ -170,7 +175,7 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
     struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
     added->session = session;
     session->subscriptions->bytes += bytes_of(name);
-    if (is_registered(session, name)) {
+    if (is_registered(session, kind, name)) {
         added->ticket = census_change(session->sessions, kind, name, topic->registered, topic->registered + 1);
         topic->registered++;
     }
@@ -349,7 +354,8 @@ void run_subscription(struct session *session, const struct text *arguments, siz
 bool subscriptions_name_only_sentinel(const struct text *words, size_t count)
 {
     for (size_t i = 1; i < count; i++)
-        if (!is_sentinels(words[i]))
+        if (!is_sentinels(words[i]) &&
+            !(text_equals_string(words[i], REBOOT) && text_equals_string(words[i - 1], SWITCH_MASTER)))
             return false;
     return true;
 }

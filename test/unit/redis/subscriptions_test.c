@@ -489,6 +489,16 @@ Test(subscriptions, as_a_cluster_pubsub_counts_only_those_of_this_node)
     cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":2\r\n");
 }
 
+Test(subscriptions, reboot_is_a_channel_of_sentinel_only_behind_switch_master)
+{
+    serve(FEATURE_TYPES);
+    struct client *library = subscriber("SUBSCRIBE +switch-master +reboot\r\n");
+    struct client *program = subscriber("SUBSCRIBE +reboot\r\n");
+    cr_assert_str_eq(desk_answers("PUBLISH +reboot x\r\n"), ":1\r\n");
+    cr_assert_str_eq(client_hears(program), "*3\r\n$7\r\nmessage\r\n$7\r\n+reboot\r\n$1\r\nx\r\n");
+    cr_assert_str_eq(client_hears(library), "");
+}
+
 #define PROMPT "*3\r\n$7\r\nmessage\r\n$26\r\n__Booksleeve_MasterChanged\r\n$1\r\n*\r\n"
 
 Test(subscriptions, with_replicas_a_new_route_prompts_stackexchange_redis_for_some_seconds)
