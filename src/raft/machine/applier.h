@@ -27,7 +27,7 @@
 
 struct applier;
 
-/* What the server's thread knows of the state machine. */
+/* The state machine, as far as the server's thread knows it. */
 struct machine_news {
     uint64_t calls;      /* applier_calls() */
     int64_t call_us;     /* when that number was seen first */

@@ -2,47 +2,35 @@
 
 #include "base/buffer.h"
 #include "redis/waiting/subscriptions.h"
-#include "resp/number.h"
 
-/* Takes a line that begins with this type, and has a number. Returns false if there is none. */
-static bool take_number(struct text *rest, const char *type, int64_t *number)
+static struct text take_name(struct text *rest)
 {
-    if (!text_begins(*rest, type))
-        return false;
-    struct text line = text_behind(text_take_until(rest, '\r'), 1);
-    text_take_until(rest, '\n');
-    return number_read(line, number);
-}
-
-static bool take_name(struct text *rest, struct text *name)
-{
-    int64_t size;
-    if (!take_number(rest, "$", &size) || size < 0 || (uint64_t)size + 2 > rest->size)
-        return false;
-    *name = (struct text){rest->bytes, (size_t)size};
-    *rest = text_behind(*rest, (size_t)size + 2);
-    return true;
+    struct text bulk = reply_take(rest);
+    text_take_until(&bulk, '\n');
+    return (struct text){bulk.bytes, bulk.size >= 2 ? bulk.size - 2 : 0};
 }
 
 /* The answer is an error, a number of patterns, an array of channels, or one of channels and their counts. */
 static void cut_down(struct session *session, enum subscription_kind kind, struct text answer)
 {
     struct mailraft_buffer *reply = session_reply(session), items = {.bytes = NULL};
-    struct text rest = answer, name;
-    int64_t ignored;
-    if (take_number(&rest, ":", &ignored)) {
+    if (text_begins(answer, ":")) {
         reply_put_integer(reply, (int64_t)subscriptions_registered_patterns(session->sessions));
         return;
     }
-    if (!take_number(&rest, "*", &ignored)) {
+    if (!text_begins(answer, "*")) {
         mailraft_buffer_put(reply, answer.bytes, answer.size);
         return;
     }
     size_t count = 0;
-    while (take_name(&rest, &name)) {
+    text_take_until(&answer, '\n');
+    while (answer.size > 0) {
+        struct text name = take_name(&answer);
         size_t subscribers = subscriptions_registered(session->sessions, kind, name);
-        bool has_count = take_number(&rest, ":", &ignored);
-        if (!has_count && subscribers == 0)
+        bool has_count = text_begins(answer, ":");
+        if (has_count)
+            reply_take(&answer);
+        else if (subscribers == 0)
             continue;
         reply_put_bulk(&items, name.bytes, name.size);
         if (has_count)
