@@ -10,6 +10,7 @@
 #include "data/fields.h"
 #include "data/fingerprint.h"
 #include "data/keyspace_state.h"
+#include "data/survivors.h"
 
 #define PLACE_SHIFT (64 - KEYSPACE_PLACE_BITS)
 
@@ -279,6 +280,7 @@ void databases_free(struct databases *databases)
         keyspace_clear(&databases->keyspaces[i]);
     while (databases->waste != NULL)
         tidy_free_waste(databases, SIZE_MAX);
+    survivors_forget(databases);
     forest_fini(&databases->forest);
     memory_free(databases->removals);
     memory_free(databases);

@@ -1,4 +1,4 @@
-/* keyspace_state.h - what keyspace.c, journal.c, walk.c, tidy.c and candidates.c share. No other file includes it. */
+/* keyspace_state.h - the state that keyspace.c shares with its neighbours. No file outside of src/data includes it. */
 #ifndef DATA_KEYSPACE_STATE_H
 #define DATA_KEYSPACE_STATE_H
 
@@ -65,6 +65,7 @@ struct databases {
     uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
     struct lookups lookups;
     struct use_counter uses;
+    struct hints *hints; /* survivors.c; NULL: none */
 };
 
 /* ---- candidates.c ---- */

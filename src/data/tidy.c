@@ -6,6 +6,7 @@
 #include "data/dues.h"
 #include "data/fields.h"
 #include "data/keyspace_state.h"
+#include "data/survivors.h"
 
 /* Freeing cleared keyspaces pauses while this many bytes of keys are kept for the walk. Otherwise all their keys would
  * pile up among the kept ones. */
@@ -142,6 +143,9 @@ void databases_tidy(struct databases *databases, int64_t passed_us)
     if (databases->walk.kept_bytes < WALK_BYTES_AHEAD)
         tidy_free_waste(databases, most - removed);
     forest_sweep(&databases->forest, most);
+    int64_t now_ms = databases_now_ms(databases);
+    if (databases->hints != NULL && now_ms < databases->soonest_ms && now_ms < databases->soonest_field_ms)
+        survivors_forget(databases);
 }
 
 static int64_t first_field_due_ms(const struct keyspace *keyspace, uint64_t *hash)

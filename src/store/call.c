@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "data/fields.h"
+#include "data/survivors.h"
 #include "data/tidy.h"
 #include "resp/number.h"
 #include "store/eviction/eviction.h"
@@ -236,6 +237,7 @@ void store_keep(struct store_call *call, struct text name, const struct collecti
     bool is_removed = keyspace_put_collection(call->keyspace, name, collection, true, call->index) == NULL;
     if (call->opened != NULL)
         call->opened->lender = NULL;
+    survivors_add_fields(call->databases, name, collection, call->arguments, call->count);
     store_notify(call, CLASSES[collection->type], event, name);
     if (is_removed)
         store_notify(call, EVENT_GENERIC, "del", name);

@@ -1,6 +1,8 @@
 #include "store/types/dump.h"
 
+#include "base/memory.h"
 #include "data/fields.h"
+#include "data/survivors.h"
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
 #include "store/feature.h"
@@ -20,7 +22,7 @@ struct showing {
     const struct rdb_sink *sink;
     struct mailraft_error *err;
     bool good;
-    int64_t now_ms, wall_offset_ms;
+    int64_t wall_offset_ms;
 };
 
 static void show(struct showing *showing, struct rdb_part part)
@@ -50,16 +52,14 @@ static uint64_t date_of_field(const struct showing *showing, int64_t expiry_ms)
     return date_ms > 0 ? (uint64_t)date_ms : 1;
 }
 
-static void show_elements(struct showing *showing, const struct collection *collection)
+static void show_elements(struct showing *showing, const struct collection *collection, struct survivors living)
 {
     struct tree_reader reader = {.tree = &collection->items};
-    for (size_t i = 0; i < collection_count(collection) && showing->good; i++) {
-        struct item item = tree_read(&reader, i);
+    for (size_t i = 0; i < living.count && showing->good; i++) {
+        struct item item = tree_read(&reader, survivors_rank(&living, i));
         double score = collection->type == TYPE_ZSET ? score_of_order(item.order) : 0;
-        int64_t expiry_ms = fields_expiry_ms(collection, item.name);
-        if (expiry_ms > showing->now_ms)
-            show(showing, (struct rdb_part){RDB_ELEMENT, .name = item.name, .value = item.value, .score = score,
-                                            .time_ms = date_of_field(showing, expiry_ms)});
+        show(showing, (struct rdb_part){RDB_ELEMENT, .name = item.name, .value = item.value, .score = score,
+                                        .time_ms = date_of_field(showing, fields_expiry_ms(collection, item.name))});
     }
 }
 
@@ -108,15 +108,17 @@ bool dump_show(struct databases *databases, const struct key *key, struct rdb_ke
     shown.type = (enum rdb_type)key_type(key);
     int64_t now_ms = databases_now_ms(databases);
     shown.has_expiring_fields = fields_expiring(key_trees(key)) > fields_gone(key_trees(key), now_ms);
-    struct showing showing = {sink, err, sink->begin(sink->context, &shown, err), now_ms, wall_offset_ms};
+    struct showing showing = {sink, err, sink->begin(sink->context, &shown, err), wall_offset_ms};
     if (key_type(key) == TYPE_STRING) {
         show_string(&showing, key);
     } else {
         struct collection collection = databases_collection(databases, key_type(key), key);
+        struct survivors living = survivors_of(databases, key_name(key), &collection);
         if (collection.type == TYPE_STREAM)
             show_stream(&showing, &collection);
         else
-            show_elements(&showing, &collection);
+            show_elements(&showing, &collection, living);
+        memory_free(living.ranks);
         collection_clear(&collection);
     }
     return showing.good && sink->end(sink->context, err);

@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/memory.h"
+#include "data/survivors.h"
 #include "resp/number.h"
 
 static struct collection *open_hash(struct store_call *call)
@@ -61,23 +63,23 @@ void store_hget(struct store_call *call)
 void store_hgetall(struct store_call *call)
 {
     const struct collection *hash = open_hash(call);
-    if (hash == NULL || !store_may_work(call, collection_count(hash)))
+    if (hash == NULL || !store_may_work(call, store_living_count(call, hash)))
         return;
-    size_t living = store_living_count(call, hash);
+    struct survivors living = survivors_of(call->databases, call->arguments[0], hash);
+    store_count_work(call, living.visited - living.count);
     if (call->op == STORE_HGETALL)
-        reply_put_map(call->out, living, call->resp3);
+        reply_put_map(call->out, living.count, call->resp3);
     else
-        reply_put_array(call->out, living);
+        reply_put_array(call->out, living.count);
     struct tree_reader reader = {.tree = &hash->items};
-    for (size_t i = 0; i < collection_count(hash) && !call->too_large; i++) {
-        struct item field = tree_read(&reader, i);
-        if (living < collection_count(hash) && store_field_is_gone(call, hash, field.name))
-            continue;
+    for (size_t i = 0; i < living.count && !call->too_large; i++) {
+        struct item field = tree_read(&reader, survivors_rank(&living, i));
         if (call->op != STORE_HVALS)
             store_put_bulk(call, field.name);
         if (call->op != STORE_HKEYS)
             store_put_bulk(call, field.value);
     }
+    memory_free(living.ranks);
 }
 
 /* ---- Setting ---- */

@@ -7,6 +7,8 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
+#include "base/memory.h"
+#include "data/survivors.h"
 #include "resp/glob.h"
 #include "resp/number.h"
 #include "store/types/hashes.h"
@@ -216,7 +218,8 @@ void store_scan_members(struct store_call *call)
 
 /* ---- RANDOMKEY ---- */
 
-#define SAMPLE_KEYS 16
+#define SAMPLE_KEYS   16
+#define SAMPLE_VISITS 1000 /* millions of keys may have expired, so the first search gives up after this many */
 
 /* The keys that follow a random place. One of them is chosen at random. If it were always the first, a key would be
  * chosen more often the wider the gap before it is. */
@@ -224,16 +227,37 @@ struct sample {
     struct store_call *call;
     const struct key *keys[SAMPLE_KEYS];
     size_t count;
+    size_t visits_left;
 };
 
 /* Adds a key, unless the sample is full: the walk goes on to the last key of a place (keyspace_walk). */
 static bool take(void *context, struct key *key)
 {
     struct sample *sample = context;
-    store_count_work(sample->call, 1); /* millions of keys may have expired */
+    store_count_work(sample->call, 1);
+    sample->visits_left -= sample->visits_left > 0;
     if (sample->count < SAMPLE_KEYS && !key_is_gone(sample->call->keyspace, key))
         sample->keys[sample->count++] = key;
-    return sample->count < SAMPLE_KEYS;
+    return sample->count < SAMPLE_KEYS && sample->visits_left > 0;
+}
+
+static void search_sample(struct sample *sample, size_t visits)
+{
+    const struct store_call *call = sample->call;
+    sample->visits_left = visits;
+    keyspace_walk(call->keyspace, call->random >> PLACE_SHIFT, take, sample);
+    if (sample->count == 0 && sample->visits_left > 0) /* there is no key after this place: begin again at the first */
+        keyspace_walk(call->keyspace, 0, take, sample);
+}
+
+static void search_survivors(struct sample *sample)
+{
+    struct keyspace *keyspace = sample->call->keyspace;
+    sample->count = survivors_recall_keys(keyspace, sample->keys, SAMPLE_KEYS);
+    if (sample->count > 0 || !survivors_may_exist(keyspace))
+        return;
+    search_sample(sample, SIZE_MAX);
+    survivors_remember_keys(keyspace, sample->keys, sample->count);
 }
 
 void store_randomkey(struct store_call *call)
@@ -241,14 +265,13 @@ void store_randomkey(struct store_call *call)
     struct sample sample = {.call = call};
     if (!store_may_work(call, 0))
         return;
-    keyspace_walk(call->keyspace, call->random >> PLACE_SHIFT, take, &sample);
-    if (sample.count == 0) /* there is no key after this place: begin again at the first */
-        keyspace_walk(call->keyspace, 0, take, &sample);
-    if (sample.count == 0) {
+    search_sample(&sample, SAMPLE_VISITS);
+    if (sample.count == 0 && sample.visits_left == 0)
+        search_survivors(&sample);
+    if (sample.count == 0)
         reply_put_null(call->out, call->resp3);
-        return;
-    }
-    store_put_bulk(call, key_name(sample.keys[call->random % sample.count]));
+    else
+        store_put_bulk(call, key_name(sample.keys[call->random % sample.count]));
 }
 
 /* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */
@@ -268,8 +291,9 @@ static bool read_draw_count(struct store_call *call, int64_t *count)
     return imaxabs(*count) <= INT64_MAX / 2 || store_refuse(call, "value is out of range");
 }
 
-static void put_drawn(struct store_call *call, struct item member, bool as_pair)
+static void put_drawn(struct store_call *call, struct item member)
 {
+    bool as_pair = call->count == 3;
     if (as_pair && call->resp3)
         reply_put_array(call->out, 2);
     store_put_bulk(call, member.name);
@@ -279,40 +303,78 @@ static void put_drawn(struct store_call *call, struct item member, bool as_pair)
         store_put_double(call, score_of_order(member.order));
 }
 
-/* Puts an array of random members. Unless they may repeat, it takes each one out of the operation's copy. */
-static void draw_many(struct store_call *call, struct collection *members, size_t count, bool repeats)
+/* Draws members that are not gone. If few are wanted, it draws among all, and tries again when it meets one that is
+ * gone. Otherwise it finds the survivors first. */
+struct drum {
+    struct store_call *call;
+    struct collection *members; /* the operation's copy */
+    struct survivors survivors; /* without ranks, the draw is among all members */
+    uint64_t state;
+};
+
+static struct drum drum_for(struct store_call *call, struct collection *members, size_t draws)
 {
-    bool as_pairs = call->count == 3;
-    bool takes_all = collection_count(members) == 0 || (!repeats && count >= collection_count(members));
-    if (takes_all)
-        count = collection_count(members);
-    store_count_work(call, count); /* before the check, because nothing else limits repetitions */
-    if (!store_may_work(call, 0))
-        return;
-    reply_put_array(call->out, as_pairs && !call->resp3 ? 2 * count : count);
-    uint64_t state = call->random;
-    for (size_t i = 0; i < count && call->awaited && !call->too_large; i++) {
-        size_t rank = takes_all ? i : store_next_random(&state) % collection_count(members);
-        put_drawn(call, tree_at(&members->items, rank), as_pairs);
-        if (!takes_all && !repeats)
-            tree_splice(members->forest, &members->items, rank, 1, NULL);
+    size_t living = store_living_count(call, members), all = collection_count(members);
+    struct drum drum = {call, members, {.count = living}, call->random};
+    if (living < all && (living == 0 || draws >= living / 2 / (all / living))) {
+        drum.survivors = survivors_of(call->databases, call->arguments[0], members);
+        store_count_work(call, drum.survivors.visited);
     }
+    return drum;
+}
+
+/* Returns the rank of a random member. */
+static size_t draw_among_all(struct drum *drum)
+{
+    const struct collection *members = drum->members;
+    for (;; store_count_work(drum->call, 1)) {
+        size_t rank = store_next_random(&drum->state) % collection_count(members);
+        if (fields_expiring(members) == 0 ||
+            !store_field_is_gone(drum->call, members, tree_at(&members->items, rank).name))
+            return rank;
+    }
+}
+
+/* Puts a random member. Unless it may repeat, takes it out of the drum. */
+static void draw_one(struct drum *drum, bool repeats)
+{
+    struct survivors *survivors = &drum->survivors;
+    size_t at = survivors->ranks != NULL ? store_next_random(&drum->state) % survivors->count : draw_among_all(drum);
+    put_drawn(drum->call, tree_at(&drum->members->items, survivors_rank(survivors, at)));
+    if (!repeats && survivors->ranks != NULL)
+        survivors->ranks[at] = survivors->ranks[--survivors->count];
+    else if (!repeats)
+        tree_splice(drum->members->forest, &drum->members->items, at, 1, NULL);
+}
+
+/* Puts random members: an array of them, or a single one if the command has no count. */
+static void draw(struct store_call *call, struct collection *members, size_t count, bool repeats)
+{
+    size_t living = store_living_count(call, members);
+    bool takes_all = living == 0 || (!repeats && count >= living);
+    if (takes_all)
+        count = living;
+    if (call->count > 1) {
+        store_count_work(call, count); /* before the check, because nothing else limits repetitions */
+        if (!store_may_work(call, 0))
+            return;
+        reply_put_array(call->out, call->count == 3 && !call->resp3 ? 2 * count : count);
+    } else if (count == 0) {
+        reply_put_null(call->out, call->resp3);
+    }
+    struct drum drum = drum_for(call, members, count);
+    for (size_t i = 0; i < count && call->awaited && !call->too_large; i++)
+        if (takes_all)
+            put_drawn(call, tree_at(&members->items, survivors_rank(&drum.survivors, i)));
+        else
+            draw_one(&drum, repeats);
+    memory_free(drum.survivors.ranks);
 }
 
 void store_draw_members(struct store_call *call)
 {
-    int64_t count = 0;
+    int64_t count = -1;
     struct collection *members;
-    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = store_open_typed(call)) == NULL)
-        return;
-    size_t gone = collection_count(members) - store_living_count(call, members);
-    if (gone > 0 && !store_may_work(call, gone * REMOVAL_WORK))
-        return;
-    fields_remove_first(members, gone);
-    if (call->count > 1)
-        draw_many(call, members, (size_t)imaxabs(count), count < 0);
-    else if (collection_count(members) == 0)
-        reply_put_null(call->out, call->resp3);
-    else
-        store_put_bulk(call, tree_at(&members->items, call->random % collection_count(members)).name);
+    if ((call->count == 1 || read_draw_count(call, &count)) && (members = store_open_typed(call)) != NULL)
+        draw(call, members, (size_t)imaxabs(count), count < 0);
 }
