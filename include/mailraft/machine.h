@@ -33,7 +33,7 @@
  *            which may jump, and which shows the cluster's time plus wall_offset_us.
  * Threads:   one thread calls prepare and needs_trial. Another thread calls all other functions, one at a time. Both
  *            threads may run at the same moment, so prepare and needs_trial must not touch the state. With
- *            leases, a third thread may call read, but only while the second one calls nothing.
+ *            leases, a third thread may call read or try_read, but only while the second one calls nothing.
  * Ownership: a function may use its arguments until it returns, and must not keep them. The caller frees all buffers.
  * Source:    Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", section 2;
  *            for snapshots section 7.
@@ -268,6 +268,12 @@ struct mailraft_machine {
      * counts as begun after that entry. Returns false if that is not possible; trial_end is called next. The entry
      * has no command if its trial has only read. May be NULL. */
     bool (*trial_assume)(void *context, const struct mailraft_entry *entry);
+
+    /* Takes the place of read, and makes expiry exact. Answers the query like read, and returns 0. But if the query
+     * meets something that is due by time_us and has not expired yet, leaves `reply` empty, and returns the time at
+     * which that is due. The leader then logs an entry at once, and asks again when an entry has reached that time.
+     * Later queries of the same client wait, too. May be NULL. */
+    int64_t (*try_read)(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply);
 };
 
 #ifdef __cplusplus

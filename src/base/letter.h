@@ -61,6 +61,7 @@ enum letter_kind {
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
     LETTER_SNAPSHOT_BAD,   /* the answer to LETTER_CHECK, only if that has found damage [number: the index, error] */
     LETTER_APPLIED,        /* the applier has applied entries [applied] */
+    LETTER_TIME_WANTED,    /* a query waits in the applier for an entry with this time (deferral.h) [awaited_us] */
     LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
     LETTER_SCRUBBED,       /* the answer to LETTER_SCRUB, in the same letter [scrub] */
@@ -71,7 +72,7 @@ enum letter_kind {
 
     /* To the server, in the clients' lane. */
     LETTER_PROPOSE,       /* a client's request that changes the state [request, proposer, view, is_once] */
-    LETTER_READ,          /* a client's query [request, proposer, view, behind] */
+    LETTER_READ,          /* a client's query [request, proposer, view, behind, client] */
     LETTER_REPLICAS,      /* how many other members have this entry on disk? [index, request, proposer, view] */
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
@@ -110,7 +111,8 @@ enum letter_kind {
 
     /* To the applier, in the inner lane. */
     LETTER_APPLY,         /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */
-    LETTER_QUERY,         /* answer a query [number, request, proposer, time_us] */
+    LETTER_QUERY,         /* answer a query [number, request, proposer, client, time_us, awaited_us] */
+    LETTER_QUERIES_END,   /* refuse the queries that wait for an entry */
     LETTER_TRY,           /* run commands in a trial (raft/machine/trials.h) [trial: given, untried; entries] */
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
@@ -132,6 +134,9 @@ enum letter_kind {
      * (raft/requests/backlog.h) */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */
 };
+
+/* The `client` of a query that needs no order with any other. Clients have higher numbers. 0: the client is unknown. */
+#define CLIENT_NONE 1
 
 /* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
 struct letter_list {
@@ -242,6 +247,8 @@ struct letter {
             int64_t time_us;     /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
                                * time, the command has waited too long for a trial */
             int64_t patience_us; /* LETTER_PROPOSE: how long the proposer waits without progress; 0: for ever */
+            int64_t awaited_us;  /* the query waits for an entry with this time; 0: for none */
+            uint64_t client;     /* the queries with the same number from the same node are answered in their order */
             struct mailraft_buffer answer; /* LETTER_PROPOSE: the answer from its last trial */
         };
         struct {
@@ -258,7 +265,7 @@ struct letter {
         };
         struct {
             enum outcome outcome;
-            raft_index index;  /* of the entry; 0: the request was not logged */
+            raft_index index;  /* of the entry, or of the last one that a client's query has seen; 0: none */
             raft_id leader_id; /* OUTCOME_NOT_EXECUTED: who may be the leader; otherwise, or if not known, NO_ONE */
             bool is_tagged;    /* these three: as in struct proposer */
             bool is_left_out;

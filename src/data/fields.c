@@ -19,10 +19,14 @@ bool fields_are_all_gone(const struct collection *hash, int64_t now_ms)
     return expiring > 0 && expiring == collection_count(hash) && fields_gone(hash, now_ms) == expiring;
 }
 
+int64_t fields_expiry_at(const struct collection *hash, size_t rank)
+{
+    return (int64_t)tree_at(&hash->side, fields_expiring(hash) + rank).order;
+}
+
 int64_t fields_first_expiry_ms(const struct collection *hash)
 {
-    size_t expiring = fields_expiring(hash);
-    return expiring > 0 ? (int64_t)tree_at(&hash->side, expiring).order : KEY_STAYS;
+    return fields_expiring(hash) > 0 ? fields_expiry_at(hash, 0) : KEY_STAYS;
 }
 
 int64_t fields_expiry_ms(const struct collection *hash, struct text field)

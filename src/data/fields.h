@@ -20,6 +20,7 @@ size_t fields_gone(const struct collection *hash, int64_t now_ms);
 bool fields_are_all_gone(const struct collection *hash, int64_t now_ms); /* false if there are none */
 int64_t fields_first_expiry_ms(const struct collection *hash);
 
+int64_t fields_expiry_at(const struct collection *hash, size_t rank); /* among the expiring ones, the earliest first */
 int64_t fields_expiry_ms(const struct collection *hash, struct text field); /* KEY_STAYS for an absent field, too */
 
 /* The next two must not get a name that is borrowed from this hash. */

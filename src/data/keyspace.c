@@ -538,9 +538,43 @@ bool key_has_gone_fields(const struct keyspace *keyspace, const struct key *key)
     return true;
 }
 
+struct foresight *databases_foresight(const struct databases *databases)
+{
+    return (struct foresight *)&databases->foresight;
+}
+
+bool databases_have_passed(const struct databases *databases, int64_t expiry_ms)
+{
+    struct foresight *foresight = databases_foresight(databases);
+    if (expiry_ms <= databases_now_ms(databases))
+        return true;
+    if (expiry_ms <= foresight->until_ms && expiry_ms > foresight->due_ms)
+        foresight->due_ms = expiry_ms;
+    return false;
+}
+
+size_t databases_count_gone(const struct databases *databases, const struct collection *collection)
+{
+    size_t due = fields_gone(collection, databases->foresight.until_ms);
+    if (due > 0)
+        databases_have_passed(databases, fields_expiry_at(collection, due - 1));
+    return fields_gone(collection, databases_now_ms(databases));
+}
+
+/* Notes in the foresight if a key is due, or its last field. */
+static void foresee_end(const struct databases *databases, const struct key *key)
+{
+    databases_have_passed(databases, key_expiry_ms(key));
+    if (key->has_trees && fields_are_all_gone(key_trees(key), databases->foresight.until_ms))
+        databases_count_gone(databases, key_trees(key));
+}
+
 bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
 {
     const struct databases *databases = keyspace->databases;
+    if ((key->expires || key->has_trees) && databases->foresight.until_ms != 0 &&
+        keyspace_number(keyspace) < DATABASE_COUNT)
+        foresee_end(databases, key);
     bool is_gone = key->expires && key_expiry_ms(key) <= databases->moment.time_us / US_PER_MS;
     if (is_gone && databases->journal != NULL)
         databases->journal->met_expired = true;

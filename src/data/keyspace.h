@@ -112,6 +112,20 @@ void databases_set_moment(struct databases *databases, struct moment moment);
 struct moment databases_moment(const struct databases *databases);
 int64_t databases_now_ms(const struct databases *databases); /* an expiry up to this one has come */
 
+/* A query comes later than the last entry, so it may meet keys and fields that are *due*: their expiry has come by the
+ * query's time, but they are not gone. All zeros: no query runs. */
+struct foresight {
+    int64_t until_ms; /* the time of the query */
+    int64_t due_ms;   /* the latest expiry among all that it has met and that is due; 0: there was nothing */
+};
+struct foresight *databases_foresight(const struct databases *databases);
+
+/* Returns whether an expiry in a client's database has come. If it is only due, notes that in the foresight. */
+bool databases_have_passed(const struct databases *databases, int64_t expiry_ms);
+
+/* Returns how many fields of a collection are gone, and notes the others that are due. */
+size_t databases_count_gone(const struct databases *databases, const struct collection *collection);
+
 /* The last removals, for a snapshot. */
 size_t databases_removals(const struct databases *databases);
 struct removal databases_removal(const struct databases *databases, size_t i); /* 0: the oldest */

@@ -64,6 +64,7 @@ struct databases {
     size_t looks;             /* at removals, during the present entry */
     uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
     struct lookups lookups;
+    struct foresight foresight;
     struct use_counter uses;
     struct hints *hints; /* survivors.c; NULL: none */
 };

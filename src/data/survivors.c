@@ -92,7 +92,7 @@ static void remember_fields(struct databases *databases, struct text key, const 
 struct survivors survivors_of(struct databases *databases, struct text key, const struct collection *collection)
 {
     int64_t now_ms = databases_now_ms(databases);
-    size_t all = collection_count(collection), gone = fields_gone(collection, now_ms);
+    size_t all = collection_count(collection), gone = databases_count_gone(databases, collection);
     if (gone == 0)
         return (struct survivors){all, all, NULL};
     struct survivors survivors = {all - gone, 0, memory_resize(NULL, (all - gone + 1) * sizeof *survivors.ranks)};

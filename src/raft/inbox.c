@@ -290,6 +290,9 @@ static enum mail open_letter(struct server *server)
         replication_read(server);
         commit_read(server);
         break;
+    case LETTER_TIME_WANTED:
+        reads_want_time(server);
+        break;
     case LETTER_APPLIED:
         commit_applied(server);
         break;

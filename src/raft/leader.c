@@ -10,7 +10,7 @@
 #include "raft/vote.h"
 
 #define WALL_MOVED_US 50000   /* how far the wall clock may move before a TIME entry tells the others */
-#define TIME_LEAST_US 10000   /* between two TIME entries, even if a key expires every millisecond */
+#define TIME_LEAST_US 10000   /* between two TIME entries for which no query waits, or if room is short */
 #define TIME_MOST_US  1000000 /* between two entries while keys wait to expire: a restart loses no more time */
 
 /* ---- Begin and end ---- */
@@ -29,6 +29,7 @@ static void begin(struct server *server)
 static void end(struct server *server)
 {
     reads_abandon(server);
+    applier_end_queries(server->applier);
     replicas_end(server);
     healing_led(server);
     server->handover.successor_id = 0;
@@ -136,14 +137,17 @@ static bool check_machine(struct server *server)
 }
 
 /* Returns when the state machine needs an entry that tells the time, for example because a key expires. While other
- * entries are on their way, it needs none. */
+ * entries are on their way, it needs none, unless a query waits for a later one. An entry takes a block of the room
+ * that elections need, so no query gets its entry early while that room is short. */
 static int64_t machine_due_us(const struct server *server)
 {
-    int64_t last_us = server->time.entry_time_us, due_us = server->machine.deadline_us;
+    int64_t last_us = server->time.entry_time_us;
+    bool is_awaited = server->reads.awaited_us > last_us;
+    int64_t due_us = is_awaited ? server->reads.awaited_us : server->machine.deadline_us;
     if (due_us == MAILRAFT_NO_DEADLINE || server->stop_phase != RUNNING || server->trials.exclusive ||
-        server->applied_index < raft_log_last_index(&server->raft_log))
+        (!is_awaited && server->applied_index < raft_log_last_index(&server->raft_log)))
         return CLOCK_NEVER;
-    if (due_us < last_us + TIME_LEAST_US)
+    if (due_us < last_us + TIME_LEAST_US && (!is_awaited || server->room.clients != MAILRAFT_ROOM_ENOUGH))
         due_us = last_us + TIME_LEAST_US;
     due_us = clock_earlier(due_us, last_us + TIME_MOST_US);
     return server->now_us + (due_us - cluster_time_now(&server->time, server->now_us));

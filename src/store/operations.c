@@ -62,10 +62,10 @@ bool store_op_blocks(enum store_op op)
 }
 
 /* Counts the keys that a read has looked up. As in Redis, WATCH does not count. A read that may block does
- * not either, because it runs again and again. */
+ * not either, because it runs again and again. Nor does one that has met a due key, which runs once more. */
 static void count_lookups(const struct store_call *call, struct lookups before)
 {
-    if (call->op == STORE_VERSIONS || call->blocking != NULL)
+    if (call->op == STORE_VERSIONS || call->blocking != NULL || databases_foresight(call->databases)->due_ms != 0)
         return;
     struct lookups after = databases_lookups(call->databases);
     store_count_lookups(call, (struct lookups){after.hits - before.hits, after.misses - before.misses});

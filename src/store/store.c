@@ -670,11 +670,12 @@ static uint64_t next_random(struct store *store)
     return store_next_random(&store->random);
 }
 
-static void read_one(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+/* foresees: the query of a client notes what it meets that is due (struct foresight). */
+static void run_query(struct store *store, struct text query, int64_t time_us, bool foresees,
+                      struct mailraft_buffer *reply)
 {
-    struct store *store = context;
     struct store_contents contents;
-    if (!store_contents_read(&contents, query, size, false) || contents.changes || contents.needs_trial ||
+    if (!store_contents_read(&contents, query.bytes, query.size, false) || contents.changes || contents.needs_trial ||
         (contents.flags & STORE_TRANSACTION) != 0) {
         put_read_error(reply, &contents);
         return;
@@ -687,7 +688,26 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
     let_count(store, &call);
     call.leases = store->leases;
     call.random = next_random(store);
+    if (foresees && contents.is_for_user)
+        databases_foresight(store->databases)->until_ms = time_us / 1000;
     run(store, &contents, &call);
+}
+
+static void read_one(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+{
+    run_query(context, (struct text){query, size}, time_us, false, reply);
+}
+
+static int64_t try_read(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+{
+    struct store *store = context;
+    struct foresight *foresight = databases_foresight(store->databases);
+    run_query(store, (struct text){query, size}, time_us, true, reply);
+    int64_t due_ms = foresight->due_ms;
+    *foresight = (struct foresight){0, 0};
+    if (due_ms != 0)
+        buffer_clear(reply);
+    return due_ms * 1000;
 }
 
 /* ---- Snapshots ---- */
@@ -838,6 +858,7 @@ struct mailraft_machine store_machine(struct store *store)
                                      .prepare = prepare,
                                      .apply = apply,
                                      .read = read_one,
+                                     .try_read = try_read,
                                      .snapshot_begin = snapshot_begin,
                                      .snapshot_write = snapshot_write,
                                      .snapshot_end = snapshot_end,

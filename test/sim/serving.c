@@ -90,16 +90,19 @@ static void check_shortcut(const struct machine *machine)
         sim_fail("node %d answers a query by the shortcut, but has not applied all committed entries", machine->id);
 }
 
-static void machine_read(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+static int64_t machine_try_read(void *context, const void *query, size_t size, int64_t time_us,
+                                struct mailraft_buffer *reply)
 {
     struct life *life = context;
     const struct mailraft_machine *store = enter(life);
 
     check_shortcut(life->machine);
-    store->read(store->context, query, size, time_us, reply);
-    if (the_sim->twin != NULL)
+    int64_t due_us = store->try_read(store->context, query, size, time_us, reply);
+
+    if (due_us == 0 && the_sim->twin != NULL)
         twin_note_query(the_sim->twin, seen_by(life, time_us), (struct text){query, size}, reply);
     leave(life);
+    return due_us;
 }
 
 /* A stamp needs FEATURE_USERS, so it is added only if the store asks for one. */
@@ -391,7 +394,7 @@ void serving_begin(struct life *life)
                                               .context = life,
                                               .prepare = machine_prepare,
                                               .apply = machine_apply,
-                                              .read = machine_read,
+                                              .try_read = machine_try_read,
                                               .snapshot_begin = machine_snapshot_begin,
                                               .snapshot_write = machine_snapshot_write,
                                               .snapshot_end = machine_snapshot_end,

@@ -6,7 +6,8 @@
  *     Request     0  u32  kind (enum request_kind)
  *                 4  u32  size of the command or query in bytes
  *                 8  u64  number, chosen by the sender; the reply repeats it
- *                16  u64  REQUEST_REPLICAS: index of the entry; otherwise 0
+ *                16  u64  REQUEST_REPLICAS: index of the entry. A query, from FORMAT_NEXT on: its client (letter.h).
+ *                         Otherwise 0
  *                24       the command or query
  *
  *     Reply       0  u32  outcome (proposer.h)
@@ -55,7 +56,7 @@ enum request_kind {
 struct request {
     enum request_kind kind;
     uint64_t number;
-    raft_index index;     /* REQUEST_REPLICAS only */
+    raft_index index;     /* REQUEST_REPLICAS; for a query, its client */
     const uint8_t *bytes; /* the command or query; borrowed */
     size_t size;
 };

@@ -12,6 +12,7 @@
 #include "base/cargo/tag.h"
 #include "base/thread.h"
 #include "raft/members/configuration.h"
+#include "raft/machine/deferral.h"
 #include "raft/machine/snapshotter.h"
 #include "raft/machine/trial_commands.h"
 
@@ -49,6 +50,7 @@ struct applier {
     bool ends;              /* it was told to end */
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
     struct snapshotter *snapshotter;
+    struct deferral deferral;
     struct mailraft_standing standing;
     const struct mailraft_entry **entry_list; /* points to them */
     struct mailraft_entry *entries;           /* the present batch, as the state machine sees it; room for `room` */
@@ -355,14 +357,32 @@ static void apply(struct applier *applier, struct letter *letter)
 
 /* ---- Queries ---- */
 
+/* Asks the state machine. Returns false if the query has to wait for an entry. */
+static bool try_query(struct applier *applier, struct letter *query)
+{
+    if (query->awaited_us > applier->time_us || deferral_holds(&applier->deferral, query))
+        return false;
+    int64_t time_us = query->time_us > applier->time_us ? query->time_us : applier->time_us;
+    applier->calls++;
+    query->awaited_us = deferral_try_read(applier->machine, &query->request, time_us, &applier->answer);
+    applier->calls++;
+    if (query->awaited_us == 0)
+        return true;
+    struct letter *wanted = letter_new(LETTER_TIME_WANTED);
+    wanted->awaited_us = query->awaited_us;
+    send(applier, applier->answers, wanted);
+    return false;
+}
+
 /* Takes over the letter, and uses it for the reply if it can. */
 static void answer(struct applier *applier, struct letter *query)
 {
-    const struct mailraft_machine *machine = applier->machine;
-    struct wait wait = {.proposer = query->proposer, .request = query};
-    applier->calls++;
-    machine->read(machine->context, query->request.bytes, query->request.size, query->time_us, &applier->answer);
-    applier->calls++;
+    if (!try_query(applier, query)) {
+        deferral_add(&applier->deferral, query);
+        return;
+    }
+    raft_index seen = query->client > CLIENT_NONE ? applier->applied_index : 0;
+    struct wait wait = {.index = seen, .proposer = query->proposer, .request = query};
     letter_give_credit(query);
     send_reply(applier, &wait, OUTCOME_READ);
     letter_free(wait.request);
@@ -384,6 +404,21 @@ static void answer_some(struct applier *applier, struct letter *query)
         machine->prefetch_queries(machine->context, requests, count);
     while (queries.first != NULL)
         answer(applier, letter_list_take(&queries));
+}
+
+static void answer_deferred(struct applier *applier)
+{
+    struct letter_list queries = deferral_take_all(&applier->deferral);
+    while (queries.first != NULL)
+        answer(applier, letter_list_take(&queries));
+}
+
+static void refuse_deferred(struct applier *applier)
+{
+    struct letter_list queries = deferral_take_all(&applier->deferral);
+    send_off(applier);
+    for (struct letter *query; (query = letter_list_take(&queries)) != NULL; letter_free(query))
+        applier_reply(&query->proposer, OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
 }
 
 /* ---- Trials ---- */
@@ -569,6 +604,9 @@ static size_t handle(struct applier *applier, struct letter *letter)
     case LETTER_SCRUB:
         scrub(applier, letter);
         return 0;
+    case LETTER_QUERIES_END:
+        refuse_deferred(applier);
+        break;
     case LETTER_SAVE_SNAPSHOT:
         begin_saving(applier, letter);
         break;
@@ -579,6 +617,8 @@ static size_t handle(struct applier *applier, struct letter *letter)
         apply(applier, letter);
         entry_bytes = letter->entries->bytes;
         snapshotter_applied(applier->snapshotter, entry_bytes);
+        if (!applier->ends)
+            answer_deferred(applier);
     }
     letter_free(letter);
     return entry_bytes;
@@ -610,7 +650,7 @@ static void applier_main(void *context)
         if (!applier->ends)
             write_if_due(applier);
     }
-    send_off(applier);
+    refuse_deferred(applier);
     snapshotter_end(applier->snapshotter);
     int64_t now_us;
     while ((letter = pile_try(applier->pile, LANE_INNER, &now_us)) != NULL) {
@@ -697,6 +737,11 @@ void applier_load(struct applier *applier, struct snapshot *snapshot)
 void applier_query(struct applier *applier, struct letter_list *queries)
 {
     pile_put_all(applier->pile, LANE_INNER, queries);
+}
+
+void applier_end_queries(struct applier *applier)
+{
+    pile_put(applier->pile, LANE_INNER, letter_new(LETTER_QUERIES_END));
 }
 
 void applier_try(struct applier *applier, struct letter *trial)

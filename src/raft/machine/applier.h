@@ -47,6 +47,7 @@ void applier_apply(struct applier *applier, struct batch *entries, struct wait *
 
 /* Answers queries after all entries that came before them. Empties the list. */
 void applier_query(struct applier *applier, struct letter_list *queries);
+void applier_end_queries(struct applier *applier); /* refuses those that wait for an entry (deferral.h) */
 
 /* Takes over a LETTER_TRY. The applier applies all earlier entries, tries as many commands as fit into one trial, and
  * sends the letter back as a LETTER_TRIED. The applier answers only the commands that are refused or given up. There is

@@ -165,11 +165,13 @@ static void put_back(struct trials *trials, struct letter_list *commands)
 static void release_held(struct server *server)
 {
     server->trials.exclusive = false;
-    for (struct letter *held; (held = letter_list_take(&server->trials.held)) != NULL; letter_free(held))
+    for (struct letter *held; (held = letter_list_take(&server->trials.held)) != NULL; letter_free(held)) {
+        struct request request = {REQUEST_QUERY_BEHIND, 0, held->client, held->request.bytes, held->request.size};
         if (held->kind == LETTER_PROPOSE)
-            proposals_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer);
+            proposals_take_forwarded(server, request.bytes, request.size, &held->proposer);
         else
-            reads_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer, true);
+            reads_take_forwarded(server, &request, &held->proposer);
+    }
 }
 
 static void try_again(struct trials *trials)

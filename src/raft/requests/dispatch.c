@@ -111,7 +111,7 @@ static void take_request(struct server *server, const struct request *request, c
         break;
     case REQUEST_QUERY:
     case REQUEST_QUERY_BEHIND:
-        reads_take_forwarded(server, request->bytes, request->size, proposer, request->kind == REQUEST_QUERY_BEHIND);
+        reads_take_forwarded(server, request, proposer);
         break;
     case REQUEST_ADMIN:
         changes_take(server, request->bytes, request->size, proposer);

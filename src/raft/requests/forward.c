@@ -92,7 +92,9 @@ void forward_ask(struct server *server, enum request_kind kind)
         server->forwarding.patience_us = letter->patience_us;
     if (kind == REQUEST_COMMAND && server->routing.route.has_tags && !letter->is_once)
         kind = letter->proposer.must_log ? REQUEST_TAGGED_LOGGED : REQUEST_TAGGED;
-    gather(server, (struct request){.kind = kind, .index = letter->index}, &letter->request, &letter->proposer);
+    bool names_client = letter->kind == LETTER_READ && server->format >= FORMAT_NEXT;
+    gather(server, (struct request){.kind = kind, .index = names_client ? letter->client : letter->index},
+           &letter->request, &letter->proposer);
 }
 
 bool forward_has_gathered(const struct server *server)

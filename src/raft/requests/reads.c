@@ -32,13 +32,13 @@ void reads_take(struct server *server)
     gather(server, query, query->behind);
 }
 
-void reads_take_forwarded(struct server *server, const void *query, size_t size, const struct proposer *proposer,
-                          bool behind)
+void reads_take_forwarded(struct server *server, const struct request *query, const struct proposer *proposer)
 {
     struct letter *letter = letter_new(LETTER_READ);
-    mailraft_buffer_put(&letter->request, query, size);
+    mailraft_buffer_put(&letter->request, query->bytes, query->size);
+    letter->client = query->index;
     letter->proposer = *proposer;
-    gather(server, letter, behind);
+    gather(server, letter, query->kind == REQUEST_QUERY_BEHIND);
 }
 
 void reads_confirm(struct server *server, raft_index index, const struct proposer *proposer)
@@ -132,4 +132,11 @@ void reads_abandon(struct server *server)
     route_refuse_all(server, &server->reads.gathered);
     route_refuse_all(server, &server->reads.confirming);
     route_refuse_all(server, &server->reads.confirmed);
+    server->reads.awaited_us = 0;
+}
+
+void reads_want_time(struct server *server)
+{
+    if (server->letter->awaited_us > server->reads.awaited_us)
+        server->reads.awaited_us = server->letter->awaited_us;
 }

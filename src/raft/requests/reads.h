@@ -7,12 +7,12 @@
  *   confirmed   it waits until its index has been handed to the applier. Its index is the commit index when it came,
  *               but at least the first entry of our term, because a new leader does not know before that what is
  *               committed. A query behind commands of the same client waits for them, too.
- * Then the applier answers it from the state that the last applied entry has left. So a key that has expired is still
- * there until an entry has told the time. */
+ * Then the applier answers it from the state that the last applied entry has left. If the query meets something that is
+ * due to expire, it first waits there for an entry that tells the time (raft/machine/deferral.h). */
 #ifndef RAFT_READS_H
 #define RAFT_READS_H
 
-#include "base/letter.h"
+#include "base/cargo/requests.h"
 #include "raft/requests/shortcut.h"
 
 struct server;
@@ -22,6 +22,7 @@ struct reads {
     struct letter_list gathered;   /* they came after the last round for queries began */
     struct letter_list confirming; /* they wait for answers to the round in their `number` */
     struct letter_list confirmed;  /* they wait for an entry to be handed to the applier */
+    int64_t awaited_us;            /* the latest time for which a query has waited in the applier; 0: none */
 };
 
 /* Returns the entry that must be applied before a query that arrives now. */
@@ -37,9 +38,8 @@ void reads_confirm(struct server *server, raft_index index, const struct propose
 /* Takes a LETTER_READ. Keeps the letter. */
 void reads_take(struct server *server);
 
-/* Takes a query that another member has forwarded. behind: it waits for all commands that came before it. */
-void reads_take_forwarded(struct server *server, const void *query, size_t size, const struct proposer *proposer,
-                          bool behind);
+/* Takes a query that another member has forwarded. */
+void reads_take_forwarded(struct server *server, const struct request *query, const struct proposer *proposer);
 
 /* Returns whether queries have gathered, and no round for queries is on its way. */
 bool reads_want_round(const struct server *server);
@@ -59,7 +59,9 @@ void reads_count(struct server *server);
 /* Hands confirmed queries to the applier, if it has the entries that they wait for. */
 void reads_hand_over(struct server *server);
 
-/* Refuses all queries, because we do not lead any more, or stop. */
+/* Refuses all queries that the applier has not got, because we do not lead any more, or stop. */
 void reads_abandon(struct server *server);
+
+void reads_want_time(struct server *server); /* takes the present LETTER_TIME_WANTED */
 
 #endif

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "raft/machine/deferral.h"
 
 struct shortcut {
     struct mutex permit_mutex; /* guards the permit */
@@ -60,13 +61,11 @@ bool shortcut_read(struct shortcut *shortcut, const struct mailraft_buffer *quer
     if (permit.until_us <= 0 || clock_boot_us() >= permit.until_us)
         return false;
 
-    const struct mailraft_machine *machine = shortcut->machine;
     mutex_lock(&shortcut->machine_mutex);
-    bool is_lent = shortcut->applied_index >= permit.index;
-    if (is_lent)
-        machine->read(machine->context, query->bytes, query->size, clock_now_us() + permit.time_offset_us, reply);
+    bool is_answered = shortcut->applied_index >= permit.index &&
+                       deferral_try_read(shortcut->machine, query, clock_now_us() + permit.time_offset_us, reply) == 0;
     mutex_unlock(&shortcut->machine_mutex);
-    return is_lent;
+    return is_answered;
 }
 
 bool shortcut_borrow(struct shortcut *shortcut)

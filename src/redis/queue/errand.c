@@ -79,6 +79,7 @@ static struct letter *new_request(struct sessions *sessions, size_t kind, bool i
         (struct proposer){.pile = sessions->pile, .number = (uint64_t)errand->applied_count << 32 | place};
     letter->view = sessions->status.view;
     letter->overtakes = is_reminder;
+    letter->client = CLIENT_NONE;
     return letter;
 }
 

@@ -249,6 +249,7 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     if (exchange->has_script || session->sessions->is_stamping)
         session->sessions->hooks->seal(exchange, &letter->request);
     letter->behind = departure.is_behind;
+    letter->client = CLIENT_NONE + session->id;
     return letter;
 }
 

@@ -27,7 +27,7 @@ int64_t store_date_ms(const struct store_call *call, int64_t expiry_ms)
     return __builtin_add_overflow(expiry_ms, store_wall_offset_ms(call->wall_offset_us), &date) ? INT64_MAX : date;
 }
 
-/* A query may come after its end, but before the entry that lets it expire. */
+/* A query may come after its end, but before the entry that lets it expire, unless the query may wait (try_read). */
 int64_t store_left_ms(const struct store_call *call, int64_t expiry_ms)
 {
     return expiry_ms > now_ms(call) ? expiry_ms - now_ms(call) : 0;

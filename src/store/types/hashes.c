@@ -16,12 +16,12 @@ static struct collection *open_hash(struct store_call *call)
 
 bool store_field_is_gone(const struct store_call *call, const struct collection *hash, struct text field)
 {
-    return fields_expiring(hash) > 0 && fields_expiry_ms(hash, field) <= databases_now_ms(call->databases);
+    return fields_expiring(hash) > 0 && databases_have_passed(call->databases, fields_expiry_ms(hash, field));
 }
 
 size_t store_living_count(const struct store_call *call, const struct collection *collection)
 {
-    return collection_count(collection) - fields_gone(collection, databases_now_ms(call->databases));
+    return collection_count(collection) - databases_count_gone(call->databases, collection);
 }
 
 bool store_find_field(const struct store_call *call, struct collection *hash, struct text field, struct text *value)

@@ -305,6 +305,7 @@ static void check_claims(const struct twin *twin)
 struct replay {
     struct databases *databases;
     const struct act *entry; /* the last one */
+    bool is_ahead;           /* keys expire by the time of the present query */
     const struct act *act;
     uint32_t feature_level; /* under which the act got its answer */
     const char *rest;       /* of the act's answer; it is not compared yet */
@@ -330,8 +331,9 @@ static void expect(struct replay *replay, const char *what, struct text wanted)
     }
     flatten(real, sizeof real, text_from(replay->rest));
     flatten(own, sizeof own, wanted);
-    sim_fail("an answer does not fit its place in the log: %s %s entry %" PRIu64 " gives \"%s\", but the twin \"%s\"",
-             what, replay->act->stage == BEHIND_ENTRY ? "behind" : "in", replay->act->index, real, own);
+    sim_fail("an answer does not fit its %s: %s %s entry %" PRIu64 " gives \"%s\", but the twin \"%s\"",
+             replay->is_ahead ? "time" : "place in the log", what, replay->act->stage == BEHIND_ENTRY ? "behind" : "in",
+             replay->act->index, real, own);
 }
 
 static void expect_array(struct replay *replay, const char *what, size_t count)
@@ -455,6 +457,18 @@ static void run_request(struct replay *replay)
     }
 }
 
+/* Checks that a query has found nothing whose time had come. */
+static void run_ahead(struct replay *replay)
+{
+    struct moment moment = databases_moment(replay->databases);
+
+    replay->is_ahead = true;
+    databases_set_moment(replay->databases, (struct moment){moment.index, replay->act->seen.time_us});
+    run_request(replay);
+    databases_set_moment(replay->databases, moment);
+    replay->is_ahead = false;
+}
+
 static void remove_evicted(struct replay *replay)
 {
     struct text news = {(const uint8_t *)replay->act->evicted, replay->act->evicted_size};
@@ -499,6 +513,8 @@ void twin_replay(struct twin *twin)
         replay.act = act;
         if (act->hash != 0)
             run_request(&replay);
+        if (act->hash != 0 && act->is_query)
+            run_ahead(&replay);
         remove_evicted(&replay);
         /* Fields that are gone would otherwise count for the size at which a hash is hashed. */
         if (act->stage == AT_ENTRY)

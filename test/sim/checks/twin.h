@@ -6,6 +6,7 @@
  *
  * Places:   a logged request has the place of its entry. So do the commands of a trial that holds, in their order. A
  *           query, or a trial without effects, comes behind the last entry that its node has applied.
+ * Time:     a query must also get the same answer if keys expire by its own time, because expiry is exact.
  * Levels:   a request runs under the feature level that gave its answer. For a trial, that is the level of the last
  *           entry that it has seen. So later answers show it if its effects come out otherwise under a higher level.
  * Refusals: if the real store refuses a command for lack of room or of a feature level, the twin leaves it out. So
