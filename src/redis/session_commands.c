@@ -69,7 +69,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     (void)arguments, (void)count;
     uint64_t issued = session->sessions->census->issued;
     transaction_forget(session);
-    subscriptions_forget(session);
+    subscriptions_reset(session);
     tracking_end(session);
     monitor_end(session);
     login_reset(session);

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
+#include "sim/world.h"
 
 #define CONFIRMED "[\"subscribe\", \"c\", 1]"
 
@@ -127,6 +128,29 @@ Test(messages, a_subscriber_hears_exactly_the_messages_that_count_it)
         cr_assert(i <= first || hear(subscriber) == i);
     }
     finish(sim, publisher, subscriber);
+}
+
+/* The subscriber ends its subscription amid a stream of messages. */
+Test(messages, a_subscriber_hears_each_message_that_counts_it_before_the_end_is_confirmed)
+{
+    struct sim *sim = served_cluster(1, 3);
+    for (raft_id node = 1; node <= 3; node++) {
+        struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, node);
+        for (int i = 0; i < 200; i++) {
+            caller_say(publisher, "PUBLISH c %d", i);
+            sim_run_us(sim, 100);
+            if (i == 50)
+                caller_say(subscriber, node == 3 ? "RESET" : "UNSUBSCRIBE c");
+        }
+        for (int i = 0; i < 200; i++)
+            if (strcmp(caller_wait(publisher), "1") == 0)
+                cr_assert_eq(hear(subscriber), i);
+        cr_assert_str_eq(caller_wait(subscriber), node == 3 ? "RESET" : "[\"unsubscribe\", \"c\", 0]");
+        cr_assert_str_eq(caller_ask(subscriber, "PING"), "PONG");
+        caller_close(publisher);
+        caller_close(subscriber);
+    }
+    sim_free(sim);
 }
 
 /* Sends two commands that reach their node in this order, around the moment at which its route to the leader fails. */
@@ -278,7 +302,7 @@ Test(messages, no_subscriber_is_left_in_silence)
     }
 }
 
-Test(messages, a_snapshot_disconnects_subscribers_and_brings_the_setting)
+static struct sim *cluster_with_short_logs(void)
 {
     struct sim *sim = sim_new(1);
     sim_serve(sim, 600 * SECOND);
@@ -290,6 +314,71 @@ Test(messages, a_snapshot_disconnects_subscribers_and_brings_the_setting)
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
+    return sim;
+}
+
+/* Writes until the leader's log has none of its present entries. */
+static void outgrow_log(struct sim *sim, struct caller *writer)
+{
+    const struct server *leader = sim_server(sim, sim_leader(sim));
+    for (raft_index skipped = leader->commit_index; raft_log_base_index(&leader->raft_log) <= skipped;) {
+        cr_assert_str_eq(caller_ask(writer, "SET ballast %0500d", 0), "OK");
+        sim_run_us(sim, 50 * MS);
+    }
+}
+
+static raft_id starved;
+
+static bool passes_unless_entries(struct sim *sim, const struct machine *from, const struct parcel *parcel)
+{
+    (void)sim, (void)from;
+    return parcel->to != starved || parcel->channel != CHANNEL_BULK;
+}
+
+Test(messages, a_subscriber_stays_if_its_node_loads_a_snapshot_from_before_the_subscription)
+{
+    struct sim *sim = cluster_with_short_logs();
+    struct caller *publisher = caller_open(sim, sim_leader(sim));
+    starved = a_follower(sim);
+    sim_kill(sim, starved);
+    sim_run_us(sim, 30 * SECOND);
+    outgrow_log(sim, publisher);
+    sim->lets_pass = passes_unless_entries;
+    sim_restart(sim, starved);
+    sim_run_us(sim, 200 * MS);
+    struct caller *subscriber = caller_open(sim, starved);
+    caller_say(subscriber, "SUBSCRIBE c");
+    sim_run_us(sim, 200 * MS);
+    cr_assert_str_eq(caller_ask(publisher, "PUBLISH c 1"), "1");
+    sim->lets_pass = NULL;
+    sim_break_channel(sim, sim_leader(sim), starved, CHANNEL_BULK);
+    cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
+    cr_assert_eq(hear(subscriber), 1);
+    finish(sim, publisher, subscriber);
+}
+
+Test(messages, a_snapshot_that_skips_the_beginning_of_a_subscription_disconnects_its_client)
+{
+    struct sim *sim = cluster_with_short_logs();
+    starved = a_follower(sim);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = caller_open(sim, starved);
+    cr_assert_str_eq(caller_ask(subscriber, "GET a"), "nil");
+    sim->lets_pass = passes_unless_entries;
+    caller_say(subscriber, "SUBSCRIBE c");
+    sim_run_us(sim, 200 * MS);
+    cr_assert_str_eq(caller_ask(publisher, "PUBLISH c 1"), "1");
+    outgrow_log(sim, publisher);
+    sim->lets_pass = NULL;
+    sim_break_channel(sim, sim_leader(sim), starved, CHANNEL_BULK);
+    cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
+    sim_run_us(sim, 10 * MS);
+    cr_assert(caller_is_lost(subscriber), "a counted message is skipped in silence");
+    finish(sim, publisher, subscriber);
+}
+
+Test(messages, a_snapshot_disconnects_subscribers_and_brings_the_setting)
+{
+    struct sim *sim = cluster_with_short_logs();
     raft_id leader = sim_leader(sim), node = a_follower(sim);
     struct caller *publisher = caller_open(sim, leader), *subscriber = subscriber_at(sim, node);
     sim_isolate(sim, node);

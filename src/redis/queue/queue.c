@@ -574,11 +574,27 @@ bool queue_may_block(const struct exchange *exchange)
     return exchange->list == &exchange->session->sessions->timers || exchange->is_repeatable;
 }
 
+/* Moves the last exchange before another one, which is not the first. */
+static void move_before(struct exchange *last, const struct exchange *next)
+{
+    struct exchange_queue *exchanges = &last->session->queue.exchanges;
+    struct exchange *previous = STAILQ_FIRST(exchanges);
+    STAILQ_REMOVE(exchanges, last, exchange, in_queue);
+    while (STAILQ_NEXT(previous, in_queue) != next)
+        previous = STAILQ_NEXT(previous, in_queue);
+    STAILQ_INSERT_AFTER(exchanges, previous, last, in_queue);
+}
+
 bool queue_push(struct session *session, struct mailraft_buffer *message)
+{
+    return queue_push_before(session, message, NULL);
+}
+
+bool queue_push_before(struct session *session, struct mailraft_buffer *message, const struct exchange *next)
 {
     struct sessions *sessions = session->sessions;
     const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
-    if (first == NULL || (session->queue.exchange_count == 1 && queue_may_block(first))) {
+    if (first == next || (session->queue.exchange_count == 1 && queue_may_block(first))) {
         sessions->output_bytes += message->size;
         return sessions->connection.push(session->connection, message);
     }
@@ -594,6 +610,8 @@ bool queue_push(struct session *session, struct mailraft_buffer *message)
     exchange->is_message = true;
     session->queue.message_bytes += exchange->counted;
     sessions->message_bytes += exchange->counted;
+    if (next != NULL)
+        move_before(exchange, next);
     return true;
 }
 

@@ -81,6 +81,9 @@ bool queue_may_block(const struct exchange *exchange); /* for a time that client
  * long. Returns false, and sends nothing, if too many messages wait already. */
 bool queue_push(struct session *session, struct mailraft_buffer *message);
 
+/* Does the same, but the message goes before the answer of an exchange. next: NULL: none. */
+bool queue_push_before(struct session *session, struct mailraft_buffer *message, const struct exchange *next);
+
 /* Lets the command of an exchange go on, because what it needed is there or will not come. Answers the exchange, unless
  * the command asks for more. bytes: what the leader answered, or NULL. */
 void queue_finish(struct exchange *exchange, const uint8_t *bytes, size_t size);

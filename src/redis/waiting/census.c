@@ -37,6 +37,7 @@ static void drop_confirmation(void *context)
     session->closing |= confirmation->ticket > census->confirmed;
     if (session->subscribing == confirmation->exchange)
         session->subscribing = NULL;
+    census->end_wait(session, confirmation->exchange->number);
     TAILQ_REMOVE(&census->awaited, confirmation, in_awaited);
     memory_free(confirmation);
 }
@@ -118,6 +119,8 @@ static void confirm(struct sessions *sessions, uint64_t ticket)
     census->overdue_us = clock_now_us() + ERRAND_RENEWAL_US + patience_us(&sessions->settings);
     if (ticket > census->confirmed && ticket <= census->issued)
         census->confirmed = ticket;
+    if (census->confirmed == census->issued)
+        census->first_serial = census->gap_ticket = 0;
     const struct confirmation *first;
     while ((first = TAILQ_FIRST(&census->awaited)) != NULL && first->ticket <= census->confirmed)
         queue_finish(first->exchange, NULL, 0);
@@ -156,10 +159,27 @@ static void refuse(struct census *census, uint64_t ticket)
         end_refused(first);
 }
 
-void census_take_report(struct sessions *sessions, struct text subject)
+uint64_t census_take_report(struct sessions *sessions, struct text subject)
 {
-    if (text_u64(subject, REGISTER_PROCESS) == sessions->process_id)
-        confirm(sessions, text_u64(subject, REGISTER_TICKET));
+    struct census *census = sessions->census;
+    uint64_t serial = text_u64(subject, REGISTER_SERIAL), missing = 0;
+    if (text_u64(subject, REGISTER_PROCESS) != sessions->process_id)
+        return 0;
+    if (census->first_serial != 0 && serial >= census->first_serial) {
+        missing = serial > census->first_serial ? census->gap_ticket : 0;
+        census->gap_ticket = 0;
+        census->first_serial = serial < census->serial ? serial + 1 : 0;
+    }
+    confirm(sessions, text_u64(subject, REGISTER_TICKET));
+    return missing;
+}
+
+uint64_t census_take_gap(struct sessions *sessions)
+{
+    struct census *census = sessions->census;
+    if (census->first_serial != 0)
+        census->gap_ticket = census->issued;
+    return census->confirmed;
 }
 
 /* ---- Changes ---- */
@@ -203,6 +223,8 @@ static void put_changes(struct sessions *sessions, struct store_request *request
                        [REGISTER_SERIAL] = ++census->serial,
                        [REGISTER_ANEW] = !census->has_base,
                        [REGISTER_TICKET] = awaits_report ? census->ticket : 0};
+    if (census->first_serial == 0 && census->sent > 0)
+        census->first_serial = census->serial;
     arguments[0] = text_from_u64s(head, REGISTER_FIELD_COUNT);
     store_request_op(request, STORE_REGISTER, arguments, count);
     memory_free(arguments);
@@ -337,10 +359,11 @@ static void take_answer(struct sessions *sessions, struct text answer)
 
 /* ---- The whole ---- */
 
-void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions))
+void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions),
+                 void (*end_wait)(struct session *session, uint64_t number))
 {
     sessions->census = memory_new(sizeof *sessions->census);
-    *sessions->census = (struct census){.overdue_us = CLOCK_NEVER, .recount = recount};
+    *sessions->census = (struct census){.overdue_us = CLOCK_NEVER, .recount = recount, .end_wait = end_wait};
     TAILQ_INIT(&sessions->census->awaited);
     sessions->errands[ERRAND_SUBSCRIPTIONS] =
         (struct errand){.put = put_errand, .put_reminder = put_reminder, .done = take_answer};

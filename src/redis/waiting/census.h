@@ -8,6 +8,8 @@
  *            an entry, and is confirmed like a change. From then on, the leader answers it with STORE_RENEWED, and the
  *            next errand is the query STORE_GET_INDEX. Only a leader whom a majority follows can answer that. The proof
  *            is complete when this node has applied the entry in the answer. It counts from when the query was sent.
+ * Gaps:      a snapshot may skip the report of a change that is on its way, and the messages behind it. The next report
+ *            shows whether it has: nothing is missing if that report belongs to the first errand with such a change.
  * Order:     requests that could notice a change wait until the store has it (precedence.h).
  * Refusals:  if the leader refuses the errand, the requests that wait for it go on, because full disks must not stop
  *            reads. The next leader, or this one a moment later, may accept their writes. So the commands that made
@@ -37,6 +39,8 @@ struct census {
     uint64_t ticket;        /* that this errand confirms; 0: none */
     uint64_t accepted;      /* the newest ticket whose errand the store has answered with 1 */
     uint64_t issued_before; /* `issued` when that errand left */
+    uint64_t first_serial;  /* no earlier errand has a change that is not confirmed; 0: none has */
+    uint64_t gap_ticket;    /* a snapshot may have skipped the report of the tickets up to this one; 0: of none */
     uint64_t whole_at;      /* after a recount, the store has all counts from this ticket on */
     bool has_base;          /* the changes build on counts that the store has */
     size_t names;           /* how many have subscribers */
@@ -52,12 +56,15 @@ struct census {
         int64_t asked_us;
     } proof; /* the oldest one, because a node that lags would never reach the newest */
     void (*recount)(struct sessions *sessions);
+    void (*end_wait)(struct session *session, uint64_t number);
     TAILQ_HEAD(, confirmation) awaited; /* by ticket */
 };
 
 /* Sets sessions->census. `recount` is called if the store has forgotten this node. It must call census_change() for
- * each name, as if the name had no subscribers before. */
-void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions));
+ * each name, as if the name had no subscribers before. `end_wait` is called when the exchange with a number stops
+ * waiting for its ticket, for whatever reason. */
+void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions),
+                 void (*end_wait)(struct session *session, uint64_t number));
 void census_fini(struct sessions *sessions);
 
 size_t census_name_bytes_max(const struct sessions *sessions);
@@ -77,7 +84,10 @@ void census_await_reset(struct session *session);
 /* Lets the node renew even without subscribers, and give up again and again, because caches depend on the news. */
 void census_want_proof(struct sessions *sessions, bool wanted);
 
-void census_take_report(struct sessions *sessions, struct text subject); /* of a REPORT_SUBSCRIBED */
+/* These two take a REPORT_SUBSCRIBED and a REPORT_GAP. Both return the ticket up to which subscriptions may have missed
+ * messages, or 0. */
+uint64_t census_take_report(struct sessions *sessions, struct text subject);
+uint64_t census_take_gap(struct sessions *sessions);
 
 /* Returns whether messages have stopped reaching this node. Call it at overdue_us, which it moves on. */
 bool census_gives_up(struct sessions *sessions, int64_t now_us);

@@ -17,6 +17,8 @@
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
 #define STEPS_PER_TELL     100                 /* handing a message to a subscriber takes about as long */
 
+#define SKIPPED "it has subscribed, and this node has skipped messages"
+
 /* rueidis subscribes to these two of Sentinel's channels, in this order. Alone, the second is an ordinary one. */
 #define SWITCH_MASTER "+switch-master"
 #define REBOOT        "+reboot"
@@ -40,12 +42,28 @@ struct subscription {
     struct session *session;
     struct login *login; /* a reference: the one that has subscribed */
     uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (see is_registered) */
+    uint64_t number; /* with a ticket: of the exchange that confirms it */
+    const struct farewell *farewell; /* NULL unless the client has ended it */
+};
+
+/* A subscription that the client has ended. PUBLISH counts it until the store has that change, so it hears messages
+ * until then. */
+struct farewell {
+    STAILQ_ENTRY(farewell) in_session;
+    struct subscription *subscription;
+    uint64_t ticket, number; /* of its end, and of the exchange that confirms the end */
+    bool is_resp3;           /* RESET changes the protocol only with its answer */
+    enum subscription_kind kind;
+    size_t name_size;
+    uint8_t name[];
 };
 
 /* The trees of the next two structs are sorted by names. Their values are pointers. */
 struct subscriptions {
     struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
-    size_t bytes;                               /* an estimate of their memory */
+    STAILQ_HEAD(, farewell) farewells;          /* the oldest first */
+    size_t bytes;                               /* an estimate of the memory of both */
+    uint64_t unpassable;                        /* a logged message waits behind the exchanges up to this number */
     struct step_account account;
 };
 
@@ -84,7 +102,6 @@ static void *insert(struct audience *audience, struct tree *tree, struct text na
 
 static void erase(struct audience *audience, struct tree *tree, struct text name)
 {
-    memory_free(find(tree, name));
     tree_remove(&audience->forest, tree, 0, name);
     forest_sweep(&audience->forest, SIZE_MAX);
 }
@@ -170,13 +187,16 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
         topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
         LIST_INSERT_HEAD(&audience->all, topic, in_all);
     }
-    if (session->subscriptions == NULL)
+    if (session->subscriptions == NULL) {
         session->subscriptions = memory_new(sizeof *session->subscriptions);
+        STAILQ_INIT(&session->subscriptions->farewells);
+    }
     struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
     added->session = session;
     session->subscriptions->bytes += bytes_of(name);
     if (is_registered(session, kind, name)) {
         added->ticket = census_change(session->sessions, kind, name, topic->registered, topic->registered + 1);
+        added->number = queue_current(session)->number;
         topic->registered++;
     }
     LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
@@ -184,38 +204,112 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
     audience->count++;
 }
 
-/* Ends a subscription if it exists. The name may be borrowed from the session's tree. */
-static void take_out(struct session *session, enum subscription_kind kind, struct text name)
+static struct text name_of(const struct farewell *farewell)
+{
+    return (struct text){farewell->name, farewell->name_size};
+}
+
+/* Frees a subscription that is about to leave the session's tree, or has left it. */
+static void free_subscription(struct subscription *subscription, enum subscription_kind kind, struct text name)
+{
+    struct audience *audience = subscription->session->sessions->audience;
+    struct topic *topic = find(&audience->topics[kind], name);
+    subscription->session->subscriptions->bytes -= bytes_of(name);
+    identity_release(subscription->login);
+    LIST_REMOVE(subscription, in_topic);
+    memory_free(subscription);
+    audience->count--;
+    if (--topic->count > 0)
+        return;
+    LIST_REMOVE(topic, in_all);
+    memory_free(topic);
+    erase(audience, &audience->topics[kind], name);
+}
+
+static void free_if_empty(struct session *session)
+{
+    if (count_with(session, SUBSCRIPTION_CHANNEL) + count_with(session, SUBSCRIPTION_SHARD) > 0 ||
+        !STAILQ_EMPTY(&session->subscriptions->farewells))
+        return;
+    memory_free(session->subscriptions);
+    session->subscriptions = NULL;
+}
+
+static void add_farewell(struct subscription *subscription, enum subscription_kind kind, struct text name,
+                         uint64_t ticket)
+{
+    struct session *session = subscription->session;
+    struct farewell *farewell = memory_new(sizeof *farewell + name.size);
+    *farewell = (struct farewell){.subscription = subscription,
+                                  .ticket = ticket,
+                                  .number = queue_current(session)->number,
+                                  .is_resp3 = session_is_resp3(session),
+                                  .kind = kind,
+                                  .name_size = name.size};
+    if (name.size > 0)
+        memcpy(farewell->name, name.bytes, name.size);
+    subscription->farewell = farewell;
+    STAILQ_INSERT_TAIL(&session->subscriptions->farewells, farewell, in_session);
+}
+
+/* Frees the subscriptions that the exchanges up to this number have ended. */
+static void end_farewells(struct session *session, uint64_t number)
+{
+    struct farewell *first;
+    if (session->subscriptions == NULL)
+        return;
+    while ((first = STAILQ_FIRST(&session->subscriptions->farewells)) != NULL && first->number <= number) {
+        STAILQ_REMOVE_HEAD(&session->subscriptions->farewells, in_session);
+        free_subscription(first->subscription, first->kind, name_of(first));
+        memory_free(first);
+    }
+    free_if_empty(session);
+}
+
+/* Ends a subscription if it exists. The name may be borrowed from the session's tree. is_confirmed: the present command
+ * is going to wait for the ticket. */
+static void take_out(struct session *session, enum subscription_kind kind, struct text name, bool is_confirmed)
 {
     struct audience *audience = session->sessions->audience;
     struct subscription *subscription = subscription_of(session, kind, name);
     if (subscription == NULL)
         return;
     struct topic *topic = find(&audience->topics[kind], name);
+    uint64_t ticket = 0;
     if (subscription->ticket != 0) {
-        census_change(session->sessions, kind, name, topic->registered, topic->registered - 1);
+        ticket = census_change(session->sessions, kind, name, topic->registered, topic->registered - 1);
         topic->registered--;
     }
-    identity_release(subscription->login);
-    LIST_REMOVE(subscription, in_topic);
-    audience->count--;
-    session->subscriptions->bytes -= bytes_of(name);
-    if (--topic->count == 0) {
-        LIST_REMOVE(topic, in_all);
-        erase(audience, &audience->topics[kind], name);
-    }
+    if (ticket != 0 && is_confirmed)
+        add_farewell(subscription, kind, name, ticket);
+    else
+        free_subscription(subscription, kind, name);
     erase(audience, &session->subscriptions->names[kind], name);
-    if (count_with(session, SUBSCRIPTION_CHANNEL) + count_with(session, SUBSCRIPTION_SHARD) > 0)
-        return;
-    memory_free(session->subscriptions);
-    session->subscriptions = NULL;
+    free_if_empty(session);
+}
+
+static void take_out_all(struct session *session, bool is_confirmed)
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        while (subscriptions_count(session, kind) > 0)
+            take_out(session, kind, tree_at(&session->subscriptions->names[kind], 0).name, is_confirmed);
+}
+
+void subscriptions_reset(struct session *session)
+{
+    take_out_all(session, true);
 }
 
 void subscriptions_forget(struct session *session)
 {
-    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
-        while (subscriptions_count(session, kind) > 0)
-            take_out(session, kind, tree_at(&session->subscriptions->names[kind], 0).name);
+    take_out_all(session, false);
+    end_farewells(session, UINT64_MAX);
+}
+
+static bool is_allowed(const struct subscription *subscription, enum subscription_kind kind, struct text name,
+                       const struct account *changed, right_check *allows)
+{
+    return allows(changed, subscription->login, (struct text[]){text_from(WORDS[kind].subscribe), name}, 2);
 }
 
 bool subscriptions_are_allowed(const struct session *session, const struct account *changed, right_check *allows)
@@ -223,10 +317,15 @@ bool subscriptions_are_allowed(const struct session *session, const struct accou
     for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
         for (size_t i = 0; i < subscriptions_count(session, kind); i++) {
             struct item item = tree_at(&session->subscriptions->names[kind], i);
-            const struct subscription *subscription = pointer_of(item);
-            if (!allows(changed, subscription->login, (struct text[]){text_from(WORDS[kind].subscribe), item.name}, 2))
+            if (!is_allowed(pointer_of(item), kind, item.name, changed, allows))
                 return false;
         }
+    const struct farewell *farewell;
+    if (session->subscriptions == NULL)
+        return true;
+    STAILQ_FOREACH (farewell, &session->subscriptions->farewells, in_session)
+        if (!is_allowed(farewell->subscription, farewell->kind, name_of(farewell), changed, allows))
+            return false;
     return true;
 }
 
@@ -244,7 +343,7 @@ static void recount(struct sessions *sessions)
 void subscriptions_init(struct sessions *sessions)
 {
     sessions->audience = memory_new(sizeof *sessions->audience);
-    census_init(sessions, recount);
+    census_init(sessions, recount, end_farewells);
 }
 
 void subscriptions_fini(struct sessions *sessions)
@@ -258,9 +357,9 @@ void subscriptions_fini(struct sessions *sessions)
 /* ---- The commands ---- */
 
 /* Puts the head of a message to a subscriber. RESP3 marks it as different from an answer. */
-static void put_head(struct mailraft_buffer *out, const struct session *session, int count, const char *word)
+static void put_head(struct mailraft_buffer *out, bool is_resp3, int count, const char *word)
 {
-    const char head[] = {session_is_resp3(session) ? '>' : '*', (char)('0' + count), '\r', '\n'};
+    const char head[] = {is_resp3 ? '>' : '*', (char)('0' + count), '\r', '\n'};
     mailraft_buffer_put(out, head, sizeof head);
     reply_put_text(out, word);
 }
@@ -269,7 +368,7 @@ static void put_head(struct mailraft_buffer *out, const struct session *session,
 static void confirm(struct session *session, const char *command, const struct text *name, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    put_head(reply, session, 3, command);
+    put_head(reply, session_is_resp3(session), 3, command);
     if (name != NULL)
         reply_put_bulk(reply, name->bytes, name->size);
     else
@@ -324,7 +423,7 @@ static void unsubscribe_all(struct session *session, enum subscription_kind kind
     while (subscriptions_count(session, kind) > 0) {
         struct text name = tree_at(&session->subscriptions->names[kind], 0).name;
         confirm(session, WORDS[kind].unsubscribe, &name, count_with(session, kind) - 1);
-        take_out(session, kind, name);
+        take_out(session, kind, name, true);
     }
 }
 
@@ -333,9 +432,19 @@ static void unsubscribe(struct session *session, enum subscription_kind kind, co
     if (count == 0)
         unsubscribe_all(session, kind);
     for (size_t i = 0; i < count; i++) {
-        take_out(session, kind, names[i]);
+        take_out(session, kind, names[i], true);
         confirm(session, WORDS[kind].unsubscribe, &names[i], count_with(session, kind));
     }
+}
+
+/* Sends the confirmations behind an answer that CLIENT REPLY silences. In Redis they are pushes, and not replies. */
+static void push_confirmations(struct session *session)
+{
+    struct mailraft_buffer *copy = &session->sessions->audience->message;
+    buffer_clear(copy);
+    mailraft_buffer_put(copy, session_reply(session)->bytes, session_reply(session)->size);
+    if (!queue_push(session, copy))
+        session_disconnect(session, "too many messages wait behind its commands or answers");
 }
 
 void run_subscription(struct session *session, const struct text *arguments, size_t count)
@@ -349,6 +458,9 @@ void run_subscription(struct session *session, const struct text *arguments, siz
         unsubscribe(session, kind, arguments + 1, count - 1);
     if (session->sessions->census->issued != issued)
         census_await(session);
+    bool is_silent = session->current != NULL ? session->current->silent : session->reply_mode != REPLY_ON;
+    if (is_silent && session_reply(session)->bytes[0] != '-')
+        push_confirmations(session);
 }
 
 bool subscriptions_name_only_sentinel(const struct text *words, size_t count)
@@ -388,11 +500,15 @@ bool subscriptions_allow(struct session *session, const struct command *command)
 
 static bool hears_log(const struct subscription *subscription)
 {
-    return subscription->ticket != 0 && subscription->ticket <= subscription->session->sessions->census->confirmed;
+    uint64_t confirmed = subscription->session->sessions->census->confirmed;
+    return subscription->ticket != 0 && subscription->ticket <= confirmed &&
+           (subscription->farewell == NULL || subscription->farewell->ticket > confirmed);
 }
 
 static void disconnect_all(struct sessions *sessions, uint64_t last_ticket, const char *reason)
 {
+    if (last_ticket == 0)
+        return;
     for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
         for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
             const struct topic *topic = pointer_of(tree_at(&sessions->audience->topics[kind], i));
@@ -425,21 +541,46 @@ struct delivery {
 
 static bool is_for(const struct delivery *delivery, const struct subscription *subscription)
 {
-    return !subscription->session->closing && (!delivery->is_logged || hears_log(subscription));
+    return !subscription->session->closing &&
+           (delivery->is_logged ? hears_log(subscription) : subscription->farewell == NULL);
 }
 
-static void tell(struct session *session, enum subscription_kind kind, struct text name,
+/* Returns the answer that a logged message must precede, or NULL. The message is older than every change that still
+ * waits for its ticket. But it passes neither the confirmation of its own subscription nor an earlier message. That can
+ * only be in question for a transaction, which confirms several changes in one answer. */
+static const struct exchange *find_later_change(const struct subscription *subscription)
+{
+    struct session *session = subscription->session;
+    struct subscriptions *own = session->subscriptions;
+    if (session->subscribing == NULL)
+        return NULL;
+    const struct exchange *change = STAILQ_FIRST(&session->queue.exchanges);
+    while (change->needs != NEEDS_TICKET)
+        change = STAILQ_NEXT(change, in_queue);
+    if (change->number > subscription->number && change->number > own->unpassable)
+        return change;
+    own->unpassable = change->number;
+    return NULL;
+}
+
+static void tell(const struct subscription *subscription, enum subscription_kind kind, struct text name,
                  const struct delivery *delivery)
 {
+    struct session *session = subscription->session;
+    const struct farewell *farewell = subscription->farewell;
+    const struct exchange *next = delivery->is_logged ? find_later_change(subscription) : NULL;
+    bool is_resp3 = farewell != NULL ? farewell->is_resp3 : session_is_resp3(session);
+    if (farewell != NULL && next == NULL && !is_resp3) /* behind the confirmation, it would pass for an answer */
+        return;
     struct mailraft_buffer *out = &session->sessions->audience->message;
     session->sessions->audience->told++;
     buffer_clear(out);
-    put_head(out, session, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
+    put_head(out, is_resp3, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
     if (kind == SUBSCRIPTION_PATTERN)
         reply_put_bulk(out, name.bytes, name.size);
     reply_put_bulk(out, delivery->channel.bytes, delivery->channel.size);
     reply_put_bulk(out, delivery->body.bytes, delivery->body.size);
-    if (!queue_push(session, out))
+    if (!queue_push_before(session, out, next))
         session_disconnect(session, "too many messages wait behind its commands or answers");
 }
 
@@ -449,7 +590,7 @@ static void tell_all(const struct topic *topic, enum subscription_kind kind, str
     const struct subscription *each;
     LIST_FOREACH (each, &topic->subscriptions, in_topic)
         if (is_for(delivery, each))
-            tell(each->session, kind, name, delivery);
+            tell(each, kind, name, delivery);
 }
 
 static void disconnect_costly(struct session *session)
@@ -521,9 +662,9 @@ uint64_t subscriptions_take_report(struct sessions *sessions, const struct repor
     else if (report->kind == REPORT_SHARD_MESSAGE)
         deliver(sessions, SUBSCRIPTION_SHARD, &delivery);
     else if (report->kind == REPORT_SUBSCRIBED)
-        census_take_report(sessions, report->subject);
+        disconnect_all(sessions, census_take_report(sessions, report->subject), SKIPPED);
     else if (report->kind == REPORT_GAP)
-        disconnect_all(sessions, sessions->census->issued, "it has subscribed, and this node has skipped messages");
+        disconnect_all(sessions, census_take_gap(sessions), SKIPPED);
     return audience->allowance.taken + audience->told * STEPS_PER_TELL - before;
 }
 

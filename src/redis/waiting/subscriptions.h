@@ -1,7 +1,8 @@
 /* subscriptions.h - SUBSCRIBE and its kin, and the delivery of messages to the subscribers of this node.
  *
- * Messages come from the log, as news (store/news.h). A subscription hears them from its registration on (census.h). A
- * subscriber that may miss a message is disconnected.
+ * Messages come from the log, as news (store/news.h). A subscription hears those between the entries that register
+ * its beginning and its end (census.h), so it hears exactly the messages that count it. Messages and confirmations keep
+ * the order of the log. A subscriber that may miss a message is disconnected.
  *
  * The node also publishes by itself (finding/announcer.h). Subscriptions to Sentinel's channels are not registered, so
  * they need no leader. Nor are any that are made at the Sentinel's own address.
@@ -26,7 +27,10 @@ size_t subscriptions_count(const struct session *session, enum subscription_kind
 size_t subscriptions_registered(const struct sessions *sessions, enum subscription_kind kind, struct text name);
 size_t subscriptions_registered_patterns(const struct sessions *sessions); /* distinct ones */
 
-void subscriptions_forget(struct session *session); /* ends all of a session's subscriptions */
+/* Both end all of a session's subscriptions. After the first, the command must call census_await_reset() if a ticket
+ * was issued, and the client hears messages until then. */
+void subscriptions_reset(struct session *session);
+void subscriptions_forget(struct session *session);
 
 /* Returns whether a command of run_subscription() names only the channels of Sentinel, which carry no data. */
 bool subscriptions_name_only_sentinel(const struct text *words, size_t count);

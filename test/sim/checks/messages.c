@@ -149,6 +149,17 @@ static int find_due(const struct messages *messages, const struct hearer *hearer
     return 0;
 }
 
+void messages_unsubscribed(const struct messages *messages, struct hearer *hearer, int topic, int count_before)
+{
+    struct hearing *hearing = &hearer->topics[topic];
+    int missed = hearing->is_confirmed ? find_due(messages, hearer, topic, count_before + 1) : 0;
+
+    if (missed != 0)
+        sim_fail("the end of a subscription overtakes message %d", missed);
+    hearing->is_confirmed = false;
+    hearing->leaving--;
+}
+
 /* Like find_due(), for all subscriptions that the client has not asked to end. */
 static int find_any_due(const struct messages *messages, const struct hearer *hearer, int end_place)
 {

@@ -7,7 +7,8 @@
  *   time. It is behind the answered messages that its connection has sent earlier. A refused message is never there.
  * - A subscriber hears messages in this order, once for each subscription that matches, and without a gap.
  * - A subscription hears each message that enters the order after the confirmation has arrived. It hears none that was
- *   there before SUBSCRIBE was sent. From UNSUBSCRIBE on, it may miss the rest.
+ *   there before SUBSCRIBE was sent.
+ * - It hears each message that was there when UNSUBSCRIBE or RESET was sent before the answer to that.
  * - A subscription also hears a *chaser*: a message whose PUBLISH its node got right after the SUBSCRIBE. */
 #ifndef SIM_MESSAGES_H
 #define SIM_MESSAGES_H
@@ -55,6 +56,8 @@ void messages_refused(struct messages *messages, int number);
  * chaser: its number; 0: there is none. */
 void messages_subscribed(const struct messages *messages, struct hearer *hearer, int topic, int count_before,
                          int chaser);
+/* Notes the confirmation of an UNSUBSCRIBE or a RESET. count_before: as above. */
+void messages_unsubscribed(const struct messages *messages, struct hearer *hearer, int topic, int count_before);
 void messages_heard(const struct messages *messages, struct hearer *hearer, int topic, int channel, int number);
 
 int messages_find_unheard(const struct messages *messages, const struct hearer *hearer); /* a due message; 0: none */

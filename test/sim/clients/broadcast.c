@@ -129,8 +129,7 @@ static bool take_confirmation(struct client *client, const struct asked *request
         messages_subscribed(client->broadcast->messages, &client->hearer, request->topic, request->count_before,
                             request->chaser);
     } else {
-        topics[request->topic].is_confirmed = false;
-        topics[request->topic].leaving--;
+        messages_unsubscribed(client->broadcast->messages, &client->hearer, request->topic, request->count_before);
     }
     snprintf(word, sizeof word, "%s%ssubscribe", prefix_of(request->topic), request->verb == SUBSCRIBE ? "" : "un");
     snprintf(expected, sizeof expected, "%c3\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n:%d\r\n", client->is_resp3 ? '>' : '*',
@@ -140,14 +139,12 @@ static bool take_confirmation(struct client *client, const struct asked *request
 
 /* ---- Other answers to subscribers ---- */
 
-static void take_reset(struct client *client)
+static void take_reset(struct client *client, const struct asked *request)
 {
     client->is_resp3 = false;
     client->resets--;
-    for (int i = 0; i < MESSAGES_TOPICS; i++) {
-        client->hearer.topics[i].is_confirmed = false;
-        client->hearer.topics[i].leaving--;
-    }
+    for (int i = 0; i < MESSAGES_TOPICS; i++)
+        messages_unsubscribed(client->broadcast->messages, &client->hearer, i, request->count_before);
 }
 
 /* A write with an unknown result may take effect at any time. */
@@ -176,7 +173,7 @@ static bool take_talk(struct client *client, const struct asked *request, const 
     case PING:
         return strcmp(reply, is_restricted(client) ? "*2\r\n$4\r\npong\r\n$0\r\n\r\n" : "+PONG\r\n") == 0;
     case RESET:
-        take_reset(client);
+        take_reset(client, request);
         return strcmp(reply, "+RESET\r\n") == 0;
     case WRITE:
         client->broadcast->written[number_of(client)] = request->value;
@@ -427,7 +424,10 @@ static struct asked put_talk(struct client *client, enum verb verb, struct mailr
     client->resets += verb == RESET;
     for (int i = 0; verb == RESET && i < MESSAGES_TOPICS; i++)
         client->hearer.topics[i].leaving++;
-    return (struct asked){.verb = verb, .sent_us = the_sim->now_us, .value = broadcast->last_value};
+    return (struct asked){.verb = verb,
+                          .sent_us = the_sim->now_us,
+                          .value = broadcast->last_value,
+                          .count_before = messages_count(broadcast->messages)};
 }
 
 static struct asked put_request(struct client *client, struct mailraft_buffer *out)

@@ -175,6 +175,9 @@ Test(subscriptions, subscribers_are_answered_as_in_redis)
                                  "PUBSUB CHANNELS b*\r\nPUBSUB channels a b\r\nPUBSUB NUMPAT\r\nPUBSUB NUMSUB\r\n"
                                  "PUBSUB NUMSUB a c d\r\nPUBSUB SHARDCHANNELS ?\r\nPUBSUB SHARDNUMSUB a d\r\n"
                                  "PUBLISH d x\r\nSPUBLISH c x\r\nUNSUBSCRIBE\r\nPUBSUB NUMSUB a\r\n");
+    assert_same_as_redis(&redis, "HELLO 3\r\nCLIENT REPLY OFF\r\nSUBSCRIBE a b\r\nPING\r\nSUBSCRIBE\r\nPUNSUBSCRIBE\r\n"
+                                 "MULTI\r\nPSUBSCRIBE c\r\nEXEC\r\nCLIENT REPLY ON\r\nCLIENT REPLY SKIP\r\n"
+                                 "UNSUBSCRIBE a\r\nPING\r\n");
     real_redis_stop(&redis);
 }
 
