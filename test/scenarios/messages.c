@@ -370,9 +370,8 @@ Test(messages, a_snapshot_that_skips_the_beginning_of_a_subscription_disconnects
     outgrow_log(sim, publisher);
     sim->lets_pass = NULL;
     sim_break_channel(sim, sim_leader(sim), starved, CHANNEL_BULK);
-    cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
-    sim_run_us(sim, 10 * MS);
-    cr_assert(caller_is_lost(subscriber), "a counted message is skipped in silence");
+    cr_assert(is_clusterdown(caller_wait(subscriber)), "a counted message is skipped in silence");
+    cr_assert_str_eq(caller_listen(subscriber), "lost");
     finish(sim, publisher, subscriber);
 }
 

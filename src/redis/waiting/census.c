@@ -23,10 +23,14 @@ struct confirmation {
 
 /* ---- Confirmations ---- */
 
+/* A client that this node disconnects may have missed messages, so it gets no confirmation that says otherwise. */
 static void put_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    mailraft_buffer_put(session_reply(session), session->current->bytes.bytes, session->current->bytes.size);
+    if (session->is_dismissed)
+        reply_put_error(session_reply(session), "CLUSTERDOWN messages may be missing, so this connection is closed");
+    else
+        mailraft_buffer_put(session_reply(session), session->current->bytes.bytes, session->current->bytes.size);
 }
 
 static void drop_confirmation(void *context)
@@ -159,19 +163,25 @@ static void refuse(struct census *census, uint64_t ticket)
         end_refused(first);
 }
 
-uint64_t census_take_report(struct sessions *sessions, struct text subject)
+uint64_t census_find_gap(const struct sessions *sessions, struct text subject)
+{
+    const struct census *census = sessions->census;
+    bool is_own = text_u64(subject, REGISTER_PROCESS) == sessions->process_id;
+    return is_own && text_u64(subject, REGISTER_SERIAL) > census->first_serial ? census->gap_ticket : 0;
+}
+
+void census_take_report(struct sessions *sessions, struct text subject)
 {
     struct census *census = sessions->census;
-    uint64_t serial = text_u64(subject, REGISTER_SERIAL), missing = 0;
+    uint64_t serial = text_u64(subject, REGISTER_SERIAL);
     if (text_u64(subject, REGISTER_PROCESS) != sessions->process_id)
-        return 0;
+        return;
     if (census->first_serial != 0 && serial >= census->first_serial) {
-        missing = serial > census->first_serial ? census->gap_ticket : 0;
+
         census->gap_ticket = 0;
         census->first_serial = serial < census->serial ? serial + 1 : 0;
     }
     confirm(sessions, text_u64(subject, REGISTER_TICKET));
-    return missing;
 }
 
 uint64_t census_take_gap(struct sessions *sessions)

@@ -84,10 +84,12 @@ void census_await_reset(struct session *session);
 /* Lets the node renew even without subscribers, and give up again and again, because caches depend on the news. */
 void census_want_proof(struct sessions *sessions, bool wanted);
 
-/* These two take a REPORT_SUBSCRIBED and a REPORT_GAP. Both return the ticket up to which subscriptions may have missed
- * messages, or 0. */
-uint64_t census_take_report(struct sessions *sessions, struct text subject);
+void census_take_report(struct sessions *sessions, struct text subject); /* of a REPORT_SUBSCRIBED */
+
+/* Both return the ticket up to which subscriptions may have missed messages, or 0. The first takes a REPORT_GAP. Call
+ * the second before census_take_report(). */
 uint64_t census_take_gap(struct sessions *sessions);
+uint64_t census_find_gap(const struct sessions *sessions, struct text subject);
 
 /* Returns whether messages have stopped reaching this node. Call it at overdue_us, which it moves on. */
 bool census_gives_up(struct sessions *sessions, int64_t now_us);

@@ -657,12 +657,15 @@ uint64_t subscriptions_take_report(struct sessions *sessions, const struct repor
     const struct audience *audience = sessions->audience;
     uint64_t before = audience->allowance.taken + audience->told * STEPS_PER_TELL;
     struct delivery delivery = {report->subject, report->body, true};
+    if (report->kind == REPORT_SUBSCRIBED)
+        disconnect_all(sessions, census_find_gap(sessions, report->subject), SKIPPED);
     if (report->kind == REPORT_MESSAGE)
+
         deliver(sessions, SUBSCRIPTION_CHANNEL, &delivery);
     else if (report->kind == REPORT_SHARD_MESSAGE)
         deliver(sessions, SUBSCRIPTION_SHARD, &delivery);
     else if (report->kind == REPORT_SUBSCRIBED)
-        disconnect_all(sessions, census_take_report(sessions, report->subject), SKIPPED);
+        census_take_report(sessions, report->subject);
     else if (report->kind == REPORT_GAP)
         disconnect_all(sessions, census_take_gap(sessions), SKIPPED);
     return audience->allowance.taken + audience->told * STEPS_PER_TELL - before;
