@@ -1,5 +1,7 @@
 #include "raft/append.h"
 
+#include <sys/param.h>
+
 #include "raft/entries.h"
 
 /* ---- Answers ---- */
@@ -149,7 +151,8 @@ void append_take(struct server *server)
         server->proven_index = proven;
     /* "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)." After the last
      * entry that this leader has proven, our log may hold others than its own. */
-    commit_advance(server, request->commit_index < server->proven_index ? request->commit_index : server->proven_index);
+    raft_index committed = MAX(request->commit_index, server->forwarding.committed_index);
+    commit_advance(server, MIN(committed, server->proven_index));
     if (entries != NULL && server->raft_log.durable_index < proven) {
         server->answer_owed = true;
         server->append_link = server->letter->link;

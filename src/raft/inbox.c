@@ -27,7 +27,7 @@ static void adopt_ballot(struct server *server)
     server->saving.sync_us = letter->took_us;
     if (raised) {
         server->leader_id = NO_ONE;
-        server->proven_index = 0;
+        server->proven_index = server->forwarding.committed_index = 0;
         server->answer_owed = false;
         log_set_state(server->log, server->current_term, ROLE_NAMES[server->role]);
         log_info(server->log, "Current Term: %" PRIu64 " cause=\"%s\"", server->current_term, server->saving.cause);

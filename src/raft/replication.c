@@ -118,6 +118,14 @@ void replication_send(struct server *server)
         send_to(server, i, false);
 }
 
+void replication_end_rest(struct server *server, int position)
+{
+    struct progress *progress = &server->peers[position].progress;
+    progress->late_answers = 0;
+    progress->rest_until_us = 0;
+    send_to(server, position, false);
+}
+
 int64_t replication_next_us(const struct server *server)
 {
     int64_t next_us = CLOCK_NEVER;

@@ -28,6 +28,9 @@ void replication_begin(struct server *server);
 /* Sends to every follower what may leave. */
 void replication_send(struct server *server);
 
+/* Lets a follower get its entries at once again, because one of its clients waits for them. */
+void replication_end_rest(struct server *server, int position);
+
 /* Returns when replication_send() is due because a follower's rest ends, or CLOCK_NEVER. */
 int64_t replication_next_us(const struct server *server);
 

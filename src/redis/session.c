@@ -142,7 +142,7 @@ static void begin(struct session *session, const struct command *command, const 
             session_ask_store(session, command->op, arguments + 1, count - 1,
                               local_counts_finish_of(session, command->op), NULL, NULL);
         if (session->tracker != NULL)
-            tracking_note_keys(session, command, arguments, count);
+            tracking_note_keys(session, command, arguments, count, 1);
     } else {
         queue_send(session);
         command->run(session, arguments, count);
@@ -261,9 +261,10 @@ static bool may_read(struct session *session)
 
 /* Returns whether a request may be taken now. Otherwise the session waits until there is room for what the request adds
  * to its transaction, or until it cannot overtake earlier ones. */
-static bool may_take(struct session *session, struct text name)
+static bool may_take(struct session *session, const struct text *words, size_t count)
 {
-    if (subscriptions_delay(session, name)) {
+    struct text name = words[0];
+    if (subscriptions_delay(session, name) || tracking_delay(session, words, count)) {
         pause(session);
         return false;
     }
@@ -299,7 +300,7 @@ static bool take(struct session *session)
     else if (is_browser(arguments[0]))
         break_off_browser(session);
     else
-        return may_take(session, arguments[0]) && take_request(session, arguments, count);
+        return may_take(session, arguments, count) && take_request(session, arguments, count);
     return true;
 }
 

@@ -55,7 +55,9 @@ static const struct queue_hooks HOOKS = {.check_again = acl_check_again,
                                          .free_login = login_free,
                                          .end_command = latency_end,
                                          .count_error = statistics_count_answer,
-                                         .note_entry = tracking_note_entry,
+                                         .place_reply = tracking_place_reply,
+                                         .clear_way = tracking_clear_way,
+                                         .follow_answer = tracking_follow_answer,
                                          .end_unblocked = client_end_unblocked};
 
 struct sessions *sessions_new(const struct sessions_settings *settings, const struct connection_calls *connection,
@@ -338,14 +340,14 @@ static void take_report(struct sessions *sessions, const struct report *report)
         return;
     if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);
-        tracking_invalidate_all(sessions);
+        tracking_take_gap(sessions);
         accounts_take_own(sessions, text_from(""));
     }
     if (report->kind == REPORT_WAKE)
         blocked_wake(sessions, report->subject);
     else if (report->kind == REPORT_USERS)
         accounts_take_own(sessions, report->body);
-    else if (report->kind == REPORT_CHANGED || report->kind == REPORT_FLUSHED)
+    else if (report->kind >= REPORT_CHANGED)
         sessions->news_steps += tracking_take_report(sessions, report);
     else
         sessions->news_steps += subscriptions_take_report(sessions, report);
@@ -474,7 +476,7 @@ static int64_t deadline_us(void *context)
         clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, time_out_us(sessions)), throttle_due_us(sessions));
-    until_us = clock_earlier(until_us, sessions->announcer.due_us);
+    until_us = clock_earlier(clock_earlier(until_us, sessions->announcer.due_us), tracking_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -519,6 +521,8 @@ static void due(void *context, int64_t now_us)
     }
     if (subscriptions_due_us(sessions) <= now_us)
         subscriptions_time_out(sessions, now_us);
+    if (tracking_due_us(sessions) <= now_us)
+        tracking_time_out(sessions);
     if (sessions->announcer.due_us <= now_us)
         announcer_repeat(sessions, now_us);
     check_gathering(sessions, now_us);

@@ -15,6 +15,7 @@
 #define FEATURE_USERS     6 /* each user is a record, and the store checks the user of each request */
 #define FEATURE_LISTPACKS 7 /* RESTORE reads the short form of listpacks (rdb/packed.h) */
 #define FEATURE_OWNERS    7 /* a waiter has a user, and leaves its lines when that user loses the right */
+#define FEATURE_READINGS  7 /* the leader tells a client with a cache which keys its script has read */
 #define FEATURE_EVICTION  7 /* maxmemory, its policy and the budgets are data, and keys can be evicted */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */

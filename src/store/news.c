@@ -4,8 +4,15 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "data/keyspace.h"
 
-#define HEAD_BYTES 9
+#define HEAD_BYTES   9
+#define CHANGE_BYTES 15
+
+bool log_point_is_before(struct log_point point, struct log_point other)
+{
+    return point.index != other.index ? point.index < other.index : point.step < other.step;
+}
 
 void news_put(const struct news *news, struct report report)
 {
@@ -17,6 +24,24 @@ void news_put(const struct news *news, struct report report)
     mailraft_buffer_put(news->out, head, sizeof head);
     mailraft_buffer_put(news->out, report.subject.bytes, report.subject.size);
     mailraft_buffer_put(news->out, report.body.bytes, report.body.size);
+}
+
+void news_put_change(const struct news *news, enum report_kind kind, size_t database, unsigned event,
+                     struct text subject)
+{
+    if (news == NULL || !news->has_changes)
+        return;
+    enum author author = event == KEY_EXPIRED ? BY_STORE : news->author;
+    uint8_t body[CHANGE_BYTES] = {(uint8_t)database, (uint8_t)event, (uint8_t)author};
+    bytes_put_u64(body + 3, news->point.index);
+    bytes_put_u32(body + 11, news->point.step);
+    news_put(news, (struct report){kind, subject, {body, sizeof body}});
+}
+
+struct change news_change_of(const struct report *report)
+{
+    const uint8_t *body = report->body.bytes;
+    return (struct change){body[0], body[1], body[2], {bytes_get_u64(body + 3), bytes_get_u32(body + 11)}};
 }
 
 static void put_notification(const struct news *news, const char *kind, size_t database, struct text about,

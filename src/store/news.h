@@ -22,13 +22,34 @@ enum report_kind {
     REPORT_WAKE,          /* subject: the id of a waiter that should ask again (waiters.h) */
     REPORT_MEMORY,        /* the settings of the memory have changed, or this leader has to evict */
 
-    /* Only after store_report_changes(). body: the number of the database (u8), an enum key_event (u8), and the index
-     * of the entry (u64). That is 0 unless one client's command has made the change by itself. */
+    /* Only after store_report_changes(). body: a struct change, whose first two bytes are its database and event. */
     REPORT_CHANGED, /* subject: the name of a key */
-    REPORT_FLUSHED  /* subject: how many keys the database had (u64) */
+    REPORT_FLUSHED, /* a database has lost all its keys. subject: how many it had (u64) */
+    REPORT_FLUSH,   /* FLUSHDB or FLUSHALL has run, even if it has found no key */
+    REPORT_APPLIED  /* all reports up to the end of the change's entry have come */
 };
 
-#define CHANGE_INDEX_AT 2
+/* A point in the log. Step n of an entry is its nth operation. Keys expire at step 0. */
+struct log_point {
+    uint64_t index;
+    uint32_t step;
+};
+
+#define STEP_END UINT32_MAX /* behind all operations of an entry: waiters are served, and keys are evicted */
+
+bool log_point_is_before(struct log_point point, struct log_point other);
+
+enum author {
+    BY_STORE,   /* time, memory or a waiter */
+    BY_COMMAND, /* the request of the entry */
+    BY_TRIAL    /* the effects of a trial, which may be those of several clients */
+};
+
+struct change {
+    uint8_t database, event; /* event: an enum key_event */
+    enum author author;
+    struct log_point point;
+};
 
 struct report {
     enum report_kind kind;
@@ -53,16 +74,20 @@ struct news {
     struct mailraft_buffer *out; /* NULL: nobody listens, or no entry is being applied */
     char events[24];             /* the letters of notify-keyspace-events, with A spelled out */
     bool has_changes;            /* the present entry's changes are reported */
-    uint64_t command_index;      /* of the entry, while its command runs outside of a trial; otherwise 0 */
+    struct log_point point;      /* how far the entry has come ... */
+    enum author author;          /* ... and what runs there */
     uint64_t matched;            /* channels.c: how far this node has used up its steps for counting receivers */
 };
 
-/* Both do nothing if `news` is NULL. */
+/* These three do nothing if `news` is NULL. The first does something only if changes are reported. */
+void news_put_change(const struct news *news, enum report_kind kind, size_t database, unsigned event,
+                     struct text subject);
 void news_put(const struct news *news, struct report report);
 void news_put_event(const struct news *news, enum event_class class, const char *event, size_t database,
                     struct text key);
 
 /* Takes the first report from a row. Returns false if there is none. */
 bool news_take(struct text *row, struct report *report);
+struct change news_change_of(const struct report *report);
 
 #endif

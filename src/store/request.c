@@ -6,8 +6,6 @@
 #include "store/feature.h"
 #include "store/operations.h"
 
-#define FLAGS                                                                                                          \
-    (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS | STORE_SIGNED | STORE_STAMPED)
 #define TRIED_FLAGS      (STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
 #define WATCH_HEAD_BYTES 13 /* a watch without the key's name */
 #define OP_HEAD_BYTES    7  /* an operation without its arguments */
@@ -57,6 +55,11 @@ void store_request_begin(struct store_request *request, struct mailraft_buffer *
 void store_request_join(struct mailraft_buffer *bytes)
 {
     bytes->bytes[0] |= STORE_JOINS;
+}
+
+void store_request_track(struct mailraft_buffer *bytes)
+{
+    bytes->bytes[0] |= STORE_TRACKED;
 }
 
 void store_request_sign(struct mailraft_buffer *bytes, struct text rights)
@@ -259,8 +262,6 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
     struct cursor cursor = {bytes, size, false};
     const uint8_t *flags = take(&cursor, 1);
     *contents = (struct store_contents){.flags = flags != NULL ? *flags : 0};
-    if ((contents->flags & ~(unsigned)FLAGS) != 0)
-        refuse_unknown(contents, &cursor, "flag", contents->flags & ~(unsigned)FLAGS);
     if (cursor.invalid || ((contents->flags & STORE_SETTLED) != 0) != settled)
         return false;
     if (settled)
@@ -271,6 +272,10 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
     check_ops(contents, &cursor);
     contents->needs_trial = contents->script != 0 || (contents->flags & STORE_JOINS) != 0;
     contents->is_for_user |= (contents->flags & STORE_TRANSACTION) != 0;
+    if ((contents->flags & STORE_TRACKED) != 0 && !contents->needs_trial) /* in the log, only a newer program has it */
+        refuse_unknown(contents, &cursor, "flag", STORE_TRACKED);
+    if ((contents->flags & STORE_TRACKED) != 0)
+        need_level(contents, FEATURE_READINGS);
     if ((contents->flags & STORE_STAMPED) != 0)
         check_stamp(contents, &cursor);
     if ((contents->flags & STORE_SIGNED) != 0) {

@@ -39,7 +39,8 @@
  *            store_contents_read() checks every byte. After it has returned true, the other functions need no more
  *            checks: every operation and database exists, and no operation has more than STORE_ARGUMENTS_MAX arguments.
  * Growth:    a newer program may use a flag, an operation or a database that this one does not know. This is told apart
- *            from an invalid request. A change of the format needs a new flag, so that older programs notice it.
+ *            from an invalid request. All flags are in use, but STORE_TRACKED only in a trial. So a change of the
+ *            format must set that flag without a script, which older programs refuse as unknown.
  * Ownership: everything that is read points into the request's bytes. */
 #ifndef STORE_REQUEST_H
 #define STORE_REQUEST_H

@@ -159,6 +159,7 @@ static void reserve_arguments(struct store *store, size_t count)
 static void run_next(struct store *store, struct store_contents *contents, struct store_call *call)
 {
     enum store_op op = store_contents_take_op(contents, store->arguments, &call->count);
+    store->news.point.step += store->news.author != BY_STORE;
     if (STORE_OPERATIONS[op].read && !call->awaited)
         return;
     size_t began = call->out->size;
@@ -208,12 +209,10 @@ static void put_work_error(const struct store_contents *contents, struct mailraf
 
 static void report_change(const struct store *store, enum key_event event, size_t database, const struct key *key)
 {
-    uint8_t body[CHANGE_INDEX_AT + sizeof(uint64_t)] = {(uint8_t)database, (uint8_t)event}, count[sizeof(uint64_t)];
-    bytes_put_u64(body + CHANGE_INDEX_AT, event != KEY_EXPIRED ? store->news.command_index : 0);
+    uint8_t count[sizeof(uint64_t)];
     bytes_put_u64(count, keyspace_count(databases_at(store->databases, database)));
     struct text subject = key != NULL ? key_name(key) : (struct text){count, sizeof count};
-    news_put(&store->news,
-             (struct report){key != NULL ? REPORT_CHANGED : REPORT_FLUSHED, subject, {body, sizeof body}});
+    news_put_change(&store->news, key != NULL ? REPORT_CHANGED : REPORT_FLUSHED, database, event, subject);
 }
 
 /* A hash that has expired before its own time has lost its last field. */
@@ -377,6 +376,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     call.scripts = store->scripts;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
+    store->trial.notes_readings = (contents.flags & STORE_TRACKED) != 0;
     scripts_begin(store->scripts, contents.script != 0, contents.rights);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
@@ -389,6 +389,8 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
         trial_undo(&store->trial, mark);
     if (verdict != MAILRAFT_POSTPONED)
         scripts_put_denials(store->scripts, answer);
+    bool is_stale = stale_answer_take(&(struct text){answer->bytes, answer->size});
+    trial_end_readings(&store->trial, mark, verdict == MAILRAFT_TRIED && !is_stale ? answer : NULL);
     bool may_run_again = store->trial.op_count == mark.op_count + store->trial.cache_op_count;
     return verdict == MAILRAFT_TRIED && may_run_again ? MAILRAFT_ONLY_READ : verdict;
 }
@@ -482,14 +484,17 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
         else
             call.followers_uses = &store->uses;
         call.leases = store->trial.databases == NULL ? store->leases : NULL;
-        call.index = store->news.command_index = entry->index;
+        call.index = entry->index;
+        store->news.author = BY_COMMAND;
         run(store, &contents, &call);
-        store->news.command_index = 0;
     } else if (still_holds(store, &contents, entry->index)) {
+        store->news.author = BY_TRIAL;
         repeat_trial(store, &contents, entry->index);
     } else {
         reply_put_null_array(out, false);
     }
+    store->news.author = BY_STORE;
+    store->news.point.step = STEP_END;
     buffer_clear(&store->scratch);
     return true;
 }
@@ -516,6 +521,7 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
     if (evicts)
         pools_measure(&before, store->databases, &store->maxmemory);
     store->capacity = UINT64_MAX;
+    store->news.point = (struct log_point){entry->index, 0};
     if (is_tried && !execute(store, entry, err))
         return false;
     databases_set_moment(store->databases, (struct moment){entry->index, entry->time_us});
@@ -593,8 +599,7 @@ static void note_figures(struct store *store, size_t bytes)
     size_t key_bytes = bytes - databases_hidden_bytes(store->databases);
     atomic_store_explicit(&store->figures.bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
-    atomic_store_explicit(&store->figures.applied_index, databases_moment(store->databases).index,
-                          memory_order_relaxed);
+    store->figures.applied_index = databases_moment(store->databases).index; /* before apply() loads reports_changes */
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
     if (maxmemory_evicts(&store->maxmemory))
@@ -620,9 +625,12 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
                                    .snapshot_bytes = databases_walk_bytes(store->databases),
                                    .digest = databases_digest(store->databases)};
     note_figures(store, standing->memory_bytes);
+    struct news last = {
+        .out = entries[count - 1]->news, .has_changes = store->reports_changes, .point = store->news.point};
+    news_put_change(&last, REPORT_APPLIED, 0, 0, text_from(""));
     if (maxmemory_evicts(&store->maxmemory) && store->counts_logged &&
         pools_excess_bytes(&store->memory.view.pools, &store->maxmemory, store->last_capacity) > 0)
-        news_put(&(struct news){.out = entries[count - 1]->news}, (struct report){.kind = REPORT_MEMORY});
+        news_put(&last, (struct report){.kind = REPORT_MEMORY});
     return true;
 }
 

@@ -48,11 +48,12 @@ enum store_op {
 enum store_flag {
     STORE_RESP3 = 1,       /* the client speaks RESP3, otherwise RESP2 */
     STORE_TRANSACTION = 2, /* there may be watches, and any number of operations */
-    STORE_SETTLED = 4, /* the leader has prepared the request for the log (request.h). Sessions never set this ... */
-    STORE_TRIED = 8,   /* ... nor this: the request holds the effects of a trial (request.h) */
-    STORE_JOINS = 16,  /* the request runs in a trial, although it has no script. This flag is never logged */
-    STORE_SIGNED = 32, /* the request has a script, and carries the rights of its user. This flag is never logged */
-    STORE_STAMPED = 64 /* the request ends with a struct user_stamp */
+    STORE_SETTLED = 4,  /* the leader has prepared the request for the log (request.h). Sessions never set this ... */
+    STORE_TRIED = 8,    /* ... nor this: the request holds the effects of a trial (request.h) */
+    STORE_JOINS = 16,   /* the request runs in a trial, although it has no script. This flag is never logged */
+    STORE_SIGNED = 32,  /* the request has a script, and carries the rights of its user. This flag is never logged */
+    STORE_STAMPED = 64, /* the request ends with a struct user_stamp */
+    STORE_TRACKED = 128 /* the request runs in a trial, and wants a note (scripts/readings.h). This is never logged */
 };
 
 /* A request that is being built. Call store_request_begin(), then store_request_watch() for each watched key, then
@@ -66,6 +67,9 @@ struct store_request {
 
 /* Lets a complete request run in a trial, so that it keeps its place among scripts. Needs FEATURE_ANSWERS. */
 void store_request_join(struct mailraft_buffer *bytes);
+
+/* Asks for the note of scripts/readings.h, for a complete request that runs in a trial. Needs FEATURE_READINGS. */
+void store_request_track(struct mailraft_buffer *bytes);
 
 /* Appends the rights of a user to a complete request with a script (struct script_rights). */
 void store_request_sign(struct mailraft_buffer *bytes, struct text rights);
@@ -113,7 +117,8 @@ void store_prefetch(const struct store *store, unsigned database, const struct t
 
 bool store_has_functions(const struct store *store); /* the caller must be allowed to call `read` */
 
-/* Lets the news report every change of a key (news.h), from the next entry on. Any thread may call this. */
+/* Lets the news report every change of a key (news.h), from the next entry on. A REPORT_APPLIED covers each entry that
+ * figures->applied_index lacks after this call. Any thread may call this. */
 void store_report_changes(struct store *store, bool wanted);
 
 /* The figures that this node's store has gathered since its start. Any thread may read them. */

@@ -118,7 +118,37 @@ Test(caches, an_invalidation_follows_the_answer_that_it_concerns)
     cr_assert_not(hears(PUSH, 100 * MS), "an invalidation overtakes the answer");
     sim->lets_pass = NULL;
     sim_break_channel(sim, sim_leader(sim), follower, CHANNEL_CLIENTS);
-    cr_assert(hears("$3\r\nnew\r\n" OF_KEY, SECOND));
+    cr_assert(hears(OF_KEY "$3\r\nnew\r\n", SECOND)); /* the read was repeated behind the change */
+    finish();
+}
+
+Test(caches, an_invalidation_does_not_wait_for_a_blocked_command)
+{
+    begin(SECOND, FEATURE_HIGHEST);
+    say("BLPOP list 0\r\n");
+    sim_run_us(sim, 5 * MS);
+    cr_assert_str_eq(caller_ask(writer, "SET key new"), "OK");
+    cr_assert(hears(OF_KEY, 5 * MS));
+    finish();
+}
+
+static int64_t time_writes(void)
+{
+    int64_t began_us = sim_now_us(sim);
+    for (int i = 0; i < 100; i++) {
+        say("SET other 1\r\n");
+        cr_assert(hears("+OK\r\n", SECOND));
+    }
+    return sim_now_us(sim) - began_us;
+}
+
+Test(caches, a_write_at_a_follower_does_not_wait_until_the_leader_announces_the_commit)
+{
+    begin(SECOND, FEATURE_HIGHEST);
+    int64_t tracked_us = time_writes();
+    say("CLIENT TRACKING OFF\r\n");
+    cr_assert(hears("+OK\r\n", SECOND));
+    cr_assert_lt(tracked_us, time_writes() * 5 / 4);
     finish();
 }
 

@@ -343,7 +343,7 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .request_bytes_max = 2048,
                      .connections_max = 100,
                      .flight_bytes_max = 16 * 1024,
-                     .tracking_bytes_max = 512,
+                     .tracking_bytes_max = 456,
                      .pid = node->pid},
         .clients = {.connections_max = 100,
                     .output_bytes_max = 1024 * 1024,

@@ -6,8 +6,9 @@
  *     Request     0  u32  kind (enum request_kind)
  *                 4  u32  size of the command or query in bytes
  *                 8  u64  number, chosen by the sender; the reply repeats it
- *                16  u64  REQUEST_REPLICAS: index of the entry. A query, from FORMAT_NEXT on: its client (letter.h).
- *                         Otherwise 0
+ *                16  u64  REQUEST_REPLICAS: index of the entry. Otherwise 0. But from FORMAT_NEXT on, a query has its
+ *                         client here (letter.h), and a query or a command may have the bit REQUEST_AWAITS_ENTRY
+
  *                24       the command or query
  *
  *     Reply       0  u32  outcome (proposer.h)
@@ -34,6 +35,9 @@
 #define REQUESTS_LARGE_BYTES  (64 * 1024)
 #define REQUESTS_GATHER_BYTES (48 * 1024) /* a body of this size leaves at once */
 
+/* The sender's client waits until its own node has applied the entry, so that node must not rest (replication.h). */
+#define REQUEST_AWAITS_ENTRY (UINT64_C(1) << 62)
+
 #define REPLICAS_HOLD_US 10000 /* how long a leader may hold a REQUEST_REPLICAS (raft/requests/replicas.h) */
 
 enum request_kind {
@@ -56,7 +60,7 @@ enum request_kind {
 struct request {
     enum request_kind kind;
     uint64_t number;
-    raft_index index;     /* REQUEST_REPLICAS; for a query, its client */
+    raft_index index;     /* see above */
     const uint8_t *bytes; /* the command or query; borrowed */
     size_t size;
 };

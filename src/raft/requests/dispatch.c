@@ -2,6 +2,7 @@
 
 #include "base/buffer.h"
 #include "raft/members/changes.h"
+#include "raft/replication.h"
 
 /* ---- Answers that wait to leave ---- */
 
@@ -155,6 +156,9 @@ static void take_all(struct server *server, bool refuse)
         proposer.must_log = request.kind == REQUEST_TAGGED_LOGGED;
         proposer.is_tagged = request.kind == REQUEST_TAGGED || proposer.must_log;
         peer->owed++;
+        if (!refuse && (request.index & REQUEST_AWAITS_ENTRY) != 0)
+            replication_end_rest(server, server_find(server, peer->id));
+
         if (refuse)
             route_refuse(server, &proposer);
         else

@@ -81,6 +81,14 @@ static void gather(struct server *server, struct request request, struct mailraf
         send_requests(server, bytes);
 }
 
+static uint64_t index_for(const struct server *server, const struct letter *letter)
+{
+    if (server->format < FORMAT_NEXT || (letter->kind != LETTER_READ && letter->kind != LETTER_PROPOSE))
+        return letter->index;
+    return (letter->kind == LETTER_READ ? letter->client : 0) |
+           (letter->proposer.awaits_entry ? REQUEST_AWAITS_ENTRY : 0);
+}
+
 void forward_ask(struct server *server, enum request_kind kind)
 {
     struct letter *letter = server->letter;
@@ -92,9 +100,8 @@ void forward_ask(struct server *server, enum request_kind kind)
         server->forwarding.patience_us = letter->patience_us;
     if (kind == REQUEST_COMMAND && server->routing.route.has_tags && !letter->is_once)
         kind = letter->proposer.must_log ? REQUEST_TAGGED_LOGGED : REQUEST_TAGGED;
-    bool names_client = letter->kind == LETTER_READ && server->format >= FORMAT_NEXT;
-    gather(server, (struct request){.kind = kind, .index = names_client ? letter->client : letter->index},
-           &letter->request, &letter->proposer);
+    gather(server, (struct request){.kind = kind, .index = index_for(server, letter)}, &letter->request,
+           &letter->proposer);
 }
 
 bool forward_has_gathered(const struct server *server)
@@ -116,6 +123,17 @@ static bool is_of_this_route(const struct server *server, const struct forwarded
            server->letter->link.incarnation == forwarded->route.incarnation &&
            message->request_incarnation == mailbox_incarnation(server->mailbox) &&
            message->request_connection == forwarded->route.reached;
+}
+
+/* Commits the entry that a reply names, now or when it comes (append.c). The leader would announce the commit only a
+ * millisecond later (heartbeat.c).  */
+static void learn_commit(struct server *server, const struct reply *reply)
+{
+    if ((reply->outcome != OUTCOME_APPLIED && reply->outcome != OUTCOME_READ) || server->role != FOLLOWER ||
+        server->message->curr_term != server->current_term || reply->index <= server->forwarding.committed_index)
+        return;
+    server->forwarding.committed_index = reply->index;
+    commit_advance(server, reply->index < server->proven_index ? reply->index : server->proven_index);
 }
 
 /* Takes one reply from the leader. large: the bytes of the answer if it is large; otherwise empty. */
@@ -142,7 +160,10 @@ static void take_reply(struct server *server, const struct reply *reply, struct 
         server->message->server_id == server->leader_id && server->message->curr_term == server->current_term &&
         forwarded->route.term == server->current_term)
         route_refused(server);
+    bool awaits_entry = forwarded->proposer.awaits_entry;
     forward_settle(server, reply->number, reply->outcome, reply->index, reply->leader_id, large);
+    if (awaits_entry)
+        learn_commit(server, reply);
 }
 
 void forward_answered(struct server *server)

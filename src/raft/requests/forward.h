@@ -32,14 +32,15 @@ struct forwarded {
 
 /* The requests that went over the route, or are about to. */
 struct forwarding {
-    struct slots requests;           /* that wait for an answer (struct forwarded) */
-    size_t bytes;                    /* of all of them */
-    int64_t due_us;                  /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
-    size_t awaiting_log;             /* how many of them have awaits_log */
-    int64_t log_moved_us;            /* the last sign of progress for those */
-    int64_t patience_us;             /* how long they wait for the next sign, as the latest command says; 0: for ever */
-    struct mailraft_buffer gathered; /* requests that leave with the next forward_flush() ... */
-    struct route gathered_route;     /* ... over this route */
+    struct slots requests;      /* that wait for an answer (struct forwarded) */
+    size_t bytes;               /* of all of them */
+    int64_t due_us;             /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
+    size_t awaiting_log;        /* how many of them have awaits_log */
+    int64_t log_moved_us;       /* the last sign of progress for those */
+    int64_t patience_us;        /* how long they wait for the next sign, as the latest command says; 0: for ever */
+    raft_index committed_index; /* the newest entry that a reply of this term has named for a proposer who awaits it */
+    struct mailraft_buffer gathered;  /* requests that leave with the next forward_flush() ... */
+    struct route gathered_route;      /* ... over this route */
     struct mailraft_buffer answering; /* empty: memory for the body of a FORWARDED (dispatch.h) */
 };
 

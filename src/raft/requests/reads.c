@@ -36,7 +36,7 @@ void reads_take_forwarded(struct server *server, const struct request *query, co
 {
     struct letter *letter = letter_new(LETTER_READ);
     mailraft_buffer_put(&letter->request, query->bytes, query->size);
-    letter->client = query->index;
+    letter->client = query->index & ~REQUEST_AWAITS_ENTRY;
     letter->proposer = *proposer;
     gather(server, letter, query->kind == REQUEST_QUERY_BEHIND);
 }

@@ -40,8 +40,14 @@ struct queue_hooks {
 
     /* ---- Others ---- */
 
-    /* Notes the entry of a command that was applied, if the session has a tracker. */
-    void (*note_entry)(struct session *session, raft_index index);
+    /* Notes where a request has run, and takes the note from its answer, if the session has a tracker or had one when
+     * the request was sent. */
+    void (*place_reply)(struct exchange *exchange, struct letter *reply);
+
+    /* If the session has a tracker, these two come before and after the first answer in its queue is sent. The answer
+     * waits if the first returns false. */
+    bool (*clear_way)(const struct exchange *exchange);
+    void (*follow_answer)(const struct exchange *exchange);
 
     /* Ends an exchange that has an unblocker_id, and may change its answer. answer: NULL if the client is gone. */
     void (*end_unblocked)(const struct exchange *exchange, struct mailraft_buffer *answer);

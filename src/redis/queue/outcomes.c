@@ -68,10 +68,16 @@ static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 }
 
 /* Hands the leader's answer to the command, or to the client if the command does not want it. */
-static void take_answer(struct exchange *exchange, struct mailraft_buffer *answer)
+static void take_answer(struct exchange *exchange, struct letter *letter)
 {
+    struct sessions *sessions = exchange->session->sessions;
+    struct mailraft_buffer *answer = &letter->reply.bytes;
+    if (letter->reply.index > sessions->known_index)
+        sessions->known_index = letter->reply.index;
+    if (exchange->session->tracker != NULL || exchange->tracked.wants_note)
+        sessions->hooks->place_reply(exchange, letter);
     if (exchange->has_script)
-        exchange->session->sessions->hooks->take_notes(exchange, answer);
+        sessions->hooks->take_notes(exchange, answer);
     if (exchange->then.finish != NULL)
         queue_finish(exchange, answer->bytes, answer->size);
     else
@@ -86,7 +92,7 @@ static void take_read(struct exchange *exchange, struct letter *letter)
     }
     if (letter->reply.outcome != OUTCOME_REFUSED)
         pipeline_place(exchange);
-    take_answer(exchange, &letter->reply.bytes);
+    take_answer(exchange, letter);
 }
 
 /* Returns whether a reply to a logged query is its answer. A refusal is, unless the disks are full. Then the query can
@@ -129,15 +135,13 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     case OUTCOME_REFUSED:
         if (letter->reply.index > exchange->session->outcomes.last_index)
             exchange->session->outcomes.last_index = letter->reply.index;
-        if (exchange->session->tracker != NULL && outcome == OUTCOME_APPLIED)
-            exchange->session->sessions->hooks->note_entry(exchange->session, letter->reply.index);
-        take_answer(exchange, &letter->reply.bytes);
+        take_answer(exchange, letter);
         break;
     case OUTCOME_READ:
         take_read(exchange, letter);
         break;
     case OUTCOME_ADMIN:
-        take_answer(exchange, &letter->reply.bytes);
+        take_answer(exchange, letter);
         break;
     case OUTCOME_COUNTED:
         queue_finish(exchange, (const uint8_t *)&letter->reply.index, sizeof letter->reply.index);
@@ -272,7 +276,10 @@ void outcomes_end(struct session *session, const char *reason)
     if (session->sessions->status.excluded && session->blocking != NULL && session->admin.stage != ADMIN_NEW)
         queue_finish(session->blocking, NULL, 0); /* this may be the RAFT REMOVE that has succeeded */
     while ((first = STAILQ_FIRST(&session->queue.exchanges)) != NULL)
-        queue_give_up(first, is_in_doubt(first), reason);
+        if (first->state == EXCHANGE_ANSWERED)
+            queue_let_go(session);
+        else
+            queue_give_up(first, is_in_doubt(first), reason);
     session->closing = true; /* only now, so that a blocking command gets its error, too */
     queue_flush(session);
 }

@@ -10,6 +10,7 @@
 #include "redis/queue/precedence.h"
 #include "redis/queue/throttle.h"
 #include "resp/reply.h"
+#include "store/feature.h"
 
 /* A session is not read from while it has more exchanges than EXCHANGES_MAX, or more bytes in them than COUNTED_MAX. It
  * is read from again when both are below the limits for resuming. */
@@ -41,7 +42,8 @@ void identity_hold(struct session *session, struct login **held)
 void queue_recount(struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size + exchange->claims.size;
+    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size + exchange->claims.size +
+                     exchange->tracked.reads.size;
     session->queue.counted += counted - exchange->counted;
     session->sessions->counted += counted - exchange->counted;
     exchange->counted = counted;
@@ -60,6 +62,8 @@ static struct exchange *new_exchange(struct sessions *sessions)
 static void free_exchange(struct sessions *sessions, struct exchange *exchange)
 {
     bool is_kept = sessions->free_count < FREE_EXCHANGES_MAX;
+    if (exchange->tracked.reads.bytes != NULL)
+        buffer_fini(&exchange->tracked.reads);
     if (!is_kept || exchange->bytes.room > FREE_BYTES_MAX)
         buffer_fini(&exchange->bytes);
     if (!is_kept || exchange->words.room > FREE_BYTES_MAX)
@@ -102,6 +106,7 @@ struct exchange *queue_put(struct session *session)
                                   .login = session->login,
                                   .revision = session->login->account->revision,
                                   .claims = claims,
+                                  .tracked.seen_index = session->sessions->known_index,
                                   .arrived_us = session->active_us};
     STAILQ_INSERT_TAIL(&session->queue.exchanges, exchange, in_queue);
     session->queue.exchange_count++;
@@ -120,6 +125,8 @@ static void pop(struct session *session)
 {
     struct exchange *exchange = STAILQ_FIRST(&session->queue.exchanges);
     STAILQ_REMOVE_HEAD(&session->queue.exchanges, in_queue);
+    if (session->blocking == exchange) /* it began to block when it was answered already */
+        session->blocking = NULL;
     session->queue.exchange_count--;
     session->queue.counted -= exchange->counted;
     session->sessions->counted -= exchange->counted;
@@ -253,6 +260,14 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     return letter;
 }
 
+static void track(struct tracked *tracked, bool is_tried, uint32_t feature_level, struct mailraft_buffer *request)
+{
+    tracked->is_tried = is_tried;
+    tracked->wants_note = is_tried && feature_level >= FEATURE_READINGS;
+    if (tracked->wants_note)
+        store_request_track(request);
+}
+
 static void send_request(struct exchange *exchange, bool is_tried)
 {
     struct session *session = exchange->session;
@@ -267,9 +282,14 @@ static void send_request(struct exchange *exchange, bool is_tried)
         session->queue.script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
     else if (is_tried)
         store_request_join(&letter->request);
+    if (session->tracker != NULL && !exchange->has_effect)
+        track(&exchange->tracked, is_tried, sessions->status.feature_level, &letter->request);
+
     letter->view = sessions->status.view;
-    letter->proposer =
-        (struct proposer){.pile = sessions->pile, .number = exchange->flight, .must_log = departure.must_log};
+    letter->proposer = (struct proposer){.pile = sessions->pile,
+                                         .number = exchange->flight,
+                                         .must_log = departure.must_log,
+                                         .awaits_entry = session->tracker != NULL};
     letter->is_once = exchange->is_once;
     letter->patience_us = sessions->settings.client_timeout_us;
     letter_list_add(&sessions->letters, letter);
@@ -401,6 +421,29 @@ static void send_answer(struct session *session, bool silent, struct mailraft_bu
         choke(session);
 }
 
+/* Returns whether the first exchange, which is answered, may leave. */
+static bool may_leave(const struct exchange *first)
+{
+    const struct session *session = first->session;
+    return session->tracker == NULL || session->sessions->hooks->clear_way(first);
+}
+
+/* Sends the answer of the first exchange, and frees that. */
+static void leave(struct exchange *first, struct mailraft_buffer *answer)
+{
+    struct session *session = first->session;
+    send_answer(session, first->silent, answer);
+    if (session->tracker != NULL)
+        session->sessions->hooks->follow_answer(first);
+    pop(session);
+}
+
+void queue_let_go(struct session *session)
+{
+    struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
+    leave(first, &first->bytes);
+}
+
 bool queue_is_full(const struct session *session)
 {
     return session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
@@ -431,10 +474,9 @@ void queue_flush(struct session *session)
 {
     struct exchange *first;
     assert(!session->is_acting);
-    while ((first = STAILQ_FIRST(&session->queue.exchanges)) != NULL && first->state == EXCHANGE_ANSWERED) {
-        send_answer(session, first->silent, &first->bytes);
-        pop(session);
-    }
+    while ((first = STAILQ_FIRST(&session->queue.exchanges)) != NULL && first->state == EXCHANGE_ANSWERED &&
+           may_leave(first))
+        leave(first, &first->bytes);
     if (first != NULL && is_forsaken(first)) {
         session->closing = true; /* Redis sends no reply either */
         queue_clear(session);
@@ -502,9 +544,8 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     if (!exchange->is_inquiry || !exchange->silent) /* the request that it was for is answered later */
         count_error(session->sessions, answer);
     settle(exchange);
-    if (STAILQ_FIRST(&session->queue.exchanges) == exchange) {
-        send_answer(session, exchange->silent, answer);
-        pop(session);
+    if (STAILQ_FIRST(&session->queue.exchanges) == exchange && may_leave(exchange)) {
+        leave(exchange, answer);
         queue_flush(session);
         return;
     }
@@ -553,7 +594,7 @@ void queue_end_step(struct session *session)
     session->is_acting = false;
     session->current = NULL;
     session->reply = (struct mailraft_buffer){.bytes = NULL};
-    if (exchange == NULL && STAILQ_EMPTY(&session->queue.exchanges)) {
+    if (exchange == NULL && STAILQ_EMPTY(&session->queue.exchanges) && session->tracker == NULL) {
         count_error(session->sessions, &reply);
         send_answer(session, session->reply_mode != REPLY_ON, &reply);
     } else if (exchange == NULL) {
@@ -604,6 +645,7 @@ bool queue_push_before(struct session *session, struct mailraft_buffer *message,
         return false;
     struct exchange *exchange = queue_put(session);
     exchange->silent = false;
+    exchange->tracked.seen_index = 0;
     exchange->state = EXCHANGE_ANSWERED;
     mailraft_buffer_put(&exchange->bytes, message->bytes, message->size);
     queue_recount(exchange);

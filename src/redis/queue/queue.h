@@ -19,6 +19,8 @@
  *            this state, too. If the command asks for more, it goes back to HELD or WAITING.)
  *
  * Order:     pipeline.h says when a request may be sent, and sent again.
+ * Caches:    the first exchange leaves as soon as it is answered, unless its session is a tracker. Then it may have to
+ *            wait for invalidations that come before it (tracking.h).
  * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
  *            into the reply of its own session, and changes no other session's queue. So the caller of a step may be
  *            walking through a list of exchanges or sessions.
@@ -124,6 +126,8 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number);
 void queue_note_effect(struct exchange *exchange);             /* the leader may have carried out its request */
 void queue_hold(struct exchange *exchange);                    /* its request is to be sent again */
 void queue_wait_on(struct exchange *exchange, int64_t now_us); /* client_timeout_us counts anew */
+
+void queue_let_go(struct session *session); /* sends the first answer, even if it waits for invalidations */
 
 /* Answers an exchange with an error. is_uncertain: its command may have been executed, or may still be. */
 void queue_give_up(struct exchange *exchange, bool is_uncertain, const char *reason);

@@ -74,6 +74,18 @@ struct continuation {
     void *context;
 };
 
+/* Where in the log the request of a tracker has run (tracking.h). */
+struct tracked {
+    raft_index seen_index;          /* it has seen all entries up to this one, and perhaps more */
+    raft_index entry_index;         /* of the entry that holds its writes; 0: none is known */
+    uint32_t first_step, last_step; /* its writes are the steps of that entry after the first, up to the last */
+    bool is_tried;                  /* it was last sent to a trial ... */
+    bool wants_note;                /* ... and has asked for the note of readings.h */
+    bool is_cached;                 /* the client may keep the answer */
+    bool is_vague;                  /* this node does not know all that it has read */
+    struct mailraft_buffer reads;   /* the keys that it reads, as a list of readings.h */
+};
+
 struct exchange {
     STAILQ_ENTRY(exchange) in_queue; /* session->queue.exchanges, or sessions->free_exchanges */
     struct session *session;
@@ -111,6 +123,8 @@ struct exchange {
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
     bool has_effect;          /* its transaction is executed, and its deferred commands run (deferred.h) */
 
+    struct tracked tracked;
+
     /* For acl.h. */
     struct login *login;           /* a reference: the session's when the request was read */
     uint64_t revision;             /* of that login's account, by which the request was checked */
@@ -134,7 +148,7 @@ TAILQ_HEAD(login_list, login);
 
 /* queue.c */
 struct queue_state {
-    struct exchange_queue exchanges; /* in the order of the requests. The first leaves as soon as it is answered */
+    struct exchange_queue exchanges; /* in the order of the requests. The first leaves as soon as it may (queue.h) */
     struct exchange *unsent; /* the first that is HELD; NULL: none. Only then is the session not in sessions->holding */
     uint64_t last_number;    /* of the newest exchange */
     size_t exchange_count;
@@ -387,8 +401,9 @@ struct sessions {
 
     bool has_dismissed; /* queue_dismiss() was called in this round */
 
-    uint64_t last_arrival; /* of the newest exchange */
-    uint64_t process_id;   /* random; the store knows this node's waiters and subscribers by it */
+    uint64_t last_arrival;  /* of the newest exchange */
+    raft_index known_index; /* the newest entry that this node has had news of, or has named in an answer */
+    uint64_t process_id;    /* random; the store knows this node's waiters and subscribers by it */
     struct errand errands[ERRAND_COUNT];
     struct accounts *accounts;
     struct login_list unconfirmed; /* login.c */

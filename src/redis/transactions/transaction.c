@@ -281,7 +281,7 @@ static void put_command(struct store_request *request, struct transaction *trans
     else
         store_request_op(request, queued->command->op, arguments + 1, queued->count - 1);
     if (queued->command->op != 0 && transaction->session->tracker != NULL)
-        tracking_note_keys(transaction->session, queued->command, arguments, queued->count);
+        tracking_note_keys(transaction->session, queued->command, arguments, queued->count, position + 1);
     memory_free(arguments);
 }
 

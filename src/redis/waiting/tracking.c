@@ -4,37 +4,42 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "redis/commands/acl_check.h"
 #include "redis/queue/identity.h"
 #include "redis/waiting/census.h"
 #include "redis/commands/key_specs.h"
+#include "redis/commands/local_commands.h"
+
 #include "redis/queue/queue.h"
+#include "redis/waiting/invalidations.h"
 #include "store/call.h"
+#include "store/scripts/readings.h"
 
 #define DUE_BYTES_MAX    (1024 * 1024) /* if more invalidations wait for a tracker, one for all keys replaces them */
-#define OWN_INDEXES      1024          /* a session has no more commands in flight */
 #define STEPS_PER_CHANGE 100
 #define SWEEP_PIECES     1000 /* of dropped tables, in one round */
 
 /* Both tables have an item for each pair of a name and a tracker. Its order is the size of the name. Its own name is
  * that name, followed by the tracker's number. So the trackers of one name are neighbours. */
 struct tracking {
-    struct tree keys;     /* value: the number of the exchange that has read the key last */
+    struct tree keys;     /* that clients have got, and not been told about since */
     struct tree prefixes; /* of the trackers with is_broadcast */
     struct tree numbers;  /* order: the number of a tracker; value: its address */
     struct forest forest;
-    size_t name_count; /* of the different names in `keys` */
-    LIST_HEAD(, tracker) all, due;
+    size_t name_count;   /* of the different names in `keys` */
+    bool has_overflowed; /* keys have left `keys` for lack of room */
+    LIST_HEAD(, tracker) all, waiting;
     uint64_t last_number, random;
-    struct mailraft_buffer pair, message;
-};
+    struct mailraft_buffer pair;
 
-/* The head of an invalidation in tracker->due. The key's name follows. */
-struct invalidation {
-    uint64_t behind;  /* it waits for the exchanges up to this number */
-    raft_index index; /* it is dropped if this entry holds the session's own command; 0: it never is */
-    size_t size;      /* of the name; SIZE_MAX: it means all keys */
+    /* Valid while there are trackers. */
+    struct recent_changes *recent;
+    raft_index heard_index; /* the news up to the end of this entry have come */
+    raft_index goal_index;  /* the entry whose news an answer waits for, or that ends a round of the lag; 0: none ... */
+    int64_t goal_us;        /* ... and since when */
+    bool lags;
 };
 
 /* ---- The tables ---- */
@@ -106,105 +111,74 @@ int64_t tracking_redirect_of(const struct session *session)
 
 /* ---- Invalidations that wait ---- */
 
-static struct invalidation due_at(const struct tracker *tracker, size_t at, struct text *name)
+static void let_wait(struct tracker *tracker)
 {
-    struct invalidation head;
-    memcpy(&head, tracker->due.bytes + at, sizeof head);
-    *name = (struct text){tracker->due.bytes + at + sizeof head, head.size == SIZE_MAX ? 0 : head.size};
-    return head;
+    if (!tracker->is_waiting)
+        LIST_INSERT_HEAD(&tracker->session->sessions->tracking->waiting, tracker, in_waiting);
+    tracker->is_waiting = true;
 }
 
-/* Returns whether the newest invalidation says the same, and leaves no earlier. */
-static bool is_repeated(const struct tracker *tracker, struct invalidation head, struct text name)
+/* Returns the first exchange of a tracker if invalidations have to wait for its answer, or else NULL. A blocking
+ * command may find something at once, so it counts until it has slept. */
+static const struct exchange *awaited_exchange(const struct tracker *tracker)
 {
-    struct text last_name;
-    if (tracker->due.size == 0)
-        return false;
-    struct invalidation last = due_at(tracker, tracker->last_due_at, &last_name);
-    return last.behind == head.behind &&
-           (last.size == SIZE_MAX ||
-            (last.size == head.size && last.index == head.index && text_equals(last_name, name)));
+    const struct exchange *first = STAILQ_FIRST(&tracker->session->queue.exchanges);
+    if (first == NULL || first->state == EXCHANGE_ANSWERED)
+        return first;
+    return (first->is_repeatable ? first->has_slept : queue_may_block(first)) ? NULL : first;
 }
 
-/* Drops what an invalidation of all keys makes needless. One such stays, or a busy client might never get any. */
-static void keep_first_flush(struct tracker *tracker)
-{
-    struct text name;
-    if (tracker->due.size == 0)
-        return;
-    struct invalidation first = {due_at(tracker, 0, &name).behind, 0, SIZE_MAX};
-    buffer_clear(&tracker->due);
-    if (first.behind != tracker->session->queue.last_number)
-        mailraft_buffer_put(&tracker->due, &first, sizeof first);
-}
-
-static void add_due(struct tracker *tracker, struct invalidation head, struct text name)
-{
-    if (tracker->due.size == 0)
-        LIST_INSERT_HEAD(&tracker->session->sessions->tracking->due, tracker, in_due);
-    if (head.size == SIZE_MAX)
-        keep_first_flush(tracker);
-    tracker->last_due_at = tracker->due.size;
-    mailraft_buffer_put(&tracker->due, &head, sizeof head);
-    mailraft_buffer_put(&tracker->due, name.bytes, name.size);
-}
-
+/* Invalidates the whole cache behind the answers that are under way. If that is put off once more, the client is told
+ * now, too. Otherwise a busy client might never be. */
 static void invalidate_cache(struct tracker *tracker)
 {
-    struct invalidation head = {tracker->session->queue.last_number, 0, SIZE_MAX};
-    struct text none = text_from("");
+    struct tracking *tracking = tracker->session->sessions->tracking;
+    uint64_t last_number = tracker->session->queue.last_number;
+    if (tracker->is_in_doubt && tracker->doubt_number != last_number)
+        invalidations_send_flush(tracker);
     if (!tracker->options.is_broadcast)
-        take_new_number(tracker->session->sessions->tracking, tracker);
-    if (!is_repeated(tracker, head, none))
-        add_due(tracker, head, none);
+        take_new_number(tracking, tracker);
+    tree_drop(&tracking->forest, &tracker->due);
+    tracker->is_in_doubt = true;
+    tracker->doubt_number = last_number;
+    let_wait(tracker);
 }
 
-static void invalidate_key(struct tracker *tracker, struct text name, raft_index index)
+static void invalidate(struct tracker *tracker, struct invalidation invalidation)
 {
-    struct invalidation head = {tracker->session->queue.last_number, tracker->options.skips_own ? index : 0, name.size};
-    if (tracker->due.size + name.size > DUE_BYTES_MAX)
+    if (tracker->is_in_doubt && tracker->doubt_number == tracker->session->queue.last_number)
+        return;
+    if (tracker->due.tally.bytes + invalidation.name.size > DUE_BYTES_MAX)
         invalidate_cache(tracker);
-    else if (!is_repeated(tracker, head, name))
-        add_due(tracker, head, name);
+    else
+        invalidations_add(&tracker->session->sessions->tracking->forest, tracker, invalidation);
+    let_wait(tracker);
 }
 
-static void invalidate_caches(struct sessions *sessions)
-{
-    struct tracking *tracking = sessions->tracking;
-    struct tracker *tracker;
-    drop_pairs(tracking);
-    LIST_FOREACH (tracker, &tracking->all, in_all)
-        invalidate_cache(tracker);
-}
-
-/* Invalidates the pair at a rank of the keys. Returns whether it stays, because the change may be the tracker's own. */
-static bool invalidate_pair(struct tracking *tracking, size_t rank, raft_index index)
+static void invalidate_pair(struct tracking *tracking, size_t rank, struct recent_change change)
 {
     struct item pair = tree_at(&tracking->keys, rank);
     struct tracker *tracker = tracker_of(tracking, pair);
-    bool stays = tracker != NULL && tracker->options.skips_own && index != 0;
     if (tracker != NULL)
-        invalidate_key(tracker, name_of(pair), index);
-    if (!stays)
-        remove_pair(tracking, rank);
-    return stays;
+        invalidate(tracker, (struct invalidation){change, false, name_of(pair)});
+    remove_pair(tracking, rank);
 }
 
 /* ---- Changes ---- */
 
-/* Both return how many items they have visited. */
-static uint64_t tell_readers(struct tracking *tracking, struct text name, raft_index index)
+/* These three return how many items they have visited. */
+static uint64_t tell_readers(struct tracking *tracking, struct text name, struct recent_change change)
 {
     uint64_t count = 0;
     size_t rank;
     tree_seek(&tracking->keys, name.size, name, &rank);
     for (; has_name(&tracking->keys, rank, name); count++)
-        rank += invalidate_pair(tracking, rank, index);
+        invalidate_pair(tracking, rank, change);
     return count;
 }
 
 /* Searches once for each size that a prefix has. */
-static uint64_t tell_listeners(struct tracking *tracking, struct text name, raft_index index)
+static uint64_t tell_listeners(struct tracking *tracking, struct text name, struct recent_change change)
 {
     const struct tree *prefixes = &tracking->prefixes;
     uint64_t count = 0;
@@ -213,32 +187,82 @@ static uint64_t tell_listeners(struct tracking *tracking, struct text name, raft
         tree_seek(prefixes, prefix.size, prefix, &rank);
         for (; has_name(prefixes, rank, prefix); rank++, count++) {
             struct tracker *tracker = tracker_of(tracking, tree_at(prefixes, rank));
-            if (acl_allows_reading(login_user(tracker->session), name))
-                invalidate_key(tracker, name, index);
+            if (change.point.index > tracker->since_index && acl_allows_reading(login_user(tracker->session), name))
+                invalidate(tracker, (struct invalidation){change, false, name});
         }
         tree_seek(prefixes, prefix.size + 1, text_from(""), &rank);
     }
     return count;
 }
 
+/* While the node lags, a tracker may get keys although it began after the flush. It loses them here, too. */
+static uint64_t tell_all(struct tracking *tracking, struct recent_change flush)
+{
+    struct tracker *tracker;
+    drop_pairs(tracking);
+    LIST_FOREACH (tracker, &tracking->all, in_all)
+        if (flush.point.index > tracker->since_index || tracker->has_keys)
+            invalidate(tracker, (struct invalidation){flush, true, text_from("")});
+    return tracking->numbers.tally.count;
+}
+
+/* A node that lags catches up in rounds, each with the newest entry as its goal. A short round ends the lag. */
+static void hear_of(struct sessions *sessions, raft_index index)
+{
+    struct tracking *tracking = sessions->tracking;
+    if (index > tracking->heard_index)
+        tracking->heard_index = index;
+    if (index > sessions->known_index)
+        sessions->known_index = index;
+    if (tracking->goal_index == 0 || index < tracking->goal_index)
+        return;
+    int64_t now_us = clock_now_us();
+    tracking->lags &= index < sessions->known_index && now_us - tracking->goal_us >= TRACKING_PATIENCE_US;
+    tracking->goal_index = tracking->lags ? sessions->known_index : 0;
+    tracking->goal_us = now_us;
+}
+
 uint64_t tracking_take_report(struct sessions *sessions, const struct report *report)
 {
     struct tracking *tracking = sessions->tracking;
-    if (report->kind == REPORT_FLUSHED) {
-        invalidate_caches(sessions);
-        return STEPS_PER_CHANGE * tracking->numbers.tally.count;
-    }
-    raft_index index = bytes_get_u64(report->body.bytes + CHANGE_INDEX_AT);
+    struct change change = news_change_of(report);
+    if (LIST_EMPTY(&tracking->all) || report->kind == REPORT_FLUSHED)
+        return 0;
+    hear_of(sessions, report->kind == REPORT_APPLIED ? change.point.index : change.point.index - 1);
+    if (report->kind == REPORT_APPLIED)
+        return 0;
+    if (report->kind == REPORT_FLUSH)
+        return STEPS_PER_CHANGE * tell_all(tracking, recent_changes_add(tracking->recent, NULL, change));
+    struct recent_change noted = recent_changes_add(tracking->recent, &report->subject, change);
     return STEPS_PER_CHANGE *
-           (1 + tell_readers(tracking, report->subject, index) + tell_listeners(tracking, report->subject, index));
+           (1 + tell_readers(tracking, report->subject, noted) + tell_listeners(tracking, report->subject, noted));
 }
 
-/* ---- The requests of a tracker ---- */
+/* Returns the last entry that the store has applied. Its news may still be on their way. */
+static raft_index applied_index(const struct sessions *sessions)
+{
+    return sessions->settings.store != NULL ? store_figures(sessions->settings.store)->applied_index : 0;
+}
+
+/* ---- Requests ---- */
+
+bool tracking_delay(struct session *session, const struct text *words, size_t count)
+{
+    if (STAILQ_EMPTY(&session->queue.exchanges))
+        return false;
+    if ((count > 2 && text_is(words[0], "client") && text_is(words[1], "tracking")) ||
+        (session->tracker != NULL && (text_is(words[0], "hello") || text_is(words[0], "reset"))))
+        session->blocking = STAILQ_FIRST(&session->queue.exchanges);
+    return session->blocking != NULL;
+}
 
 void tracking_pass_command(struct session *session, const struct command *command)
 {
+    struct sessions *sessions = session->sessions;
     struct tracker *tracker = session->tracker;
     bool is_client = command != NULL && strncmp(command->name, "client|", strlen("client|")) == 0;
+    if (applied_index(sessions) > sessions->known_index) /* a read that takes the shortcut gets no reply */
+        sessions->known_index = applied_index(sessions);
     if (session->transaction != NULL)
         tracker->caching = tracker->caching == CACHING_NONE ? CACHING_NONE : CACHING_PRESENT;
     else if (tracker->caching != CACHING_NEXT)
@@ -247,171 +271,208 @@ void tracking_pass_command(struct session *session, const struct command *comman
         tracker->caching = CACHING_PRESENT;
 }
 
-static void note_read(void *context, struct text name, unsigned flags)
-{
-    const struct session *session = context;
-    struct tracking *tracking = session->sessions->tracking;
-    if ((flags & KEY_NOT_KEY) != 0)
-        return;
-    size_t rank;
-    tree_seek(&tracking->keys, name.size, name, &rank);
-    tracking->name_count += !has_name(&tracking->keys, rank, name);
-    tree_put(&tracking->forest, &tracking->keys,
-             (struct item){name.size, pair_of(tracking, name, session->tracker->number),
-                           text_from_u64s(&(uint64_t){session->queue.last_number}, 1)});
-    size_t most = session->sessions->settings.tracking_bytes_max;
-    while (tracking->keys.tally.count > 0 && tracking->keys.tally.bytes + tracking->prefixes.tally.bytes > most)
-        invalidate_pair(tracking, (size_t)(store_next_random(&tracking->random) % tracking->keys.tally.count), 0);
-}
-
-static void note_write(void *context, struct text name, unsigned flags)
-{
-    const struct session *session = context;
-    struct tracking *tracking = session->sessions->tracking;
-    size_t rank;
-    if ((flags & (KEY_RW | KEY_OW | KEY_RM)) != 0 &&
-        tree_seek(&tracking->keys, name.size, pair_of(tracking, name, session->tracker->number), &rank))
-        invalidate_pair(tracking, rank, 0);
-}
-
 static bool caches_next_answer(const struct tracker *tracker)
 {
     bool is_marked = tracker->caching != CACHING_NONE;
-    return tracker->options.opts_in ? is_marked : !(tracker->options.opts_out && is_marked);
+    return !tracker->options.is_broadcast &&
+           (tracker->options.opts_in ? is_marked : !(tracker->options.opts_out && is_marked));
 }
 
-void tracking_note_keys(struct session *session, const struct command *command, const struct text *words, size_t count)
+struct listing {
+    struct mailraft_buffer *reads;
+    uint32_t step;
+};
+
+static void list_key(void *context, struct text name, unsigned flags)
 {
-    struct tracker *tracker = session->tracker;
-    bool reads = (command->flags & CMD_READONLY) != 0 || store_op_is_script(command->op);
-    if (tracker->options.is_broadcast || (reads ? !caches_next_answer(tracker) : tracker->options.skips_own))
+    const struct listing *listing = context;
+    if ((flags & KEY_NOT_KEY) == 0)
+        readings_add(listing->reads, listing->step, name);
+}
+
+/* Redis answers such a command only after the invalidation. */
+static bool is_sync_flush(const struct command *command, const struct text *words, size_t count)
+{
+    return (command->op == STORE_FLUSHDB || command->op == STORE_FLUSHALL) && !text_is(words[count - 1], "async");
+}
+
+void tracking_note_keys(struct session *session, const struct command *command, const struct text *words, size_t count,
+                        size_t step)
+{
+    if (command == session->command && is_sync_flush(command, words, count))
+        session->current->tracked.first_step = 1;
+    if (!caches_next_answer(session->tracker) ||
+        ((command->flags & CMD_READONLY) == 0 && !store_op_is_script(command->op)))
         return;
-    key_specs_visit(command, words, count, reads ? note_read : note_write, session);
+    if (session->current == NULL) /* the read has taken the shortcut */
+        queue_current(session)->state = EXCHANGE_ANSWERED;
+    struct tracked *tracked = &session->current->tracked;
+    tracked->is_cached = true;
+    key_specs_visit(command, words, count, list_key, &(struct listing){&tracked->reads, (uint32_t)step});
 }
 
-void tracking_note_entry(struct session *session, raft_index index)
+/* Takes what a trial says about a request. Without a note, the request has had no effect. */
+static void take_note(struct tracked *tracked, struct letter *reply)
 {
-    struct tracker *tracker = session->tracker;
-    if (!tracker->options.skips_own || index == 0)
+    struct mailraft_buffer *answer = &reply->reply.bytes;
+    struct text rest = {answer->bytes, answer->size};
+    struct readings_note note;
+    buffer_clear(&tracked->reads);
+    if (!readings_take_note(&rest, &note))
         return;
-    if (tracker->own_indexes == NULL)
-        tracker->own_indexes = memory_new(OWN_INDEXES * sizeof *tracker->own_indexes);
-    tracker->own_indexes[tracker->own_count++ % OWN_INDEXES] = index;
+    tracked->seen_index = note.seen_index;
+    tracked->entry_index = note.last_step > 0 ? reply->reply.index : 0;
+    tracked->first_step = note.first_step;
+    tracked->last_step = note.last_step;
+    tracked->is_vague = tracked->is_cached && note.is_cut;
+    if (tracked->is_cached)
+        mailraft_buffer_put(&tracked->reads, note.list.bytes, note.list.size);
+    memmove(answer->bytes, rest.bytes, rest.size);
+    answer->size = rest.size;
 }
 
-/* ---- Sending ---- */
-
-static bool is_own_entry(const struct tracker *tracker, raft_index index)
+/* The deferred commands of a transaction may ask the store again. Their replies say nothing about its reads. */
+void tracking_place_reply(struct exchange *exchange, struct letter *reply)
 {
-    for (size_t back = 1; back <= tracker->own_count && back <= OWN_INDEXES; back++) {
-        raft_index own = tracker->own_indexes[(tracker->own_count - back) % OWN_INDEXES];
-        if (own <= index)
-            return own == index;
+    struct tracked *tracked = &exchange->tracked;
+    struct text answer = {reply->reply.bytes.bytes, reply->reply.bytes.size};
+    if (exchange->has_effect)
+        return;
+    if (exchange->command != NULL && exchange->command->run == run_exec &&
+        (!text_begins(answer, "*") || text_begins(answer, "*-")))
+        buffer_clear(&tracked->reads); /* the transaction has not run, or its note follows */
+    if (tracked->wants_note) {
+        take_note(tracked, reply);
+    } else if (reply->reply.outcome == OUTCOME_APPLIED) {
+        tracked->entry_index = reply->reply.index;
+        tracked->last_step = tracked->is_tried ? 0 : STEP_END - 1; /* other clients may share a trial */
+    } else if (reply->reply.index > tracked->seen_index) {
+        tracked->seen_index = reply->reply.index;
     }
-    return false;
 }
 
-/* Decides about a change that may be the tracker's own. Returns whether the client must hear of it. The key then stays
- * in the table only if it was read again since the change. */
-static bool settle_change(struct tracker *tracker, struct invalidation head, struct text name)
+/* ---- Answers ---- */
+
+static struct log_point end_of(raft_index index)
+{
+    return (struct log_point){index, STEP_END};
+}
+
+/* Returns the point of a request at which the steps up to this one have run. Step 0 of a trial is where the trial
+ * began, because other entries may have come between that and its own entry. */
+static struct log_point point_of(const struct tracked *tracked, uint32_t step)
+{
+    bool is_in_entry = tracked->entry_index != 0 && tracked->last_step != 0 && (step > 0 || !tracked->is_tried);
+    return is_in_entry ? (struct log_point){tracked->entry_index, step} : end_of(tracked->seen_index);
+}
+
+static void add_pair(struct tracker *tracker, struct text name)
 {
     struct tracking *tracking = tracker->session->sessions->tracking;
     size_t rank;
-    if (is_own_entry(tracker, head.index))
-        return false;
-    if (!tree_seek(&tracking->keys, name.size, pair_of(tracking, name, tracker->number), &rank))
+    tracker->has_keys = true;
+
+    tree_seek(&tracking->keys, name.size, name, &rank);
+    tracking->name_count += !has_name(&tracking->keys, rank, name);
+    tree_put(&tracking->forest, &tracking->keys,
+             (struct item){name.size, pair_of(tracking, name, tracker->number), text_from("")});
+    size_t most = tracker->session->sessions->settings.tracking_bytes_max;
+    while (tracking->keys.tally.count > 0 && tracking->keys.tally.bytes + tracking->prefixes.tally.bytes > most) {
+        invalidate_pair(tracking, (size_t)(store_next_random(&tracking->random) % tracking->keys.tally.count),
+                        (struct recent_change){.number = 0});
+        tracking->has_overflowed = true;
+    }
+}
+
+/* Notes that the client has got a key as it was at a point. */
+static void note_read(struct tracker *tracker, struct text name, struct log_point point)
+{
+    struct tracking *tracking = tracker->session->sessions->tracking;
+    struct recent_change change, flush;
+    bool has_changed = recent_changes_find(tracking->recent, &name, point, &change);
+    bool is_flushed = recent_changes_find(tracking->recent, NULL, point, &flush);
+    if (flush.number != 0 && (!has_changed || flush.number < change.number))
+        invalidate(tracker, (struct invalidation){flush, true, text_from("")});
+    else if (has_changed || is_flushed)
+        invalidate(tracker, (struct invalidation){change, false, name});
+    else
+        add_pair(tracker, name);
+}
+
+/* Drops the invalidations for a request's own writes. Their keys stay noted, because the client may cache what it has
+ * written. */
+static void skip_own(struct tracker *tracker, const struct tracked *tracked)
+{
+    struct tracking *tracking = tracker->session->sessions->tracking;
+    struct log_point first = {tracked->entry_index, tracked->first_step}, last = {first.index, tracked->last_step};
+    struct tree own = {.root = NULL};
+    for (size_t rank = 0; rank < tracker->due.tally.count;) {
+        struct invalidation due = invalidations_at(tracker, rank);
+        if (log_point_is_before(last, due.change.point))
+            break;
+        if (due.is_flush || !due.change.is_by_client || !log_point_is_before(first, due.change.point)) {
+            rank++;
+            continue;
+        }
+        if (!tracker->options.is_broadcast)
+            tree_put(&tracking->forest, &own, (struct item){.name = due.name});
+        tree_splice(&tracking->forest, &tracker->due, rank, 1, NULL);
+    }
+    for (size_t i = 0; i < own.tally.count; i++)
+        note_read(tracker, tree_at(&own, i).name, last);
+    tree_drop(&tracking->forest, &own);
+}
+
+/* Sends the invalidations up to a point, but none of an entry whose news are not complete. */
+static void send_due(struct tracker *tracker, struct log_point last)
+{
+    struct tracking *tracking = tracker->session->sessions->tracking;
+    const struct exchange *awaited = awaited_exchange(tracker);
+    if (tracker->is_in_doubt && (awaited == NULL || awaited->number > tracker->doubt_number)) {
+        tracker->is_in_doubt = false;
+        invalidations_send_flush(tracker);
+    }
+    invalidations_send(&tracking->forest, tracker,
+                       last.index <= tracking->heard_index ? last : end_of(tracking->heard_index));
+}
+
+bool tracking_clear_way(const struct exchange *exchange)
+{
+    const struct tracked *tracked = &exchange->tracked;
+    struct session *session = exchange->session;
+    struct tracking *tracking = session->sessions->tracking;
+    raft_index index = tracked->entry_index > tracked->seen_index ? tracked->entry_index : tracked->seen_index;
+    if (index <= tracking->heard_index || tracking->lags || session->closing || session->has_hung_up) {
+        send_due(session->tracker, point_of(tracked, tracked->first_step));
         return true;
-    if (text_u64(tree_at(&tracking->keys, rank).value, 0) <= head.behind)
-        remove_pair(tracking, rank);
-    return true;
-}
-
-static bool has_turn(const struct session *session, struct invalidation head)
-{
-    const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
-    return first == NULL || first->number > head.behind || queue_may_block(first);
-}
-
-static bool can_hear(const struct session *target, const struct tracker *tracker)
-{
-    return target != NULL && !target->closing &&
-           (target->protocol == 3 || (tracker->options.redirect != 0 && target->subscriptions != NULL));
-}
-
-static void report_lost_target(struct tracker *tracker)
-{
-    struct session *session = tracker->session;
-    struct mailraft_buffer *message = &session->sessions->tracking->message;
-    tracker->has_lost_target = true;
-    buffer_clear(message);
-    buffer_print(message, ">2\r\n");
-    reply_put_text(message, "tracking-redir-broken");
-    reply_put_integer(message, tracker->options.redirect);
-    if (session->protocol != 3 || !session->sessions->connection.push(session->connection, message))
-        session_disconnect(session, "it tracks keys, and no connection can get their invalidations");
-}
-
-/* keys: bulk strings, or NULL for all keys. */
-static void send_message(struct tracker *tracker, const struct mailraft_buffer *keys, size_t count)
-{
-    struct session *session = tracker->session;
-    struct sessions *sessions = session->sessions;
-    struct session *target =
-        tracker->options.redirect != 0 ? session_find(sessions, tracker->options.redirect) : session;
-    struct mailraft_buffer *message = &sessions->tracking->message;
-    if (session->closing)
-        return;
-    if (!can_hear(target, tracker)) {
-        report_lost_target(tracker);
-        return;
     }
-    buffer_clear(message);
-    buffer_print(message, "%s", target->protocol == 3 ? ">2\r\n$10\r\ninvalidate\r\n" : "*3\r\n$7\r\nmessage\r\n");
-    if (target->protocol != 3)
-        reply_put_text(message, TRACKING_CHANNEL);
-    if (keys != NULL) {
-        reply_put_array(message, count);
-        mailraft_buffer_put(message, keys->bytes, keys->size);
-    } else {
-        reply_put_null(message, target->protocol == 3);
+    if (tracking->goal_index == 0) {
+        tracking->goal_index = index;
+        tracking->goal_us = clock_now_us();
     }
-    if (!sessions->connection.push(target->connection, message))
-        session_disconnect(target, "it does not read its invalidations");
+    let_wait(session->tracker);
+    return false;
 }
 
-/* As in Redis, a message has one key, unless the tracker listens to prefixes. */
-static void send_due(struct tracker *tracker)
+void tracking_follow_answer(const struct exchange *exchange)
 {
-    struct mailraft_buffer keys = {.bytes = NULL};
-    struct invalidation head;
-    struct text name;
-    size_t at = 0, count = 0;
-    for (; at < tracker->due.size && has_turn(tracker->session, head = due_at(tracker, at, &name));
-         at += sizeof head + name.size) {
-        if (head.size == SIZE_MAX) {
-            send_message(tracker, NULL, 0);
-        } else if (head.index == 0 || settle_change(tracker, head, name)) {
-            reply_put_bulk(&keys, name.bytes, name.size);
-            count++;
-        }
-        if (count > 0 && !tracker->options.is_broadcast) {
-            send_message(tracker, &keys, count);
-            buffer_clear(&keys);
-            count = 0;
-        }
-    }
-    if (count > 0)
-        send_message(tracker, &keys, count);
-    buffer_fini(&keys);
-    if (at == tracker->due.size) {
-        LIST_REMOVE(tracker, in_due);
-        buffer_fini(&tracker->due);
-    } else if (at > 0) {
-        memmove(tracker->due.bytes, tracker->due.bytes + at, tracker->due.size - at);
-        tracker->due.size -= at;
-        tracker->last_due_at -= at;
-    }
+    const struct tracked *tracked = &exchange->tracked;
+    struct tracker *tracker = exchange->session->tracker;
+    bool is_doubted = tracker->is_in_doubt && exchange->number <= tracker->doubt_number;
+    bool may_have_written = tracked->entry_index != 0 && !exchange->is_logged &&
+                            (!tracked->wants_note || tracked->first_step < tracked->last_step);
+    struct text reads = {tracked->reads.bytes, tracked->reads.size}, name;
+    for (uint32_t step; !is_doubted && readings_take(&reads, &step, &name);)
+        note_read(tracker, name, point_of(tracked, step));
+    if (tracker->options.skips_own && may_have_written)
+        skip_own(tracker, tracked);
+    send_due(tracker, point_of(tracked, tracked->last_step));
+    bool is_unheard = tracked->entry_index > exchange->session->sessions->tracking->heard_index;
+    if (tracked->is_vague || (may_have_written && (is_doubted || is_unheard)))
+        invalidations_send_flush(tracker);
 }
+
+/* ---- All trackers ---- */
 
 /* A tracker that cannot be told anything only loses its keys, because a message would disconnect it. */
 void tracking_invalidate(struct session *session)
@@ -424,21 +485,76 @@ void tracking_invalidate(struct session *session)
 }
 
 /* Answers may take long when this node is in trouble. So a tracker that waits for some is told twice. */
-void tracking_invalidate_all(struct sessions *sessions)
+static void invalidate_caches(struct sessions *sessions)
 {
     struct tracker *tracker;
-    invalidate_caches(sessions);
-    LIST_FOREACH (tracker, &sessions->tracking->all, in_all)
-        if (!has_turn(tracker->session, (struct invalidation){.behind = tracker->session->queue.last_number}))
-            send_message(tracker, NULL, 0);
+    drop_pairs(sessions->tracking);
+    LIST_FOREACH (tracker, &sessions->tracking->all, in_all) {
+        tracker->is_in_doubt = false;
+        invalidate_cache(tracker);
+        if (awaited_exchange(tracker) != NULL)
+            invalidations_send_flush(tracker);
+    }
 }
 
+void tracking_take_gap(struct sessions *sessions)
+{
+    invalidate_caches(sessions);
+    hear_of(sessions, applied_index(sessions));
+}
+
+void tracking_invalidate_all(struct sessions *sessions)
+{
+    invalidate_caches(sessions);
+    if (!LIST_EMPTY(&sessions->tracking->all))
+        tracking_time_out(sessions);
+}
+
+int64_t tracking_due_us(const struct sessions *sessions)
+{
+    const struct tracking *tracking = sessions->tracking;
+    return tracking->goal_index != 0 && !tracking->lags ? tracking->goal_us + TRACKING_PATIENCE_US : CLOCK_NEVER;
+}
+
+void tracking_time_out(struct sessions *sessions)
+{
+    struct tracking *tracking = sessions->tracking;
+    tracking->lags = true;
+    if (tracking->goal_index != 0)
+        return;
+    tracking->goal_index = tracking->heard_index + 1;
+    tracking->goal_us = clock_now_us();
+}
+
+static void go_on(struct tracker *tracker)
+{
+    struct session *session = tracker->session;
+    const struct exchange *awaited = awaited_exchange(tracker);
+    if (awaited != NULL && awaited->state == EXCHANGE_ANSWERED) {
+        queue_flush(session);
+        queue_send(session);
+    }
+    if ((tracker = session->tracker) == NULL) /* a transaction that has waited for its turn has ended it */
+        return;
+    awaited = awaited_exchange(tracker);
+    send_due(tracker, end_of(awaited != NULL ? awaited->tracked.seen_index : UINT64_MAX));
+    if (tracker->due.tally.count > 0 || tracker->is_in_doubt)
+        let_wait(tracker);
+}
+
+/* The answers of one tracker may fill the table, and so cause invalidations for others, which then begin to wait. */
 void tracking_send(struct sessions *sessions)
 {
     struct tracking *tracking = sessions->tracking;
-    for (struct tracker *tracker = LIST_FIRST(&tracking->due), *next; tracker != NULL; tracker = next) {
-        next = LIST_NEXT(tracker, in_due);
-        send_due(tracker);
+    for (bool is_first = true; is_first || tracking->has_overflowed; is_first = false) {
+        struct tracker *tracker = LIST_FIRST(&tracking->waiting), *next;
+        tracking->has_overflowed = false;
+        for (; tracker != NULL; tracker = next) {
+            next = LIST_NEXT(tracker, in_waiting);
+            LIST_REMOVE(tracker, in_waiting);
+            tracker->is_waiting = false;
+            go_on(tracker);
+        }
     }
     if (tracking->forest.dead.size > 0)
         forest_sweep(&tracking->forest, SWEEP_PIECES);
@@ -448,8 +564,14 @@ void tracking_send(struct sessions *sessions)
 
 static void want_changes(struct sessions *sessions, bool wanted)
 {
+    struct tracking *tracking = sessions->tracking;
     if (sessions->settings.store != NULL)
         store_report_changes(sessions->settings.store, wanted);
+    memory_free(tracking->recent);
+    tracking->recent = wanted ? recent_changes_new() : NULL;
+    tracking->goal_index = 0;
+    tracking->lags = false;
+    hear_of(sessions, applied_index(sessions));
     census_want_proof(sessions, wanted);
 }
 
@@ -461,6 +583,7 @@ void tracking_begin(struct session *session, struct tracking_options options)
     if (session->tracker == NULL) {
         session->tracker = memory_new(sizeof *session->tracker);
         session->tracker->session = session;
+        session->tracker->since_index = session->sessions->known_index;
         LIST_INSERT_HEAD(&tracking->all, session->tracker, in_all);
         take_new_number(tracking, session->tracker);
     }
@@ -495,12 +618,11 @@ void tracking_end(struct session *session)
     }
     tree_drop(&tracking->forest, &tracker->prefixes);
     tree_remove(&tracking->forest, &tracking->numbers, tracker->number, text_from(""));
-    if (tracker->due.size > 0)
-        LIST_REMOVE(tracker, in_due);
+    if (tracker->is_waiting)
+        LIST_REMOVE(tracker, in_waiting);
     LIST_REMOVE(tracker, in_all);
-    buffer_fini(&tracker->due);
+    tree_drop(&tracking->forest, &tracker->due);
     identity_release(tracker->login);
-    memory_free(tracker->own_indexes);
     memory_free(tracker);
     session->tracker = NULL;
     if (!LIST_EMPTY(&tracking->all))
@@ -520,6 +642,5 @@ void tracking_fini(struct sessions *sessions)
     struct tracking *tracking = sessions->tracking;
     forest_fini(&tracking->forest);
     buffer_fini(&tracking->pair);
-    buffer_fini(&tracking->message);
     memory_free(tracking);
 }

@@ -3,12 +3,16 @@
  * A *tracker* is a session with tracking on. Changes come from this node's own log, as news (store/news.h), whichever
  * node has taken the write. So a failover changes nothing here.
  *
- * Reads:     a key is noted before its read leaves for the leader. The read sees all entries that this node had applied
- *            by then. So each change that the read misses comes here later.
- * Order:     a change may come before the answer to a read that it has missed, or that it precedes. So an invalidation
- *            waits until the requests that the session had at that moment are answered, except for a blocked one.
- *            Otherwise the client would cache an answer whose key is not tracked any more.
- * Own write: the leader may answer before this node applies. So a write invalidates its session's own keys at once.
+ * Order:     a tracker gets its answers and its invalidations in the order of the log, as if one thread had served it.
+ *            Each change has its point in the log, and so has each request, which the leader's reply tells. An answer
+ *            waits until the news up to its point have come, and an invalidation waits for the answers before it,
+ *            except for a blocked one. An answer of this node itself, such as PONG, has the point of the newest entry
+ *            that any client of this node may know of.
+ * Reads:     a key is noted when the answer that has read it leaves. If it has changed since the read, it is
+ *            invalidated instead (recent_changes.h). From FEATURE_READINGS on, the leader says which keys a script has
+ *            read. Before, those in its KEYS count.
+ * Lag:       an answer waits for the news for at most TRACKING_PATIENCE_US. Then the node *lags*, and no answer waits
+ *            until it has caught up. Meanwhile each write of a tracker invalidates its whole cache.
  * Doubt:     if changes may be missing, the whole cache is invalidated: when this node loads a snapshot, has no leader
  *            (outage.h), or gets no entries (census.h). That happens at once, and again behind the answers that are
  *            under way. A tracker that cannot be told anything is disconnected.
@@ -23,7 +27,8 @@
 #include "redis/queue/session_state.h"
 #include "store/news.h"
 
-#define TRACKING_CHANNEL "__redis__:invalidate" /* for a connection with RESP2 */
+#define TRACKING_CHANNEL     "__redis__:invalidate" /* for a connection with RESP2 */
+#define TRACKING_PATIENCE_US 500000
 
 struct tracking_options {
     int64_t redirect; /* the id of the session that gets the invalidations; 0: its own */
@@ -43,14 +48,17 @@ struct tracker {
     bool has_lost_target;
     struct tree prefixes; /* sorted */
 
-    /* Only tracking.c uses the rest. */
+    /* Only tracking.c and invalidations.c use the rest. */
     struct session *session;
-    uint64_t number; /* names it in the tables */
-    LIST_ENTRY(tracker) in_all, in_due;
-    struct mailraft_buffer due; /* invalidations that wait; if there are any, it is in the list of such trackers */
-    size_t last_due_at;         /* the offset of the newest one */
-    raft_index *own_indexes;    /* with skips_own: a ring of the entries of its last commands ... */
-    size_t own_count;           /* ... and how many there ever were */
+    uint64_t number;        /* names it in the tables */
+    raft_index since_index; /* the entries up to this one are older than the tracker */
+    bool has_keys;          /* it has had some in the table */
+    LIST_ENTRY(tracker) in_all, in_waiting;
+
+    bool is_waiting;       /* invalidations or an answer wait, so it is in the list of such trackers */
+    struct tree due;       /* the invalidations that wait */
+    bool is_in_doubt;      /* its whole cache is to be invalidated ... */
+    uint64_t doubt_number; /* ... behind the answers of the exchanges up to this number */
 };
 
 struct tracking_counts {
@@ -74,21 +82,34 @@ void tracking_add_prefix(struct session *session, struct text prefix);
 
 /* ---- For the requests of a tracker ---- */
 
+/* Returns whether the next request has to wait, and blocks the session if so. A request that changes what the client is
+ * told waits for all earlier answers. Call it for every session. */
+bool tracking_delay(struct session *session, const struct text *words, size_t count);
+
 /* Call it before each request is carried out or refused. command: NULL if it names none. */
 void tracking_pass_command(struct session *session, const struct command *command);
 
-/* Notes the keys of a command of the store. Call it in the step that asks the store, and after asking. */
-void tracking_note_keys(struct session *session, const struct command *command, const struct text *words, size_t count);
+/* Notes the keys of a command of the store. Call it in the step that asks the store, and after asking. step: which
+ * operation of its request the command is, from 1. */
+void tracking_note_keys(struct session *session, const struct command *command, const struct text *words, size_t count,
+                        size_t step);
 
-void tracking_note_entry(struct session *session, raft_index index); /* it holds a command of this session */
+/* These three are hooks of the queue (hooks.h). */
+void tracking_place_reply(struct exchange *exchange, struct letter *reply);
+bool tracking_clear_way(const struct exchange *exchange);
+void tracking_follow_answer(const struct exchange *exchange);
 
 /* ---- For all sessions ---- */
 
-/* Takes a REPORT_CHANGED or REPORT_FLUSHED. Returns how much work that was, in steps (allowance.h). */
+/* Takes a report with a struct change. Returns how much work that was, in steps (allowance.h). */
 uint64_t tracking_take_report(struct sessions *sessions, const struct report *report);
+void tracking_take_gap(struct sessions *sessions); /* a REPORT_GAP */
 
 void tracking_invalidate(struct session *session);       /* its whole cache, if it is a tracker */
 void tracking_invalidate_all(struct sessions *sessions); /* because changes may be missing */
-void tracking_send(struct sessions *sessions); /* the invalidations whose turn has come; at the end of a round */
+void tracking_send(struct sessions *sessions); /* the invalidations and answers whose turn has come; ends a round */
+
+int64_t tracking_due_us(const struct sessions *sessions); /* when to call the next function */
+void tracking_time_out(struct sessions *sessions);
 
 #endif

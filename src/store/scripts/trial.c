@@ -4,6 +4,7 @@
 
 #include "base/buffer.h"
 #include "store/feature.h"
+#include "store/scripts/readings.h"
 #include "store/waiting/waiters.h"
 
 #define WATCHES_SHARE   16  /* watches may take this part of an entry. If there are more, all keys count as watched */
@@ -24,10 +25,21 @@ static bool has_room_to_watch(struct trial *trial, struct text name)
     return !trial->tried.watches_all;
 }
 
+static void note_reading(struct trial *trial, struct text name, uint64_t id)
+{
+    if (trial->readings.size > READINGS_BYTES_MAX || table_find(&trial->read, id) != NULL)
+        return;
+    table_add(&trial->read, id, trial);
+    name.size = name.size < READINGS_BYTES_MAX ? name.size : READINGS_BYTES_MAX; /* then the list is cut anyway */
+    readings_add(&trial->readings, (uint32_t)trial->op_count, name);
+}
+
 /* Watches a key that was looked up. take_step() watches served waiters, so a new waiter causes no conflict. */
 static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
 {
     struct trial *trial = context;
+    if (trial->is_reading && database < DATABASE_COUNT)
+        note_reading(trial, name, id);
     if (database != KEYSPACE_WAITERS && has_room_to_watch(trial, name) && table_find(&trial->watched, id) == NULL) {
         table_add(&trial->watched, id, trial);
         add_watch(trial, database, name, is_there);
@@ -133,6 +145,8 @@ static void add_effect(struct trial *trial, enum store_op op, unsigned database,
     trial->ops.database = database;
     store_request_op(&trial->ops, op, call->arguments, call->count);
     trial->op_count++;
+    if (trial->notes_readings)
+        table_clear(&trial->read);
 }
 
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call)
@@ -146,7 +160,9 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     call->ready = &trial->ready;
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
+    trial->is_reading = trial->notes_readings && operation->read;
     store_run(op, call);
+    trial->is_reading = false;
     if (trial->journal.changes != changes || (operation->publishes && call->out->bytes[call->answer_began] != '-'))
         add_effect(trial, op, database, call);
     trial->worked += call->worked - worked;
@@ -212,6 +228,21 @@ void trial_undo(struct trial *trial, struct trial_mark mark)
 void trial_forget(struct trial *trial, struct trial_mark mark)
 {
     databases_merge(trial->databases, mark.newest, trial->command_version);
+}
+
+void trial_end_readings(struct trial *trial, struct trial_mark mark, struct mailraft_buffer *answer)
+{
+    if (!trial->notes_readings)
+        return;
+    bool is_cut = trial->readings.size > READINGS_BYTES_MAX;
+    struct text list = {trial->readings.bytes, is_cut ? 0 : trial->readings.size};
+    struct readings_note note = {trial->tried.moment.index, (uint32_t)mark.op_count, (uint32_t)trial->op_count, is_cut,
+                                 list};
+    if (answer != NULL)
+        readings_put_note(&note, answer);
+    trial->notes_readings = false;
+    buffer_fini(&trial->readings);
+    table_clear(&trial->read);
 }
 
 /* Returns how large the data may be if the effects are to fit. They may use the reserve if the trial has done so. */

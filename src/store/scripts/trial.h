@@ -26,6 +26,7 @@ struct trial {
     size_t cache_op_count;       /* how many of the present command's operations only make a script known */
     bool is_full;                /* an operation has failed, because the effects or the journal would be too large */
     bool is_overworked;          /* a write of the present command was too much work (work.h) */
+    bool notes_readings;         /* the present command wants to know what it reads (readings.h) */
 
     /* Only trial.c uses the rest. */
     struct journal journal;
@@ -39,6 +40,9 @@ struct trial {
     size_t tree_bytes_before, journal_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
     struct table watched;                         /* the ids of the watched keys; the values mean nothing */
+    bool is_reading;                              /* a read runs */
+    struct mailraft_buffer readings;              /* of the present command */
+    struct table read;                            /* the ids of the keys that it has read since the last effect */
     struct collection ready;                      /* what the present command means for waiters (waiters.h) */
     struct store_request watches, ops;            /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
@@ -72,6 +76,9 @@ struct trial_mark trial_mark(struct trial *trial);
 void trial_undo(struct trial *trial, struct trial_mark mark);
 /* Gives up a mark within the present command, and frees what was kept only for it. */
 void trial_forget(struct trial *trial, struct trial_mark mark);
+
+/* Puts the note about the command that began at the mark before its answer, if it wants one. answer: may be NULL. */
+void trial_end_readings(struct trial *trial, struct trial_mark mark, struct mailraft_buffer *answer);
 
 /* Undoes all changes. Appends the effects, unless the trial has only read. */
 void trial_end(struct trial *trial, struct mailraft_buffer *effects);

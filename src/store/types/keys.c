@@ -230,6 +230,7 @@ void store_flushdb(struct store_call *call)
     if (!check_flush(call))
         return;
     keyspace_clear(call->keyspace);
+    news_put_change(call->news, REPORT_FLUSH, keyspace_number(call->keyspace), KEYS_CLEARED, text_from(""));
     reply_put_simple(call->out, "OK");
 }
 
@@ -239,6 +240,7 @@ void store_flushall(struct store_call *call)
         return;
     for (size_t i = 0; i < DATABASE_COUNT; i++)
         keyspace_clear(databases_at(call->databases, i));
+    news_put_change(call->news, REPORT_FLUSH, 0, KEYS_CLEARED, text_from(""));
     reply_put_simple(call->out, "OK");
 }
 

@@ -184,7 +184,7 @@ static bool is_move_refused(const struct queues *queues, const struct call *call
             call->id.number == text_u64(report.subject, AWAIT_NUMBER))
             return changes < 2;
         bool is_change = report.kind == REPORT_CHANGED && text_begins(report.subject, "queue:") &&
-                         bytes_get_u64(report.body.bytes + CHANGE_INDEX_AT) == 0;
+                         news_change_of(&report).author != BY_COMMAND;
 
         changes = is_change ? changes + 1 : 0;
     }

@@ -33,6 +33,7 @@ struct asked {
 
 struct copy {
     bool is_held, is_stale;
+    bool is_overwritten; /* by its own client, which has got that answer */
     int value;
     int64_t cached_us;
     /* Only if it is stale. */
@@ -51,6 +52,7 @@ struct client {
     struct cachers *cachers;
     enum habit habit;
     raft_id node;
+    bool reads_own_writes;
     struct line main, listener; /* listener: only with REDIRECT */
     long long listener_id;
     struct asked requests[REQUESTS_MAX]; /* the last burst */
@@ -215,7 +217,11 @@ static void go_to(struct client *client, raft_id node)
 {
     static const char LISTEN[] = "CLIENT ID\r\nSUBSCRIBE __redis__:invalidate\r\n";
 
+    const struct server *server = sim_server(the_sim, node);
+
     client->node = node;
+    client->reads_own_writes =
+        client->habit <= BCAST && server != NULL && server->configuration.feature_level >= FEATURE_READINGS;
     if (client->habit != REDIRECT) {
         set_up(client);
         return;
@@ -238,7 +244,8 @@ static void send_read(struct client *client)
         ask(client, two, "MGET " KEY " " KEY, key, key + 1);
         break;
     case 1:
-        ask(client, one, "EVAL \"return redis.call('GET', KEYS[1])\" 1 " KEY, one.first);
+        ask(client, one, "EVAL \"return redis.call('GET', KEYS[1] or ARGV[1])\" %d " KEY,
+            !client->reads_own_writes || sim_flip_coin(), one.first);
         break;
     case 2:
         ask(client, other, "MULTI");
@@ -285,7 +292,7 @@ static void send_burst(struct client *client)
         if (client->habit < WRITER && the_sim->queues == NULL &&
             sim_chance(the_sim, 0.05)) /* their model knows all pops */
             ask(client, (struct asked){.verb = OTHER}, "BLPOP cached:nothing 0.01");
-        else if (sim_chance(the_sim, client->habit < WRITER ? 0.85 : 0.3))
+        else if (sim_chance(the_sim, client->habit < WRITER ? 0.75 : 0.3))
             send_read(client);
         else
             send_write(client);
@@ -371,14 +378,19 @@ static bool take_answer(struct client *client, const char *reply)
 
     sim_trace(the_sim, "cacher %s is answered with %.*s", HABITS[client->habit], (int)strcspn(reply, "\r"), reply);
     client->answered_us = the_sim->now_us;
+    for (int key = 0; key < KEYS && client->reads_own_writes; key++)
+        if (client->copies[key].is_held && client->copies[key].is_overwritten)
+            sim_fail("cacher %s still has key %d at the answer behind its own write", HABITS[client->habit], key);
     if (request->verb == WRITE && client->habit == NOLOOP)
         drop(client, request->first, request->count);
     if (reply[0] == '-' || strstr(reply, "\n-") != NULL)
         return request->verb != SET_UP;
     if (request->verb == READ)
         take_values(client, request, reply);
-    for (int i = 0; request->verb == WRITE && i < request->count; i++)
-        observe(client->cachers, request->first + i, request->value, client->sent_us);
+    for (int key = request->first; request->verb == WRITE && key < request->first + request->count; key++) {
+        client->copies[key].is_overwritten |= client->copies[key].value != request->value;
+        observe(client->cachers, key, request->value, client->sent_us);
+    }
     return true;
 }
 

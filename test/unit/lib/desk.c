@@ -279,6 +279,11 @@ void desk_reads(size_t question, const char *text)
     desk_reply(question, OUTCOME_READ, 0, text);
 }
 
+size_t desk_questions(void)
+{
+    return desk.question_count;
+}
+
 uint64_t desk_number_of(size_t question)
 {
     return desk.questions[question].number;

@@ -50,6 +50,7 @@ void desk_reply_bytes(size_t question, enum outcome outcome, raft_index index, c
 void desk_applies(size_t question, const char *text); /* as entry 100 + question */
 void desk_reads(size_t question, const char *text);
 
+size_t desk_questions(void); /* how many there have been */
 uint64_t desk_view_of(size_t question);
 uint64_t desk_number_of(size_t question);   /* that its reply must have */
 void desk_status(uint64_t view, bool open); /* open: there is a route to a leader */

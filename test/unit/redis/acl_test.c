@@ -6,7 +6,9 @@
 #include "base/buffer.h"
 #include "redis/commands/key_specs.h"
 #include "redis/statistics/latency.h"
+#include "redis/waiting/tracking.h"
 #include "store/request.h"
+
 #include "store/users/user_bulletin.h"
 #include "unit/lib/desk.h"
 
@@ -454,6 +456,7 @@ Test(acl, deferred_tracking_empties_the_cache_of_a_client_that_can_hear_it)
         struct client *client = i == 0 ? old : modern;
         client_says(client, "MULTI\r\nCLIENT SETNAME n\r\nCLIENT TRACKING ON\r\nGET a\r\nEXEC\r\n");
         desk_applies(i, "*3\r\n+OK\r\n+OK\r\n$1\r\n1\r\n");
+        desk_pass(TRACKING_PATIENCE_US); /* no news come */
         cr_assert_eq(strstr(client_hears(client), "invalidate") != NULL, client == modern);
         cr_assert_not(client_session(client)->closing);
     }

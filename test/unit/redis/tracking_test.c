@@ -3,16 +3,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/bytes.h"
+#include "base/buffer.h"
 #include "base/clock.h"
 #include "redis/waiting/census.h"
+#include "redis/waiting/recent_changes.h"
+#include "store/feature.h"
+#include "store/scripts/readings.h"
 #include "unit/lib/beside_redis.h"
 
-#define PUSH       ">2\r\n$10\r\ninvalidate\r\n"
-#define OF(Key)    PUSH "*1\r\n$1\r\n" Key "\r\n"
-#define OF_ALL     PUSH "_\r\n"
-#define VALUE      "$1\r\nv\r\n"
-#define SOME_ENTRY 7 /* holds no command of a client here */
+#define PUSH    ">2\r\n$10\r\ninvalidate\r\n"
+#define OF(Key) PUSH "*1\r\n$1\r\n" Key "\r\n"
+#define OF_ALL  PUSH "_\r\n"
+#define VALUE   "$1\r\nv\r\n"
 
 TestSuite(tracking, .init = desk_open, .fini = desk_close, .timeout = 60);
 
@@ -23,18 +25,37 @@ static void hand_over(struct letter *letter)
     calls.gathered(desk_sessions());
 }
 
-static void report(enum report_kind kind, const char *key, raft_index index)
+static raft_index last_entry; /* that was reported */
+
+/* Reports an entry. keys: those that its steps change, with spaces between. A step without a key is a minus. */
+static void report(enum report_kind kind, const char *keys, raft_index index)
 {
     struct letter *letter = letter_new(LETTER_NEWS);
-    uint8_t body[CHANGE_INDEX_AT + sizeof index] = {0, KEY_CHANGED};
-    bytes_put_u64(body + CHANGE_INDEX_AT, index);
-    news_put(&(struct news){.out = &letter->news}, (struct report){kind, text_from(key), {body, sizeof body}});
+    struct news news = {.out = &letter->news, .has_changes = true, .point = {index, 1}, .author = BY_COMMAND};
+    for (size_t size; (size = strcspn(keys, " ")) > 0; keys += size + (keys[size] == ' '), news.point.step++)
+        if (keys[0] != '-')
+            news_put_change(&news, kind, 0, KEY_CHANGED, (struct text){(const uint8_t *)keys, size});
+    news_put_change(&news, REPORT_APPLIED, 0, 0, text_from(""));
+    last_entry = index;
     hand_over(letter);
 }
 
-static void change(const char *key)
+/* Reports the next entry, which holds no command of a client here. */
+static void change(const char *keys)
 {
-    report(REPORT_CHANGED, key, SOME_ENTRY);
+    report(REPORT_CHANGED, keys, last_entry + 1);
+}
+
+static void flush(void)
+{
+    report(REPORT_FLUSH, "all", last_entry + 1);
+}
+
+/* Answers a command, and then reports its entry. */
+static void apply(size_t question, const char *answer, const char *keys)
+{
+    desk_applies(question, answer);
+    report(REPORT_CHANGED, keys, 100 + question);
 }
 
 static struct client *tracker(const char *options)
@@ -82,8 +103,9 @@ Test(tracking, info_counts_a_key_once_and_an_item_for_each_of_its_readers)
     change("a");
     cr_assert_eq(tracking_count(desk_sessions()).names, 2);
     client_says(one, "DEL b\r\n");
-    cr_assert(tracking_count(desk_sessions()).names == 2 && tracking_count(desk_sessions()).keys == 2);
-    report(REPORT_FLUSHED, "", SOME_ENTRY);
+    apply(desk_questions() - 1, ":1\r\n", "b");
+    cr_assert(tracking_count(desk_sessions()).names == 1 && tracking_count(desk_sessions()).keys == 1);
+    flush();
     cr_assert_eq(tracking_count(desk_sessions()).names, 0);
 }
 
@@ -101,7 +123,7 @@ Test(tracking, an_invalidation_waits_for_the_answer_to_the_read)
 Test(tracking, an_invalidation_does_not_wait_for_a_blocked_command)
 {
     struct client *client = tracker("");
-    client_says(client, "GET a\r\nBLPOP list 0\r\n");
+    client_says(client, "GET a\r\nWAIT 5 0\r\n");
     change("a");
     desk_reads(0, VALUE);
     cr_assert_str_eq(client_hears(client), VALUE OF("a"));
@@ -111,11 +133,74 @@ Test(tracking, a_client_hears_of_its_own_write_with_the_answer)
 {
     struct client *client = tracker("");
     read_value(client, "GET a\r\n");
-    client_says(client, "SET a 1\r\n");
+    client_says(client, "SET a 1\r\nPING\r\n");
     desk_applies(1, "+OK\r\n");
-    cr_assert_str_eq(client_hears(client), "+OK\r\n" OF("a"));
-    report(REPORT_CHANGED, "a", 101);
     cr_assert_str_eq(client_hears(client), "");
+    report(REPORT_CHANGED, "a", 101);
+    cr_assert_str_eq(client_hears(client), "+OK\r\n" OF("a") "+PONG\r\n");
+}
+
+Test(tracking, an_answer_follows_the_invalidations_for_all_writes_that_this_node_has_answered)
+{
+    struct client *client = tracker(""), *writer = client_open();
+    read_value(client, "GET a\r\n");
+    client_says(writer, "SET a 1\r\n");
+    desk_applies(1, "+OK\r\n");
+    client_says(client, "PING\r\n");
+    report(REPORT_CHANGED, "a", 101);
+    cr_assert_str_eq(client_hears(client), OF("a") "+PONG\r\n");
+}
+
+Test(tracking, a_read_is_not_invalidated_by_a_change_that_it_has_seen)
+{
+    struct client *client = tracker("");
+    client_says(client, "GET a\r\nGET b\r\n");
+    change("a");
+    desk_reply(0, OUTCOME_READ, 2, VALUE);
+    desk_reply(1, OUTCOME_READ, 2, VALUE);
+    change("b");
+    cr_assert_str_eq(client_hears(client), VALUE VALUE);
+    change("b a");
+    cr_assert_str_eq(client_hears(client), OF("b") OF("a"));
+}
+
+Test(tracking, a_read_is_invalidated_if_its_answer_comes_later_than_the_changes_are_remembered)
+{
+    struct client *client = tracker("");
+    client_says(client, "GET a\r\n");
+    change("a");
+    for (int i = 0; i < RECENT_CHANGES_MAX; i++)
+        change("other");
+    desk_reads(0, VALUE);
+    cr_assert_str_eq(client_hears(client), VALUE OF("a"));
+}
+
+Test(tracking, a_node_that_lags_holds_one_answer_and_invalidates_all_keys_at_each_write)
+{
+    struct client *client = tracker("");
+    client_says(client, "SET a 1\r\n");
+    desk_applies(0, "+OK\r\n");
+    desk_pass(0);
+    cr_assert_str_eq(client_hears(client), "");
+    desk_pass(TRACKING_PATIENCE_US);
+    cr_assert_str_eq(client_hears(client), "+OK\r\n" OF_ALL);
+    size_t question = desk_questions();
+    client_says(client, "SET a 2\r\n");
+    desk_applies(question, "+OK\r\n");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n" OF_ALL);
+    report(REPORT_CHANGED, "a", 100 + question);
+    client_says(client, "SET a 3\r\n");
+    apply(question + 1, "+OK\r\n", "a");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n");
+}
+
+Test(tracking, an_answer_that_waits_for_news_is_not_lost_when_the_node_stops)
+{
+    struct client *client = tracker("");
+    client_says(client, "INCR a\r\n");
+    desk_applies(0, ":1\r\n");
+    sessions_end(desk_sessions());
+    cr_assert_str_eq(client_hears(client), ":1\r\n" OF_ALL);
 }
 
 Test(tracking, noloop_skips_only_the_clients_own_entries_whether_they_come_before_or_after_the_answer)
@@ -141,7 +226,7 @@ Test(tracking, noloop_keeps_a_key_that_was_read_again_while_its_invalidation_wai
     client_says(client, "GET a\r\n");
     desk_reads(0, VALUE);
     desk_reads(1, VALUE);
-    report(REPORT_CHANGED, "a", SOME_ENTRY + 1);
+    change("a");
     cr_assert_str_eq(client_hears(client), VALUE OF("a") VALUE OF("a"));
 }
 
@@ -151,7 +236,7 @@ Test(tracking, client_caching_counts_for_the_next_command_or_transaction)
     read_value(in, "CLIENT CACHING YES\r\nCLIENT ID\r\nGET a\r\n");
     read_value(in, "GET b\r\n");
     client_says(in, "CLIENT CACHING YES\r\nMULTI\r\nPTTL c\r\nGET d\r\nEXEC\r\n");
-    desk_applies(questions++, "*0\r\n");
+    apply(questions++, "*0\r\n", "");
     read_value(in, "GET e\r\n");
     read_value(out, "CLIENT CACHING NO\r\nGET a\r\n");
     read_value(out, "GET b\r\n");
@@ -166,7 +251,7 @@ Test(tracking, client_caching_no_never_reaches_a_read_that_the_client_caches)
     char large[DESK_REQUEST_MAX + 100];
     struct client *client = tracker("OPTOUT");
     client_says(client, "MULTI\r\nGET a\r\nCLIENT CACHING NO\r\nGET x\r\nEXEC\r\n");
-    desk_applies(questions++, "*0\r\n");
+    apply(questions++, "*0\r\n", "");
     read_value(client, "GET b\r\n");
     snprintf(large, sizeof large, "CLIENT CACHING NO\r\n*2\r\n$3\r\nGET\r\n$%d\r\n%0*d\r\n", DESK_REQUEST_MAX,
              DESK_REQUEST_MAX, 0);
@@ -178,14 +263,55 @@ Test(tracking, client_caching_no_never_reaches_a_read_that_the_client_caches)
     cr_assert_str_eq(client_hears(client), OF("a") OF("b") OF("c"));
 }
 
-Test(tracking, the_keys_of_a_script_are_tracked)
+Test(tracking, with_an_older_leader_the_keys_of_a_script_are_tracked)
 {
     struct client *client = tracker("");
     client_says(client, "EVAL_RO script 1 a b\r\n");
-    desk_applies(0, VALUE);
+    apply(0, VALUE, "");
     change("a");
     change("b");
     cr_assert_str_eq(client_hears(client), VALUE OF("a"));
+}
+
+/* Sends a script, and answers it with a note that has one reading. */
+static void run_script(struct client *client, struct readings_note note, uint32_t step, const char *key)
+{
+    struct mailraft_buffer list = {.bytes = NULL}, answer = list;
+    desk_tells(&(struct status){.view = 1, .open = true, .role = "FOLLOWER", .feature_level = FEATURE_READINGS});
+    client_says(client, "EVAL script 1 declared\r\n");
+    readings_add(&list, step, text_from(key));
+    note.list = (struct text){list.bytes, list.size};
+    buffer_print(&answer, VALUE);
+    readings_put_note(&note, &answer);
+    desk_reply_bytes(desk_questions() - 1, OUTCOME_APPLIED, 100, answer.bytes, answer.size);
+    buffer_fini(&list);
+    buffer_fini(&answer);
+}
+
+Test(tracking, a_script_tracks_what_it_has_read_and_has_its_place_among_the_others_of_its_trial)
+{
+    struct client *client = tracker("NOLOOP");
+    read_value(client, "MGET b m l\r\n");
+    run_script(client, (struct readings_note){.seen_index = 99, .first_step = 2, .last_step = 3}, 2, "r");
+    report(REPORT_CHANGED, "b r m l declared", 100);
+    cr_assert_str_eq(client_hears(client), OF("b") VALUE OF("l"));
+    change("r m");
+    cr_assert_str_eq(client_hears(client), OF("r") OF("m"));
+}
+
+Test(tracking, a_script_without_effects_misses_the_entries_before_the_one_with_its_answer)
+{
+    struct client *client = tracker("");
+    run_script(client, (struct readings_note){.seen_index = 98}, 0, "r");
+    report(REPORT_CHANGED, "r", 99);
+    cr_assert_str_eq(client_hears(client), VALUE OF("r"));
+}
+
+Test(tracking, a_script_that_has_read_too_many_keys_invalidates_all)
+{
+    struct client *client = tracker("");
+    run_script(client, (struct readings_note){.is_cut = true}, 0, "r");
+    cr_assert_str_eq(client_hears(client), VALUE OF_ALL);
 }
 
 Test(tracking, a_broadcast_names_all_keys_with_a_prefix_behind_earlier_answers)
@@ -193,12 +319,10 @@ Test(tracking, a_broadcast_names_all_keys_with_a_prefix_behind_earlier_answers)
     struct client *some = tracker("BCAST PREFIX ab PREFIX c"), *all = tracker("BCAST");
     client_says(some, "GET c\r\n");
     change("a");
-    change("ab");
-    change("b");
-    change("c");
+    change("c abd b ab c");
     desk_reads(0, VALUE);
-    cr_assert_str_eq(client_hears(some), VALUE PUSH "*2\r\n$2\r\nab\r\n$1\r\nc\r\n");
-    cr_assert_str_eq(client_hears(all), OF("a") PUSH "*1\r\n$2\r\nab\r\n" OF("b") OF("c"));
+    cr_assert_str_eq(client_hears(some), VALUE PUSH "*2\r\n$2\r\nab\r\n$3\r\nabd\r\n" OF("c"));
+    cr_assert_str_eq(client_hears(all), OF("a") PUSH "*4\r\n$2\r\nab\r\n$3\r\nabd\r\n$1\r\nb\r\n$1\r\nc\r\n");
     client_close(some);
     cr_assert_eq(tracking_count(desk_sessions()).prefixes, 1);
 }
@@ -207,7 +331,7 @@ Test(tracking, a_flush_a_gap_an_outage_and_silence_invalidate_everything)
 {
     struct client *client = tracker("");
     read_value(client, "GET a\r\n");
-    report(REPORT_FLUSHED, "12345678", 0);
+    flush();
     change("a");
     cr_assert_str_eq(client_hears(client), OF_ALL);
     hand_over(letter_new(LETTER_NEWS));
