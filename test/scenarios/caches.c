@@ -132,6 +132,16 @@ Test(caches, an_invalidation_does_not_wait_for_a_blocked_command)
     finish();
 }
 
+Test(caches, a_command_that_is_woken_is_answered_before_the_invalidation_for_its_write)
+{
+    begin(SECOND, FEATURE_HIGHEST);
+    say("LLEN to\r\nBLMOVE from to LEFT LEFT 0\r\n");
+    sim_run_us(sim, 10 * MS);
+    cr_assert_str_eq(caller_ask(writer, "LPUSH from x"), "1");
+    cr_assert(hears(":0\r\n$1\r\nx\r\n" PUSH "*1\r\n$2\r\nto\r\n", 10 * MS));
+    finish();
+}
+
 static int64_t time_writes(void)
 {
     int64_t began_us = sim_now_us(sim);

@@ -123,6 +123,31 @@ Test(expiry, reads_share_one_entry_and_each_counts_once)
     sim_free(sim);
 }
 
+/* Each entry takes a block of the room that elections need. */
+Test(expiry, with_full_disks_a_read_gets_its_entry_no_earlier_than_usual)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim);
+    struct caller *caller = caller_open(sim, leader);
+    cr_assert_str_eq(caller_ask(caller, "HSET h stays 1"), "1");
+    int64_t first_us = sim_now_us(sim) + 2 * SECOND;
+    for (int i = 0; i < 100; i++)
+        caller_say(caller, "HSETEX h PX %d FIELDS 1 %d 1", 2000 + i, i);
+    while (caller_waits(caller) > 0)
+        cr_assert_str_eq(caller_wait(caller), "1");
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_fill(sim, id, true);
+    while (sim_server(sim, leader)->room.clients == MAILRAFT_ROOM_ENOUGH)
+        caller_ask(caller, "INCR count");
+    cr_assert_lt(sim_now_us(sim), first_us);
+    sim_run_us(sim, first_us - sim_now_us(sim));
+    raft_index last = hands_last_index(sim, leader);
+    while (strcmp(caller_ask(caller, "HLEN h"), "1") != 0)
+        cr_assert_leq(hands_last_index(sim, leader) - last, 15);
+    caller_close(caller);
+    sim_free(sim);
+}
+
 static raft_id deposed;
 
 static bool passes_unless_entries_of_the_deposed(struct sim *sim, const struct machine *from,

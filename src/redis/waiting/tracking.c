@@ -119,13 +119,11 @@ static void let_wait(struct tracker *tracker)
 }
 
 /* Returns the first exchange of a tracker if invalidations have to wait for its answer, or else NULL. A blocking
- * command may find something at once, so it counts until it has slept. */
+ * command counts whenever it is awake, because its answer may be about to come. */
 static const struct exchange *awaited_exchange(const struct tracker *tracker)
 {
     const struct exchange *first = STAILQ_FIRST(&tracker->session->queue.exchanges);
-    if (first == NULL || first->state == EXCHANGE_ANSWERED)
-        return first;
-    return (first->is_repeatable ? first->has_slept : queue_may_block(first)) ? NULL : first;
+    return first != NULL && first->list == &tracker->session->sessions->timers ? NULL : first;
 }
 
 /* Invalidates the whole cache behind the answers that are under way. If that is put off once more, the client is told
@@ -331,12 +329,13 @@ static void take_note(struct tracked *tracked, struct letter *reply)
     answer->size = rest.size;
 }
 
-/* The deferred commands of a transaction may ask the store again. Their replies say nothing about its reads. */
+/* Two kinds of replies come from a later entry than the one in which the request has run: those to the deferred
+ * commands of a transaction, and to a blocking command that has slept. */
 void tracking_place_reply(struct exchange *exchange, struct letter *reply)
 {
     struct tracked *tracked = &exchange->tracked;
     struct text answer = {reply->reply.bytes.bytes, reply->reply.bytes.size};
-    if (exchange->has_effect)
+    if (exchange->has_effect || exchange->has_slept)
         return;
     if (exchange->command != NULL && exchange->command->run == run_exec &&
         (!text_begins(answer, "*") || text_begins(answer, "*-")))
@@ -530,7 +529,7 @@ static void go_on(struct tracker *tracker)
 {
     struct session *session = tracker->session;
     const struct exchange *awaited = awaited_exchange(tracker);
-    if (awaited != NULL && awaited->state == EXCHANGE_ANSWERED) {
+    if (awaited != NULL && awaited->state == EXCHANGE_ANSWERED && tracking_clear_way(awaited)) {
         queue_flush(session);
         queue_send(session);
     }
