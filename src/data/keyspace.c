@@ -175,6 +175,8 @@ void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key
     else
         table_add(&keyspace->keys, hash, key);
     keyspace->count++;
+    if (keyspace->databases->hints != NULL)
+        survivors_add_key(keyspace);
     add_bytes(keyspace, key);
     keyspace->digest += key_fingerprint(key, false);
     link_due(keyspace, hash, key);

@@ -14,6 +14,7 @@ struct hints {
     struct forest forest; /* their own, because the memory of the data must be the same on all nodes */
     struct tree fields[HASH_SLOTS];
     struct tree keys[KEYSPACE_COUNT];
+    int64_t barren_ms[KEYSPACE_COUNT]; /* all keys of the keyspace are gone from this time on; 0: not known */
 };
 
 static struct hints *hints_of(struct databases *databases)
@@ -128,6 +129,14 @@ void survivors_remember_keys(struct keyspace *keyspace, const struct key *const 
     clear(hints, names);
     for (size_t i = 0; i < count; i++)
         tree_put(&hints->forest, names, (struct item){.name = key_name(keys[i])});
+    const struct journal *journal = keyspace->databases->journal;
+    if (count == 0 && (journal == NULL || journal->changes == 0)) /* an undone removal may bring a key back */
+        hints->barren_ms[keyspace_number(keyspace)] = databases_now_ms(keyspace->databases);
+}
+
+void survivors_add_key(const struct keyspace *keyspace)
+{
+    keyspace->databases->hints->barren_ms[keyspace_number(keyspace)] = 0;
 }
 
 size_t survivors_recall_keys(const struct keyspace *keyspace, const struct key **keys, size_t most)
@@ -146,5 +155,9 @@ bool survivors_may_exist(const struct keyspace *keyspace)
 {
     int64_t time_ms = databases_now_ms(keyspace->databases);
     uint64_t hash = UINT64_MAX;
+    const struct hints *hints = keyspace->databases->hints;
+    int64_t barren_ms = hints != NULL ? hints->barren_ms[keyspace_number(keyspace)] : 0;
+    if (barren_ms != 0 && barren_ms <= time_ms)
+        return false;
     return keyspace->expiring < keyspace->count || dues_next(keyspace->dues, &time_ms, &hash);
 }

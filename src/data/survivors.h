@@ -25,8 +25,9 @@ size_t survivors_rank(const struct survivors *survivors, size_t i);
 void survivors_add_fields(struct databases *databases, struct text key, const struct collection *hash,
                           const struct text *words, size_t count);
 
-/* Remembers some keys that are not gone, in place of the earlier ones. */
+/* Remembers some keys that are not gone, in place of the earlier ones. None means that all are gone. */
 void survivors_remember_keys(struct keyspace *keyspace, const struct key *const *keys, size_t count);
+void survivors_add_key(const struct keyspace *keyspace); /* call it for each new key while there are hints */
 
 /* Finds at most `most` remembered keys that are still there, and returns how many. */
 size_t survivors_recall_keys(const struct keyspace *keyspace, const struct key **keys, size_t most);

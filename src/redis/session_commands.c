@@ -68,6 +68,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
 {
     (void)arguments, (void)count;
     uint64_t issued = session->sessions->census->issued;
+    session->reply_mode = REPLY_ON; /* first, because the answer may have to wait */
     transaction_forget(session);
     subscriptions_reset(session);
     tracking_end(session);
@@ -75,7 +76,6 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     login_reset(session);
     session->protocol = 2;
     session->database = 0;
-    session->reply_mode = REPLY_ON;
     memory_free(session->name);
     session->name = NULL;
     reply_put_simple(session_reply(session), "RESET");

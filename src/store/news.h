@@ -29,13 +29,13 @@ enum report_kind {
     REPORT_APPLIED  /* all reports up to the end of the change's entry have come */
 };
 
-/* A point in the log. Step n of an entry is its nth operation. Keys expire at step 0. */
+/* A point in the log. Step n of an entry is its nth operation. Step 0 is before the first one. */
 struct log_point {
     uint64_t index;
     uint32_t step;
 };
 
-#define STEP_END UINT32_MAX /* behind all operations of an entry: waiters are served, and keys are evicted */
+#define STEP_END UINT32_MAX /* behind all operations of an entry, when waiters are served and keys are evicted */
 
 bool log_point_is_before(struct log_point point, struct log_point other);
 

@@ -8,7 +8,6 @@
  *                 8  u64  number, chosen by the sender; the reply repeats it
  *                16  u64  REQUEST_REPLICAS: index of the entry. Otherwise 0. But from FORMAT_NEXT on, a query has its
  *                         client here (letter.h), and a query or a command may have the bit REQUEST_AWAITS_ENTRY
-
  *                24       the command or query
  *
  *     Reply       0  u32  outcome (proposer.h)

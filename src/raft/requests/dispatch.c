@@ -158,7 +158,6 @@ static void take_all(struct server *server, bool refuse)
         peer->owed++;
         if (!refuse && (request.index & REQUEST_AWAITS_ENTRY) != 0)
             replication_end_rest(server, server_find(server, peer->id));
-
         if (refuse)
             route_refuse(server, &proposer);
         else

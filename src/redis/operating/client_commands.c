@@ -363,7 +363,8 @@ void run_client_kill(struct session *session, const struct text *arguments, size
 static bool unblock(struct session *session, uint64_t unblocker_id, bool wants_error)
 {
     struct exchange *exchange = session->blocking;
-    if (exchange == NULL || exchange->command == NULL || exchange->unblocker_id != 0)
+    if (exchange == NULL || exchange->state == EXCHANGE_ANSWERED || exchange->command == NULL ||
+        exchange->unblocker_id != 0)
         return false;
     bool is_wait = (exchange->command->flags & (CMD_WAITS | CMD_ADMIN)) == CMD_WAITS;
     if (!exchange->is_repeatable && !is_wait)

@@ -284,7 +284,6 @@ static void send_request(struct exchange *exchange, bool is_tried)
         store_request_join(&letter->request);
     if (session->tracker != NULL && !exchange->has_effect)
         track(&exchange->tracked, is_tried, sessions->status.feature_level, &letter->request);
-
     letter->view = sessions->status.view;
     letter->proposer = (struct proposer){.pile = sessions->pile,
                                          .number = exchange->flight,

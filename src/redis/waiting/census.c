@@ -177,7 +177,6 @@ void census_take_report(struct sessions *sessions, struct text subject)
     if (text_u64(subject, REGISTER_PROCESS) != sessions->process_id)
         return;
     if (census->first_serial != 0 && serial >= census->first_serial) {
-
         census->gap_ticket = 0;
         census->first_serial = serial < census->serial ? serial + 1 : 0;
     }

@@ -437,10 +437,17 @@ static void unsubscribe(struct session *session, enum subscription_kind kind, co
     }
 }
 
-/* Sends the confirmations behind an answer that CLIENT REPLY silences. In Redis they are pushes, and not replies. */
-static void push_confirmations(struct session *session)
+/* Lets the confirmations pass CLIENT REPLY, because in Redis they are pushes. The answer of a transaction stays silent,
+ * so they go behind it. */
+static void unsilence(struct session *session)
 {
     struct mailraft_buffer *copy = &session->sessions->audience->message;
+    if (session->current == NULL)
+        queue_current(session)->state = EXCHANGE_ANSWERED;
+    if (session->command->run == run_subscription) {
+        session->current->silent = false;
+        return;
+    }
     buffer_clear(copy);
     mailraft_buffer_put(copy, session_reply(session)->bytes, session_reply(session)->size);
     if (!queue_push(session, copy))
@@ -460,7 +467,7 @@ void run_subscription(struct session *session, const struct text *arguments, siz
         census_await(session);
     bool is_silent = session->current != NULL ? session->current->silent : session->reply_mode != REPLY_ON;
     if (is_silent && session_reply(session)->bytes[0] != '-')
-        push_confirmations(session);
+        unsilence(session);
 }
 
 bool subscriptions_name_only_sentinel(const struct text *words, size_t count)
@@ -660,7 +667,6 @@ uint64_t subscriptions_take_report(struct sessions *sessions, const struct repor
     if (report->kind == REPORT_SUBSCRIBED)
         disconnect_all(sessions, census_find_gap(sessions, report->subject), SKIPPED);
     if (report->kind == REPORT_MESSAGE)
-
         deliver(sessions, SUBSCRIPTION_CHANNEL, &delivery);
     else if (report->kind == REPORT_SHARD_MESSAGE)
         deliver(sessions, SUBSCRIPTION_SHARD, &delivery);

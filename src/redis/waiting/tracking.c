@@ -11,7 +11,6 @@
 #include "redis/waiting/census.h"
 #include "redis/commands/key_specs.h"
 #include "redis/commands/local_commands.h"
-
 #include "redis/queue/queue.h"
 #include "redis/waiting/invalidations.h"
 #include "store/call.h"
@@ -249,7 +248,8 @@ bool tracking_delay(struct session *session, const struct text *words, size_t co
     if (STAILQ_EMPTY(&session->queue.exchanges))
         return false;
     if ((count > 2 && text_is(words[0], "client") && text_is(words[1], "tracking")) ||
-        (session->tracker != NULL && (text_is(words[0], "hello") || text_is(words[0], "reset"))))
+        (session->tracker != NULL &&
+         (text_is(words[0], "hello") || text_is(words[0], "reset") || text_is(words[0], "quit"))))
         session->blocking = STAILQ_FIRST(&session->queue.exchanges);
     return session->blocking != NULL;
 }
@@ -370,7 +370,6 @@ static void add_pair(struct tracker *tracker, struct text name)
     struct tracking *tracking = tracker->session->sessions->tracking;
     size_t rank;
     tracker->has_keys = true;
-
     tree_seek(&tracking->keys, name.size, name, &rank);
     tracking->name_count += !has_name(&tracking->keys, rank, name);
     tree_put(&tracking->forest, &tracking->keys,

@@ -54,7 +54,6 @@ struct tracker {
     raft_index since_index; /* the entries up to this one are older than the tracker */
     bool has_keys;          /* it has had some in the table */
     LIST_ENTRY(tracker) in_all, in_waiting;
-
     bool is_waiting;       /* invalidations or an answer wait, so it is in the list of such trackers */
     struct tree due;       /* the invalidations that wait */
     bool is_in_doubt;      /* its whole cache is to be invalidated ... */

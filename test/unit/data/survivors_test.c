@@ -119,3 +119,15 @@ Test(survivors, only_the_first_randomkey_passes_the_keys_that_are_gone)
     bare_ask("rename stays other");
     assert_answer("randomkey", "$5 other");
 }
+
+Test(survivors, only_the_first_randomkey_passes_the_hashes_whose_fields_are_all_gone)
+{
+    bare_untidy = true;
+    ask_for_each("hsetex gone", GONE, " px 1 fields 1 f v");
+    bare.time_us += 1000;
+    assert_answer("randomkey", "$-1");
+    assert_answer("randomkey", "$-1");
+    cr_assert_leq(bare_visited, CHEAP);
+    bare_ask("set stays v");
+    assert_answer("randomkey", "$5 stays");
+}

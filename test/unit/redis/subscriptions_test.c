@@ -177,7 +177,7 @@ Test(subscriptions, subscribers_are_answered_as_in_redis)
                                  "PUBLISH d x\r\nSPUBLISH c x\r\nUNSUBSCRIBE\r\nPUBSUB NUMSUB a\r\n");
     assert_same_as_redis(&redis, "HELLO 3\r\nCLIENT REPLY OFF\r\nSUBSCRIBE a b\r\nPING\r\nSUBSCRIBE\r\nPUNSUBSCRIBE\r\n"
                                  "MULTI\r\nPSUBSCRIBE c\r\nEXEC\r\nCLIENT REPLY ON\r\nCLIENT REPLY SKIP\r\n"
-                                 "UNSUBSCRIBE a\r\nPING\r\n");
+                                 "UNSUBSCRIBE a\r\nPING\r\nCLIENT REPLY OFF\r\nRESET\r\n");
     real_redis_stop(&redis);
 }
 

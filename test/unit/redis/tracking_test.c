@@ -194,6 +194,19 @@ Test(tracking, a_node_that_lags_holds_one_answer_and_invalidates_all_keys_at_eac
     cr_assert_str_eq(client_hears(client), "+OK\r\n");
 }
 
+Test(tracking, a_blocking_command_whose_answer_waits_for_news_cannot_be_unblocked)
+{
+    struct client *client = tracker(""), *other = client_open();
+    client_says(other, "SET a 1\r\n");
+    desk_applies(0, "+OK\r\n");
+    client_hears(other);
+    client_says(client, "WAIT 0 0\r\nHELLO 3\r\n");
+    desk_reply(1, OUTCOME_COUNTED, 2, "");
+    cr_assert_not_null(client_session(client)->blocking);
+    client_says(other, "CLIENT UNBLOCK 1\r\n");
+    cr_assert_str_eq(client_hears(other), ":0\r\n");
+}
+
 Test(tracking, an_answer_that_waits_for_news_is_not_lost_when_the_node_stops)
 {
     struct client *client = tracker("");
