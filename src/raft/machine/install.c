@@ -22,13 +22,15 @@ static void read_part(struct server *server, int position)
     struct install *install = &server->peers[position].install;
     install->read_number = ++server->read_number;
     install->sent_us = server->now_us;
+    install->connection = server->peers[position].reached[CHANNEL_CLIENTS];
     keeper_read_part(server->keeper, install->read_number, position, &install->part);
 }
 
 /* Returns whether the last part, or the answer to it, has been on its way for so long that it must be lost. On a slow
  * link, a part waits in the sockets' buffers, and a copy of it would only take the link's time. So the wait grows with
  * the time of the part before, or the size of the first one, and with each attempt. Attempts that met a silent follower
- * stop counting when it answers again, because they say nothing about the link's speed. */
+ * or went over an earlier connection do not count, because they say nothing about the link's speed. If the connection
+ * has ended, there is no wait at all. */
 static bool is_lost(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
@@ -40,6 +42,8 @@ static bool is_lost(const struct server *server, int position)
     int64_t patience_us = server->settings.election_timeout_max_us + 4 * peer->round_trip_us + slowness_us;
     if (install->complete)
         patience_us = READ_US;
+    else if (install->connection != peer->reached[CHANNEL_CLIENTS])
+        return install->read_number == 0;
     return install->read_number == 0 && server->now_us - install->sent_us > patience_us &&
            mailbox_waiting_bytes(server->mailbox, peer->id, CHANNEL_CLIENTS) == 0;
 }
@@ -75,7 +79,7 @@ static void send(struct server *server, int position, const char *cause)
 {
     struct peer *peer = &server->peers[position];
     struct install *install = &peer->install;
-    if (!server_is_answered(server, position))
+    if (!server_is_answered(server, position) || install->connection != peer->reached[CHANNEL_CLIENTS])
         install->silent_us = server->now_us;
     if (server->digests.parted || peer->reached[CHANNEL_CLIENTS] == 0 ||
         (install->sending && !is_lost(server, position)))
@@ -166,7 +170,7 @@ static void go_on(struct server *server, int position)
         return; /* the part before was sent twice, and this one is on its way */
     install->sent_us = server->now_us;
     if (answer->part_offset > install->part.offset) {
-        install->part_us = server->now_us - install->moved_us;
+        install->part_us = server->now_us - MAX(install->moved_us, install->silent_us);
         install->moved_us = server->now_us;
     }
     install->complete = answer->part_offset == install->part.file_bytes;

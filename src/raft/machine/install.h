@@ -30,9 +30,10 @@ struct install {
                            * known yet */
     uint64_t read_number; /* request to the keeper for this part; 0: none */
     int64_t sent_us;      /* when a part was last sent or asked for */
+    uint64_t connection;  /* over which it was sent then */
     int64_t moved_us;     /* when the follower last confirmed a further part or entry, or the transfer began */
     int64_t part_us;      /* how long it took for the last part that it confirmed; 0: there was none */
-    int64_t silent_us;    /* when the follower was last found to answer no heartbeats */
+    int64_t silent_us;    /* when the follower last answered no heartbeats, or the connection was new */
     bool complete;        /* the follower has all parts, and reads the whole file */
     /* If the follower's data is wrong, or the file was damaged, the newest snapshot will not do. It needs one ... */
     raft_index needed_index; /* ... that holds this entry ... (0: any will do) */
