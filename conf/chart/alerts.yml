@@ -45,6 +45,13 @@ groups:
             The {{ $labels.channel }} link of {{ $labels.instance }} {{ $labels.direction }} node {{ $labels.peer }}
             is stuck. Check the MTU and the firewalls between them.
 
+      - alert: MailraftLinkLossy
+        expr: mailraft_link_lossy == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link of {{ $labels.instance }} to node {{ $labels.peer }} loses packets. Check the cables."
+
       # A node that comes back within seconds is never down for long enough to raise another alert.
       - alert: MailraftRestartsOften
         expr: changes(process_start_time_seconds[30m]) > 3 and max_over_time(mailraft_has_leader[30m])

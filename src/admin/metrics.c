@@ -176,6 +176,10 @@ static void put_links(struct mailraft_buffer *out, const struct status *status)
         put_stuck(out, each->id, "to", each->stuck_to);
         put_stuck(out, each->id, "from", each->stuck_from);
     }
+    put_head(out, "mailraft_link_lossy", "1 if the link to the peer loses packets. Other links are not listed.");
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++)
+        if (each->is_lossy)
+            buffer_print(out, "mailraft_link_lossy{peer=\"%" PRId32 "\"} 1\n", each->id);
 }
 
 static void put_disk(struct mailraft_buffer *out, const struct facts *facts)

@@ -29,7 +29,8 @@ static const char *const REASONS[RESIGNATION_LAST + 1] = {
     [RESIGNATION_PAUSED] = "its process was paused by a signal",
     [RESIGNATION_STARVED] = "its processor was overloaded: it was ready to send heartbeats, but had to wait",
     [RESIGNATION_STALLED] = "it stood still and sent no heartbeats, for an unknown reason",
-    [RESIGNATION_LINKS] = "too many of its links were stuck: heartbeats passed, but entries or requests did not",
+    [RESIGNATION_LINKS] =
+        "too many of its links were stuck or lossy: heartbeats passed, but entries or requests did not",
 };
 
 /* The diary was written between our question and its arrival. We trust the sender's wall clock only if it names a time

@@ -45,6 +45,7 @@ struct member_status {
     int64_t silent_us;       /* ... and this long ago */
 
     channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/repair/links.h) */
+    bool is_lossy;                    /* the link from this node to the member (raft/repair/loss.h) */
 };
 
 /* Facts about a server for health checks and metrics. */

@@ -40,6 +40,7 @@ static struct mailbox *mailbox_new(const struct mailbox_settings *settings, stru
     shared->pile = pile;
     shared->log = log;
     shared->entry_bytes_max = settings->entry_bytes_max;
+    shared->queue_us = settings->queue_us;
     complaints_init(&shared->complaints, log);
     mailbox->members = settings->members;
     for (int i = 0; settings->reach != NULL && i < settings->members.count; i++)
@@ -166,6 +167,12 @@ size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel c
 {
     const struct call *call = find_call(mailbox, to);
     return call != NULL ? outbox_waiting_bytes(writers_outbox(call->writers, channel)) : 0;
+}
+
+struct outflow mailbox_outflow(struct mailbox *mailbox, raft_id to, enum channel channel)
+{
+    const struct call *call = find_call(mailbox, to);
+    return call != NULL ? outbox_outflow(writers_outbox(call->writers, channel)) : (struct outflow){.acked_bytes = 0};
 }
 
 struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel channel)

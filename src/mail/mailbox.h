@@ -3,7 +3,8 @@
  *
  * Channels:    each pair of members has three connections in each direction. The urgent channel carries elections,
  *              heartbeats and answers. The bulk channel carries log entries. The clients channel carries the requests
- *              of clients, and the replies. So no load delays a heartbeat, and no request or reply delays an entry.
+ *              of clients, and the replies. So no request or reply delays an entry. Nor does a load delay a heartbeat,
+ *              because the other two channels do not fill the buffers of the network (pacer.h).
  * Peers:       any node of the same cluster may connect to this one, because it may be a member that this node does
  *              not know yet. This node connects to the members in the settings, and to those that the server calls.
  * Threads:     a listener, a reader for each connection that a peer opens to this node, and a writer for each peer and
@@ -29,6 +30,7 @@
 #include "base/cargo/member.h"
 #include "base/pile.h"
 #include "base/secret.h"
+#include "net/outflow.h"
 #include "net/tls.h"
 
 #define MAILBOX_BULK_BYTES      (2 * 1024 * 1024)
@@ -64,6 +66,7 @@ struct mailbox_settings {
     uint64_t memory_bytes_max;                 /* as in struct hello */
     uint32_t lease_us;                         /* as in struct hello */
     size_t entry_bytes_max;                    /* a received entry may not be larger */
+    int64_t queue_us;                          /* how long entries and requests may wait in the network (pacer.h) */
     const struct address *reach;               /* these three: as in struct node_settings (raft/settings.h) */
     struct tls_port port;
     struct secret *secret;
@@ -107,6 +110,7 @@ void mailbox_forward(struct mailbox *mailbox, raft_id to, const struct message *
 /* Returns how many bytes wait for a connection or for room in the socket. */
 size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel channel);
 
+struct outflow mailbox_outflow(struct mailbox *mailbox, raft_id to, enum channel channel);
 struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel channel);
 
 /* Ends this node's connection to a peer over one channel, if there is one. The next one is opened as usual. */

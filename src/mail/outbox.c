@@ -3,8 +3,12 @@
 #include <assert.h>
 
 #include "base/buffer.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "mail/pacer.h"
+
+#define TLS_RECORD_BYTES (16 * 1024)
 
 TAILQ_HEAD(frame_list, frame);
 
@@ -20,6 +24,8 @@ struct outbox {
     struct stream *stream; /* NULL: no connection */
     bool flushed;          /* outbox_flush() was called for this stream: from then on outbox_send() may use it */
     struct mailraft_error failure; /* why the stream is broken; its class is NULL while the stream works */
+    struct pacer pacer;
+    bool has_tls_rest; /* the last write was short, so the next must offer at least the record that was begun */
 };
 
 struct outbox *outbox_new(size_t bytes_max, struct mailraft_error *err)
@@ -77,15 +83,36 @@ static bool is_over_limit(const struct outbox *outbox)
            (outbox->stream == NULL && outbox->droppable_count > OUTBOX_UNCONNECTED_MAX);
 }
 
-/* Sends what the socket takes of the oldest frame. Returns false if that is not all of it. The kernel takes long to
- * copy a large request or reply, so the mutex is free meanwhile. This is safe: only the writer sends such a frame,
+/* Shortens the parts to what the pacer grants, and returns that. */
+static size_t grant(struct outbox *outbox, struct iovec *parts, size_t *count, size_t wanted, int64_t now_us)
+{
+    if (pacer_wants_look(&outbox->pacer, wanted, now_us))
+        pacer_look(&outbox->pacer, outflow_measure(stream_fd(outbox->stream)), now_us);
+    size_t granted = pacer_grant(&outbox->pacer, wanted, now_us);
+    if (granted > 0 && granted < TLS_RECORD_BYTES && outbox->has_tls_rest)
+        granted = wanted < TLS_RECORD_BYTES ? wanted : TLS_RECORD_BYTES;
+    if (granted == wanted)
+        return wanted;
+    *count = 0;
+    for (size_t left = granted; left > 0; left -= parts[(*count)++].iov_len)
+        if (parts[*count].iov_len > left)
+            parts[*count].iov_len = left;
+    return granted;
+}
+
+/* Sends a part of the oldest frame. Returns false if the socket or the pacer takes no more now. The kernel takes long
+ * to copy a large request or reply, so the mutex is free meanwhile. This is safe: only the writer sends such a frame,
  * nobody else sends while frames wait, and the frame is not droppable. */
 static bool send_oldest(struct outbox *outbox, struct frame *frame)
 {
     struct iovec parts[FRAME_PARTS_MAX];
     struct mailraft_error failure;
     size_t count, written, rest = frame_rest(frame, parts, &count);
+    int64_t now_us = outbox->pacer.queue_us != 0 ? clock_now_us() : 0;
+    size_t granted = grant(outbox, parts, &count, rest, now_us);
     bool is_large = frame->large.size > 0;
+    if (granted == 0)
+        return false;
     if (is_large)
         mutex_unlock(&outbox->mutex);
     bool good = stream_write_parts(outbox->stream, parts, count, &written, &failure);
@@ -95,9 +122,11 @@ static bool send_oldest(struct outbox *outbox, struct frame *frame)
         mutex_lock(&outbox->mutex);
     frame->sent += written;
     frame->encrypted = stream_tls(outbox->stream) != NULL;
+    outbox->has_tls_rest = frame->encrypted && written < granted;
+    pacer_sent(&outbox->pacer, written, now_us);
     if (!good)
         outbox->failure = failure;
-    return written == rest;
+    return written == granted;
 }
 
 /* Sends what the socket takes without waiting. */
@@ -136,6 +165,19 @@ void outbox_free(struct outbox *outbox)
     mutex_fini(&outbox->mutex);
     bell_fini(&outbox->bell);
     memory_free(outbox);
+}
+
+void outbox_pace(struct outbox *outbox, int64_t queue_us)
+{
+    outbox->pacer.queue_us = queue_us;
+}
+
+struct outflow outbox_outflow(struct outbox *outbox)
+{
+    mutex_lock(&outbox->mutex);
+    struct outflow outflow = outbox->stream != NULL ? outflow_measure(stream_fd(outbox->stream)) : (struct outflow){0};
+    mutex_unlock(&outbox->mutex);
+    return outflow;
 }
 
 void outbox_send(struct outbox *outbox, struct frame *frame)
@@ -185,7 +227,8 @@ void outbox_open(struct outbox *outbox, struct stream *stream)
     mutex_lock(&outbox->mutex);
     assert(outbox->stream == NULL);
     outbox->stream = stream;
-    outbox->flushed = false;
+    outbox->flushed = outbox->has_tls_rest = false;
+    pacer_begin(&outbox->pacer, outbox->pacer.queue_us);
     outbox->failure.class = NULL;
     mutex_unlock(&outbox->mutex);
 }
@@ -201,6 +244,15 @@ bool outbox_flush(struct outbox *outbox, bool *waiting, struct mailraft_error *e
         *err = outbox->failure;
     mutex_unlock(&outbox->mutex);
     return good;
+}
+
+int64_t outbox_retry_us(struct outbox *outbox)
+{
+    mutex_lock(&outbox->mutex);
+    int64_t retry_us =
+        outbox->pacer.holds && !TAILQ_EMPTY(&outbox->frames) ? pacer_retry_us(&outbox->pacer) : CLOCK_NEVER;
+    mutex_unlock(&outbox->mutex);
+    return retry_us;
 }
 
 bool outbox_check_silent(struct outbox *outbox, struct mailraft_error *err)

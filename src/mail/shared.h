@@ -21,6 +21,7 @@ struct mailbox_shared {
     struct pile *pile;            /* where readers and writers put letters for the server; borrowed from the node */
     struct log *log;              /* borrowed from the node */
     size_t entry_bytes_max;       /* a received entry may not be larger */
+    int64_t queue_us;             /* as in struct pacer */
     bool local;                   /* only this machine can connect to us */
     struct complaints complaints; /* limits the log lines about what others do wrong */
     struct bell stop;             /* rung once, by mailbox_stop(): it ends the listener */

@@ -32,6 +32,7 @@ struct writer {
     uint64_t connection;            /* the number of the last attempt */
     int64_t backoff_us;             /* the longest pause before the next attempt */
     int64_t flowing_us;             /* since when frames wait for the socket, or when the last LETTER_FLOWING was put */
+    uint64_t acked_bytes;           /* of the connection, when the writer last checked whether frames move */
     bool warned;                    /* that the peer cannot reach us */
     struct reason logged[HINTS_MAX];
 };
@@ -166,12 +167,16 @@ static struct stream *open_connection(struct writer *writer, struct hello *their
 
 /* ---- Sending ---- */
 
-/* Tells the server that requests or replies wait for the socket, but move. */
+/* Tells the server if requests or replies wait for the socket, but move. */
 static void tell_flowing(struct writer *writer)
 {
     int64_t now_us = clock_now_us();
     if (writer->channel != CHANNEL_CLIENTS || now_us - writer->flowing_us < FLOWING_EVERY_US)
         return;
+    uint64_t acked_bytes = outbox_outflow(writer->outbox).acked_bytes;
+    if (acked_bytes != 0 && acked_bytes == writer->acked_bytes)
+        return;
+    writer->acked_bytes = acked_bytes;
     writer->flowing_us = now_us;
     put_letter(writer, LETTER_FLOWING, NULL);
 }
@@ -182,15 +187,16 @@ static void tell_flowing(struct writer *writer)
 static bool wait_and_send(struct writer *writer, struct stream *stream, bool *waiting, struct mailraft_error *err)
 {
     const struct bell *bell = outbox_bell(writer->outbox);
+    int64_t retry_us = *waiting ? outbox_retry_us(writer->outbox) : CLOCK_NEVER;
     struct pollfd fds[] = {
-        {.fd = stream_fd(stream), .events = *waiting ? POLLIN | POLLOUT : POLLIN},
+        {.fd = stream_fd(stream), .events = *waiting && retry_us == CLOCK_NEVER ? POLLIN | POLLOUT : POLLIN},
         {.fd = bell->fd, .events = POLLIN},
         {.fd = writer->peer->stop.fd, .events = POLLIN},
     };
-    poll_until(fds, 3, CLOCK_NEVER);
+    poll_until(fds, 3, retry_us);
     if (!*waiting)
         writer->flowing_us = clock_now_us();
-    else if ((fds[0].revents & POLLOUT) != 0)
+    else if ((fds[0].revents & POLLOUT) != 0 || retry_us != CLOCK_NEVER)
         tell_flowing(writer);
     if (fds[1].revents != 0)
         bell_silence(bell); /* before the flush, so that a frame that comes after it rings again */
@@ -280,6 +286,8 @@ static bool start_next(struct writers *writers, struct mailbox_shared *shared, u
         .connection = connection,
         .backoff_us = WRITER_BACKOFF_MIN_US,
     };
+    if (writer->outbox != NULL && channel != CHANNEL_URGENT)
+        outbox_pace(writer->outbox, shared->queue_us);
     char name[16];
     snprintf(name, sizeof name, "to %" PRId32, writers->id);
     return writer->outbox != NULL && thread_start(&writer->thread, name, writer_main, writer, err);

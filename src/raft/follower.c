@@ -80,6 +80,8 @@ static bool may_stand(struct server *server)
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
     else if (must_stand_back(server))
         log_info(server->log, "Not standing cause=\"our data is wrong\"");
+    else if (links_forbid_standing(server) && loss_denies_majority(server))
+        log_info(server->log, "Not standing cause=\"our links lose packets\"");
     else if (links_forbid_standing(server))
         log_info(server->log, "Not standing cause=\"too many of our links are stuck\"");
     else

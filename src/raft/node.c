@@ -178,6 +178,10 @@ static struct cluster_uuid certain_uuid(const struct storage_opened *opened)
     return uuid;
 }
 
+/* Entries may wait in the network for this share of an election timeout. Several connections may share one queue. */
+#define QUEUE_SHARE  6
+#define QUEUE_US_MAX 25000
+
 /* Opens the mailbox. Returns false if this failed, or if a stop request came first. Then err has no class. */
 static bool open_mailbox(struct node *node, const struct storage_opened *opened, struct mailraft_error *err)
 {
@@ -196,6 +200,7 @@ static bool open_mailbox(struct node *node, const struct storage_opened *opened,
     settings->memory_bytes_max = node->settings.memory_bytes_max;
     settings->format_allowed = node->settings.format_allowed;
     settings->lease_us = node->settings.lease_us;
+    settings->queue_us = clock_earlier(node->settings.election_timeout_min_us / QUEUE_SHARE, QUEUE_US_MAX);
     /* Entries of other members may be larger than ours, because they may have, or have had, another limit. */
     settings->entry_bytes_max = MAILBOX_ENTRY_BYTES_MAX;
     settings->interrupted = end_waits;

@@ -7,6 +7,7 @@
 #include "raft/report/fitness.h"
 #include "raft/machine/install.h"
 #include "raft/repair/links.h"
+#include "raft/repair/loss.h"
 #include "raft/progress.h"
 
 struct server;
@@ -33,6 +34,7 @@ struct peer {
     int64_t closed_us;                  /* when its urgent connection last closed right after a message; 0: never */
 
     struct links links; /* whether work gets through these connections */
+    struct link_loss loss;
 
     int64_t namesake_until_us; /* until then, a node with its id is known to be in another cluster (namesakes.h) */
 

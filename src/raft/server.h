@@ -250,6 +250,7 @@ struct server {
     struct scrub scrub;
     struct digests digests;
     struct probing probing; /* links.h */
+    struct link_survey link_survey;
 
     /* ---- report/: what operators are told ---- */
 

@@ -2,9 +2,7 @@
 
 #include "raft/server.h"
 
-/* A successor must be connected, count, have no stuck link with us, and have answered within the minimum election
- * timeout. */
-static bool may_take_over(const struct server *server, int position)
+bool transfer_may_take_over(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     return position != server->self && peer->connected[CHANNEL_URGENT] && quorum_counts(server, position) &&
@@ -41,8 +39,7 @@ static const struct peer *find_best(const struct server *server, bool (*passes)(
     return best;
 }
 
-/* The caller must step down, or be stopping, because the successor is elected in spite of our lease (lease.h). */
-static void tell_to_stand(struct server *server, raft_id id)
+void transfer_tell_to_stand(struct server *server, raft_id id)
 {
     log_info(server->log, "Handing over to %d", id);
     struct message request = {.type_of_message = TIMEOUT_NOW, .curr_term = server->current_term};
@@ -89,7 +86,7 @@ static void go_on_as_planned(struct server *server)
     const struct peer *next = &server->peers[server_find(server, server->handover.successor_id)];
     if (next->progress.match_index < last || server->commit_index < last || !next->connected[CHANNEL_URGENT])
         return;
-    tell_to_stand(server, next->id);
+    transfer_tell_to_stand(server, next->id);
     server_transition(server, FOLLOWER, "planned hand-over to %d", next->id);
 }
 
@@ -97,9 +94,9 @@ bool transfer_check(struct server *server)
 {
     if (server->handover.successor_id == 0 || server->stop_phase != RUNNING || server->now_us < server->handover.due_us)
         return true;
-    const struct peer *other = find_best(server, may_take_over);
+    const struct peer *other = find_best(server, transfer_may_take_over);
     if (other != NULL && other->progress.match_index == raft_log_last_index(&server->raft_log))
-        tell_to_stand(server, other->id);
+        transfer_tell_to_stand(server, other->id);
     server_transition(server, FOLLOWER, "%d was not ready to take over in time", server->handover.successor_id);
     return false;
 }
@@ -116,12 +113,12 @@ static void go_on_if_forced(struct server *server)
 {
     bool yields = server->digests.parted || server->room.own != MAILRAFT_ROOM_ENOUGH;
     bool wanted = server->stop_phase == HANDING_OVER || (yields && server->stop_phase == RUNNING);
-    const struct peer *next = wanted ? find_best(server, may_take_over) : NULL;
+    const struct peer *next = wanted ? find_best(server, transfer_may_take_over) : NULL;
     if (next == NULL || next->progress.match_index < raft_log_last_index(&server->raft_log))
         return;
     if (server->stop_phase == RUNNING && !server->digests.parted && !has_more_room(server, next))
         return;
-    tell_to_stand(server, next->id);
+    transfer_tell_to_stand(server, next->id);
     if (server->digests.parted)
         server_transition(server, FOLLOWER, "our data is wrong");
     else if (server->stop_phase == RUNNING)
@@ -132,7 +129,7 @@ static void go_on_if_forced(struct server *server)
 
 bool transfer_begin(struct server *server)
 {
-    if (find_best(server, may_take_over) == NULL)
+    if (find_best(server, transfer_may_take_over) == NULL)
         return false;
     server->stop_phase = HANDING_OVER;
     go_on_if_forced(server);

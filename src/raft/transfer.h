@@ -1,7 +1,8 @@
 /* transfer.h - a leader hands leadership over, so that clients need not wait for an election timeout (dissertation,
  * section 3.10). It brings a follower's log up to date, and tells that follower to stand at once.
  *
- * Forced:    the leader stops, its data is wrong, or its disk has less room than a follower's.
+ * Forced:    the leader stops, its data is wrong, its disk has less room than a follower's, or its links lose
+ *            packets (repair/loss.h).
  * Planned:   an operator wants another leader, or the leader is to be removed, or several of its links are stuck. The
  *            leader takes no more requests, and first commits those that it has taken. So no client gets an error. The
  *            leader steps down even if the successor fails, because a member that it has refused sends no more
@@ -18,6 +19,13 @@ struct handover {
     raft_id successor_id; /* 0: none is planned */
     int64_t due_us;       /* when we stop waiting for it */
 };
+
+/* Returns whether a follower is connected, counts, has no stuck link with us, and has answered within the minimum
+ * election timeout. Its log may be behind. */
+bool transfer_may_take_over(const struct server *server, int position);
+
+/* The caller must step down, or be stopping, because the successor is elected in spite of our lease (lease.h). */
+void transfer_tell_to_stand(struct server *server, raft_id id);
 
 /* Starts HANDING_OVER. Returns false if no follower could take over now. */
 bool transfer_begin(struct server *server);

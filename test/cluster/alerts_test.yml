@@ -81,7 +81,14 @@ tests:
       - {series: 'mailraft_link_stuck{job="mailraft",instance="a",peer="3",channel="bulk",direction="to"}', values: 1x2}
       - series: 'mailraft_link_stuck{job="mailraft",instance="good",peer="1",channel="clients",direction="from"}'
         values: 1 stale
+      - {series: 'mailraft_link_lossy{job="mailraft",instance="a",peer="2"}', values: 1x2}
     alert_rule_test:
+      - alertname: MailraftLinkLossy
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, peer: "2", severity: warning}
+            exp_annotations:
+              summary: "The link of a to node 2 loses packets. Check the cables."
       - alertname: MailraftLinkStuck
         eval_time: 2m
         exp_alerts:

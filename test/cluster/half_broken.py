@@ -1,9 +1,10 @@
-"""half_broken.py plain|tls [MIN_MS MAX_MS] - drops the large packets of real nodes, each in a network namespace of its own.
+"""half_broken.py plain|tls|lossy|slow [MIN_MS MAX_MS] - spoils the links of real nodes, each in a network namespace.
 
-With TLS between the nodes, it takes only the first step. The numbers are the election timeouts. The script must run as
+STEPS says what each mode does. The numbers are the election timeouts. The script must run as
 the first process of new namespaces for users, networks and processes, so that nothing outlives it. MAILRAFTD names the
 program. The script prints how long the other nodes took to write again.
 """
+import itertools
 import json
 import os
 import re
@@ -44,12 +45,14 @@ class Node:
         self.holder, self.inside = holder, ("nsenter", f"--net=/proc/{holder.pid}/ns/net")
         run("ip", "link", "add", f"port{id}", "type", "veth", "peer", "name", "eth0", "netns", holder.pid)
         run("ip", "link", "set", f"port{id}", "master", "bridge0", "up")
-        run(*self.inside, "sh", "-ec", f"ip addr add {host(id)}/24 dev eth0; ip link set eth0 gso_max_segs 1 up")
+        run(*self.inside, "sh", "-ec", f"ip addr add {host(id)}/24 dev eth0; ip link set eth0 gso_max_segs 1 up;"
+            "ip route replace 10.77.0.0/24 dev eth0 congctl cubic;"  # the usual default, which fills buffers
+            "echo 0 > /proc/sys/net/ipv4/tcp_slow_start_after_idle")
         spawn(*self.inside, os.environ["MAILRAFTD"], f"{folder}/config.json", "--id", str(id), log=self.log_path)
 
-    def drop_large_packets(self, sender):
+    def drop_large_packets(self, sender, share=1):
         run(*self.inside, "iptables", "-A", "INPUT", "-s", host(sender.id), "-m", "length", "--length", "1200:65535",
-            "-j", "DROP")
+            "-m", "statistic", "--mode", "random", "--probability", share, "-j", "DROP")
 
     def log(self):
         with open(self.log_path) as log:
@@ -171,24 +174,85 @@ def break_one_link(nodes):
     assert leader.page("leader") == "ok\n"
 
 
+def count(nodes, event):
+    return sum(node.log().count(event) for node in nodes)
+
+
+def upload(node, size):
+    """Begins to store a large value, and returns the connection."""
+    connection = redis.Connection(host(node.id), socket_timeout=PATIENCE_S)
+    connection.send_command("SET", "huge", os.urandom(size))
+    return connection
+
+
+def give_the_leader_a_bad_cable(nodes):
+    old, one, other = heal(nodes)
+    for node in one, other:
+        node.drop_large_packets(old, share=0.2)
+    uploader = upload(one, 8_000_000)
+    wait_for("another leader", lambda: one.page("leader") == "ok\n" or other.page("leader") == "ok\n")
+    assert uploader.read_response() == b"OK"
+    await_writes("in part", [one, other])
+    assert re.search(rf"A link (loses packets|is stuck).* from={old.id} to={one.id}", old.log())
+    assert "because too many of its links were stuck or lossy" in one.lines("RAFT", "WHY")
+    heal(nodes)
+    wait_for("the repair", lambda: "mailraft_link_lossy{" not in old.page("metrics"))
+
+
+def give_all_a_bad_cable(nodes):
+    """With fewer losses than above, so that no link is still for long enough to be stuck."""
+    leader, *others = heal(nodes)
+    elections = count(nodes, "Leader!")
+    for node, sender in itertools.permutations(nodes, 2):
+        node.drop_large_packets(sender, share=0.12)
+    uploader = upload(leader, 2_000_000)
+    wait_for("the lossy links", lambda: leader.lines("RAFT", "MEMBERS").count("lossy_to=bulk") == len(others))
+    assert f'mailraft_link_lossy{{peer="{others[0].id}"}} 1' in leader.page("metrics")
+    uploader.can_read(timeout=6)
+    assert count(nodes, "Leader!") == elections
+
+
+def fill_the_buffers(nodes):
+    """Each value could fill the buffer before a follower, and would then delay heartbeats by more than a timeout."""
+    leader = heal(nodes)[0]
+    for _ in range(5):  # so TCP has learned to send much at once
+        assert leader.ask("SET", "huge", os.urandom(1 << 20))
+    leader, *others = heal(nodes)
+    elections = count(nodes, "Leader!")
+    for node in others:
+        run("tc", "qdisc", "add", "dev", f"port{node.id}", "root", "tbf", "rate", "2mbit", "burst", "32kb",
+            "limit", "2mb")
+    for node in leader, others[0]:
+        assert node.ask("SET", "huge", os.urandom(1 << 20)) and len(node.ask("GET", "huge")) == 1 << 20
+    assert count(nodes, "Leader!") == elections
+    assert count(nodes, "A link ") == 0
+
+
 def slow_down_the_leader(nodes):
     """The value needs about twice as long as a link may be still."""
     leader = heal(nodes)[0]
-    before = [node.log().count("A link is stuck") for node in nodes]
+    before = [count(nodes, event) for event in ("A link is stuck", "A link loses", "Leader!")]
     run(*leader.inside, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "2mbit", "burst", "16kb", "latency",
         "100ms")
     leader.ask("SET", "huge", os.urandom(700_000))
     wait_for("the slow followers", lambda: leader.lines("RAFT", "MEMBERS").count("state=ok lag=0") == len(nodes))
     assert leader.ask("STRLEN", "huge") == 700_000
-    assert [node.log().count("A link is stuck") for node in nodes] == before
+    assert [count(nodes, event) for event in ("A link is stuck", "A link loses", "Leader!")] == before
+
+
+STEPS = {
+    "plain": [break_the_leader, break_the_way_to_the_leader, break_a_follower, break_one_link, slow_down_the_leader],
+    "tls": [break_the_leader, slow_down_the_leader],
+    "lossy": [give_the_leader_a_bad_cable, give_all_a_bad_cable],
+    "slow": [fill_the_buffers],
+}
 
 
 def main():
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         nodes = start(folder)
         try:
-            steps = break_the_leader, break_the_way_to_the_leader, break_a_follower, break_one_link, slow_down_the_leader
-            for step in steps[:1] if HAS_TLS else steps:
+            for step in STEPS[sys.argv[1]]:
                 step(nodes)
         except AssertionError:
             for node in nodes:

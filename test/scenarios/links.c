@@ -78,6 +78,27 @@ static void assert_nothing_was_stuck(const struct scene *scene)
     cr_assert_eq(sim_server(scene->sim, scene->leader)->current_term, scene->term);
 }
 
+/* Begins to write so many bytes in one pipeline. */
+static struct caller *upload(struct sim *sim, raft_id id, int bytes)
+{
+    struct caller *caller = caller_open(sim, id);
+    for (int i = 0; i < bytes / LARGE_BYTES; i++)
+        caller_say(caller, "SET huge %0*d", LARGE_BYTES, 0);
+    return caller;
+}
+
+static void add_hops_from(struct sim *sim, raft_id from, int64_t bytes_per_second, int lost_percent)
+{
+    for (raft_id to = 1; to <= 3; to++)
+        if (to != from)
+            sim_add_hop(sim, from, to, bytes_per_second, lost_percent);
+}
+
+static raft_term newest_term(const struct scene *scene)
+{
+    return scene->sim->led_term;
+}
+
 /* ---- One node ---- */
 
 /* The fault begins without any large message on its way. The first one comes from a client of a healthy node. */
@@ -284,6 +305,57 @@ Test(links, terms_do_not_race_if_all_links_are_stuck_and_the_cluster_recovers_wi
     }
 }
 
+/* ---- Links that lose packets ---- */
+
+#define LOSSY_SPEED 30000 /* bytes a second that TCP still gets through */
+
+Test(links, a_leader_whose_links_lose_packets_hands_over_and_names_them)
+{
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        struct scene scene = open_scene(seed);
+        struct sim *sim = scene.sim;
+        char text[100];
+        add_hops_from(sim, scene.leader, LOSSY_SPEED, 20);
+        for (raft_id id = 1; id <= 3 && seed % 2 == 1; id++) /* the cable is bad in both directions */
+            if (id != scene.leader)
+                sim_add_hop(sim, id, scene.leader, LOSSY_SPEED, 20);
+        struct caller *caller = upload(sim, scene.leader, 1000000);
+        sim_run_us(sim, RECOVERY_US);
+        cr_assert_eq(newest_term(&scene), scene.term + 1, "a leader with lossy links stays");
+        cr_assert(writes(sim, scene.third));
+        snprintf(text, sizeof text, "A link loses packets: check the cables and the ports from=%d to=%d percent=16",
+                 scene.leader, scene.third);
+        cr_assert(sim_log_has(sim, scene.leader, text));
+        snprintf(text, sizeof text, "finds that the link from node %d to node %d loses packets", scene.leader,
+                 scene.third);
+        assert_says(sim, scene.follower, "RAFT WHY", text);
+        sim_run_us(sim, 4 * RECOVERY_US);
+        cr_assert_eq(newest_term(&scene), scene.term + 1);
+
+        add_hops_from(sim, scene.leader, 0, 0);
+        sim_run_us(sim, 2 * RECOVERY_US);
+        cr_assert(has_logged(sim, scene.leader, "A link works again", scene.leader, scene.third, CHANNEL_BULK));
+        caller_close(caller);
+        sim_free(sim);
+    }
+}
+
+Test(links, a_leader_stays_if_all_links_lose_packets_or_only_one)
+{
+    for (uint64_t seed = 0; seed < 2; seed++) {
+        struct scene scene = open_scene(seed);
+        for (raft_id id = 1; id <= 3 && seed == 0; id++)
+            add_hops_from(scene.sim, id, LOSSY_SPEED, 20);
+        sim_add_hop(scene.sim, scene.leader, scene.third, LOSSY_SPEED, 20);
+        struct caller *caller = upload(scene.sim, scene.leader, 1000000);
+        sim_run_us(scene.sim, 4 * RECOVERY_US);
+        cr_assert_eq(newest_term(&scene), scene.term, "the lead goes round");
+        assert_says(scene.sim, scene.leader, "RAFT MEMBERS", " lossy_to=bulk");
+        caller_close(caller);
+        sim_free(scene.sim);
+    }
+}
+
 /* ---- No fault of a link ---- */
 
 Test(links, a_link_that_is_only_slow_is_not_stuck)
@@ -297,6 +369,25 @@ Test(links, a_link_that_is_only_slow_is_not_stuck)
     assert_nothing_was_stuck(&scene);
     caller_close(caller);
     sim_free(scene.sim);
+}
+
+Test(links, entries_do_not_keep_heartbeats_waiting_on_a_slow_link_and_still_fill_it)
+{
+    static const int64_t SPEEDS[] = {125000, 1250000, 12500000};
+    for (size_t i = 0; i < sizeof SPEEDS / sizeof *SPEEDS; i++) {
+        struct scene scene = open_scene(i);
+        add_hops_from(scene.sim, scene.leader, SPEEDS[i], 0);
+        int64_t began_us = sim_now_us(scene.sim), bytes = 1000000;
+        struct caller *caller = upload(scene.sim, scene.leader, (int)bytes);
+        while (caller_waits(caller) > 0 && strcmp(caller_wait(caller), "OK") == 0 && newest_term(&scene) == scene.term)
+            continue;
+        cr_assert(caller_waits(caller) == 0 && newest_term(&scene) == scene.term, "a slow link causes an election");
+        cr_assert_lt(sim_now_us(scene.sim) - began_us, bytes * SECOND / SPEEDS[i] * 5 / 4 + 50 * MS);
+        assert_nothing_was_stuck(&scene);
+        cr_assert_not(sim_log_has(scene.sim, scene.leader, "loses packets"));
+        caller_close(caller);
+        sim_free(scene.sim);
+    }
 }
 
 Test(links, a_node_that_is_paused_or_has_a_slow_disk_has_no_stuck_links)

@@ -190,3 +190,32 @@ Test(slow_follower, holds_no_log_when_it_answers_heartbeats_but_gets_no_further)
     cr_assert_lt(log_bytes(), usual_log_bytes());
     end();
 }
+
+static bool has_snapshot(struct sim *sim, void *context)
+{
+    (void)context;
+    return sim_log_has(sim, scene.follower, "Got a snapshot");
+}
+
+Test(slow_follower, gets_its_snapshot_at_once_when_a_stuck_link_is_repaired)
+{
+    for (int seconds = 4; seconds <= 40; seconds += 9) {
+        begin(0);
+        sim_narrow(scene.sim, scene.leader, scene.follower, CHANNEL_CLIENTS, 1400);
+        sim_run_us(scene.sim, seconds * (int64_t)SECOND);
+        sim_heal(scene.sim);
+        cr_assert(sim_run_until(scene.sim, 500 * MS, has_snapshot, NULL), "a snapshot waits after the repair");
+        end();
+    }
+}
+
+Test(slow_follower, answers_heartbeats_in_time_while_a_snapshot_fills_its_link)
+{
+    begin(0);
+    sim_add_hop(scene.sim, scene.leader, scene.follower, 500000, 0);
+    for (int64_t began_us = scene.sim->now_us; !has_snapshot(scene.sim, NULL); sim_run_us(scene.sim, 10 * MS)) {
+        cr_assert_lt(follower()->round_trip_us, leader()->settings.election_timeout_min_us * 2 / 3);
+        cr_assert_lt(scene.sim->now_us - began_us, 8 * SECOND);
+    }
+    end();
+}

@@ -174,6 +174,10 @@ void sim_heal_way(struct sim *sim, raft_id from, raft_id to); /* in one directio
 void sim_narrow(struct sim *sim, raft_id from, raft_id to, enum channel channel, size_t bytes);
 void sim_throttle(struct sim *sim, raft_id from, raft_id to, enum channel channel,
                   int64_t bytes_per_second); /* 0: ends */
+/* Leads the way from one node to another over a hop (hop.h); with 0 bytes a second, over none. If the hop loses
+ * nothing, all channels share its buffer. Otherwise it is TCP that is slow: each channel has that speed by itself,
+ * and the small packets of the urgent one pass at once. */
+void sim_add_hop(struct sim *sim, raft_id from, raft_id to, int64_t bytes_per_second, int lost_percent);
 /* Breaks the connections between two running nodes, or only that of one channel. The newest messages on their way are
  * lost. Then the connections are opened again. */
 void sim_break_connection(struct sim *sim, raft_id from, raft_id to);

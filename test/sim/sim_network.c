@@ -12,7 +12,8 @@
  *              messages only when they break.
  * Narrow:      a path may pass only small messages. The first larger one blocks its connection, as in TCP: all later
  *              messages wait behind it, until the path is wide again or the connection is given up.
- * Slow:        a path may carry only so many bytes a second.
+ * Slow:        a path may carry only so many bytes a second. Or it may lead over a hop (hop.h), which all channels
+ *              share, or which loses packets.
  * Forwarded:   forwarded requests and replies arrive at most once and in order, as mailbox.h promises. Other messages
  *              may arrive twice and out of order. */
 #include "mail/mailbox.h"
@@ -24,6 +25,7 @@
 #include "base/memory.h"
 #include "base/cargo/requests.h"
 #include "base/random.h"
+#include "sim/hop.h"
 #include "sim/world.h"
 #include "store/feature.h"
 
@@ -69,6 +71,12 @@ struct path {
     int64_t latest_us;         /* when the newest message so far arrives */
     int64_t latest_forward_us; /* when the newest forwarded message so far arrives */
     struct parcels held;
+
+    struct hop hop;
+    int64_t hop_free_us;
+    struct event pump;    /* fires when the pacer may let more of ... */
+    struct parcels paced; /* ... these go into the hop */
+    size_t paced_bytes;   /* of the first one have gone */
 };
 
 struct keepalive {
@@ -311,11 +319,11 @@ static int64_t path_occupy(const struct sim *sim, struct path *path, const struc
     return path->busy_us;
 }
 
-/* Sends a parcel over an open path. Takes the parcel. */
-static void path_carry(struct sim *sim, struct path *path, struct parcel *parcel)
+/* Lets a parcel arrive whose last byte leaves at this time. Takes the parcel. */
+static void path_deliver(struct sim *sim, struct path *path, struct parcel *parcel, int64_t left_us)
 {
     struct delivery *delivery = delivery_new(path->to, path->to_life, LETTER_MESSAGE, &path->link);
-    int64_t due_us = latest(path_occupy(sim, path, parcel) + draw_delay(sim), not_before_us(sim, path, parcel));
+    int64_t due_us = latest(left_us + draw_delay(sim), not_before_us(sim, path, parcel));
 
     delivery->parcel = parcel;
     delivery->carrier = path;
@@ -323,6 +331,42 @@ static void path_carry(struct sim *sim, struct path *path, struct parcel *parcel
     if (parcel_is_forward(parcel))
         path->latest_forward_us = due_us;
     event_schedule(sim, &delivery->event, due_us);
+}
+
+static void path_pump(struct sim *sim, struct path *path)
+{
+    int64_t queue_us = path->link.channel != CHANNEL_URGENT ? path->from->life->mailbox->settings.queue_us : 0;
+
+    while (path->paced.first != NULL) {
+        size_t wanted = wire_bytes(path->paced.first) - path->paced_bytes;
+        size_t taken = path->hop.bytes_per_second != 0 ? hop_take(&path->hop, wanted, queue_us, sim->now_us) : wanted;
+
+        path->paced_bytes += taken;
+        if (taken < wanted) {
+            event_schedule(sim, &path->pump, pacer_retry_us(&path->hop.pacer));
+            return;
+        }
+        path->paced_bytes = 0;
+        path_deliver(sim, path, parcels_take(&path->paced), latest(*path->hop.free_us, sim->now_us));
+    }
+}
+
+static void pump_fire(struct event *event)
+{
+    path_pump(the_sim, (struct path *)((char *)event - offsetof(struct path, pump)));
+}
+
+/* Sends a parcel over an open path. Takes the parcel. */
+static void path_carry(struct sim *sim, struct path *path, struct parcel *parcel)
+{
+    if (path->hop.bytes_per_second == 0 && path->paced.first == NULL) {
+        path->hop.taken_bytes += wire_bytes(parcel);
+        path_deliver(sim, path, parcel, path_occupy(sim, path, parcel));
+        return;
+    }
+    parcels_put(&path->paced, parcel);
+    if (path->paced.count == 1)
+        path_pump(sim, path);
 }
 
 static bool has_too_much(const struct path *path)
@@ -451,11 +495,23 @@ size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel c
     const struct machine *from = mailbox->life->machine, *receiver = sim_find_machine(sim, to);
     size_t bytes = 0;
 
-    if (!sim->scripted)
-        return receiver != NULL ? path_between(sim, from, receiver, channel)->held.size : 0;
+    if (!sim->scripted) {
+        const struct path *path = receiver != NULL ? path_between(sim, from, receiver, channel) : NULL;
+
+        return path != NULL ? path->held.size + path->paced.size : 0;
+    }
     for (const struct parcel *parcel = from->sent.first; parcel != NULL; parcel = parcel->next)
         bytes += parcel->to == to && parcel->channel == channel ? parcel->size : 0;
     return bytes;
+}
+
+struct outflow mailbox_outflow(struct mailbox *mailbox, raft_id to, enum channel channel)
+{
+    const struct machine *receiver = sim_find_machine(the_sim, to);
+
+    if (the_sim->scripted || receiver == NULL)
+        return (struct outflow){.acked_bytes = 0};
+    return hop_outflow(&path_between(the_sim, mailbox->life->machine, receiver, channel)->hop, the_sim->now_us);
 }
 
 /* Only changes of the count of bytes matter. It grows with each message, and all the time while a slow path is busy. */
@@ -463,12 +519,15 @@ struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel
 {
     struct sim *sim = the_sim;
     const struct machine *sender = sim_find_machine(sim, from);
-    const struct path *path = sender != NULL ? path_between(sim, sender, mailbox->life->machine, channel) : NULL;
+    struct path *path = sender != NULL ? path_between(sim, sender, mailbox->life->machine, channel) : NULL;
 
     if (sim->scripted || path == NULL || !path->open)
         return (struct intake){.connection = 0};
     int64_t trickled_us = sim->now_us < path->busy_us ? sim->now_us : path->busy_us;
-    return (struct intake){.connection = path->link.connection, .bytes = path->arrived + (uint64_t)trickled_us};
+    uint64_t hopped = path->hop.bytes_per_second != 0 ? hop_outflow(&path->hop, sim->now_us).acked_bytes : 0;
+
+    return (struct intake){.connection = path->link.connection,
+                           .bytes = path->arrived + (uint64_t)trickled_us + hopped};
 }
 
 void mailbox_reconnect(struct mailbox *mailbox, raft_id to, enum channel channel)
@@ -493,6 +552,10 @@ static void path_close(struct sim *sim, struct path *path, int64_t noticed_us)
         return;
     path->open = path->is_blocked = false;
     path->busy_us = 0;
+    path->paced_bytes = 0;
+    parcels_empty(&path->paced);
+    hop_reset(&path->hop);
+    event_cancel(sim, &path->pump);
     event_cancel(sim, &path->notice);
     parcels_empty(&path->held);
     tell_opener(sim, path, LETTER_LOST, NULL, sim->now_us);
@@ -889,8 +952,11 @@ void network_fini(struct sim *sim)
     }
     for (int i = 0; i < sim->machine_count; i++)
         for (int j = 0; j < sim->machine_count; j++)
-            for (int channel = 0; channel < CHANNEL_COUNT; channel++)
+            for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
                 parcels_empty(&sim->paths->paths[i][j][channel].held);
+                parcels_empty(&sim->paths->paths[i][j][channel].paced);
+                hop_reset(&sim->paths->paths[i][j][channel].hop);
+            }
     free(sim->paths);
 }
 
@@ -903,6 +969,7 @@ static void path_init(struct sim *sim, struct machine *from, struct machine *to,
     path->link = (struct link){.peer = from->id, .channel = channel};
     path->retry.fire = retry_fire;
     path->notice.fire = notice_fire;
+    path->pump.fire = pump_fire;
 }
 
 static void add_way(struct sim *sim, struct machine *from, struct machine *to)
@@ -970,6 +1037,22 @@ void sim_narrow(struct sim *sim, raft_id from, raft_id to, enum channel channel,
 void sim_throttle(struct sim *sim, raft_id from, raft_id to, enum channel channel, int64_t bytes_per_second)
 {
     path_between(sim, sim_machine(sim, from), sim_machine(sim, to), channel)->bytes_per_second = bytes_per_second;
+}
+
+void sim_add_hop(struct sim *sim, raft_id from, raft_id to, int64_t bytes_per_second, int lost_percent)
+{
+    struct path *urgent = path_between(sim, sim_machine(sim, from), sim_machine(sim, to), CHANNEL_URGENT);
+
+    sim_trace(sim, "%d -> %d carries %" PRId64 " bytes a second, and loses %d %%", from, to, bytes_per_second,
+              lost_percent);
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
+        struct path *path = path_between(sim, urgent->from, urgent->to, (enum channel)channel);
+
+        hop_reset(&path->hop);
+        path->hop.bytes_per_second = lost_percent == 0 || path != urgent ? bytes_per_second : 0;
+        path->hop.lost_percent = lost_percent;
+        path->hop.free_us = lost_percent == 0 ? &urgent->hop_free_us : &path->hop_free_us;
+    }
 }
 
 static void path_heal(struct sim *sim, struct path *path)

@@ -62,6 +62,7 @@ static void put_member(struct mailraft_buffer *buffer, const struct status *stat
     mailraft_buffer_put(buffer, line, (size_t)length);
     put_channels(buffer, " stuck_to=", known->stuck_to);
     put_channels(buffer, " stuck_from=", known->stuck_from);
+    put_channels(buffer, " lossy_to=", known->is_lossy ? channels_of(CHANNEL_BULK) : 0);
     mailraft_buffer_put(buffer, "\n", 1);
 }
 

@@ -151,9 +151,10 @@ const char *message_describe(const struct message *message, char *text, size_t s
         break;
     case LINK_PROBE:
         add(&description,
-            " stuck_channels=%" PRIu32 " still_channels=%" PRIu32 " wants_padding=%d is_padded=%d round=%" PRIu64,
+            " stuck_channels=%" PRIu32 " still_channels=%" PRIu32 " wants_padding=%d is_padded=%d round=%" PRIu64
+            " wants_survey=%d is_sound=%d",
             message->stuck_channels, message->still_channels, message->wants_padding, message->is_padded,
-            message->round);
+            message->round, message->wants_survey, message->is_sound);
         break;
     case HELLO:
     case TIMEOUT_NOW:

@@ -104,7 +104,7 @@ enum resignation {
     RESIGNATION_STARVED = 10,    /* ... because it waited for a processor ... */
     RESIGNATION_STALLED = 11,    /* ... or for another reason */
     RESIGNATION_UNANSWERED = 12, /* it sent them in time, but no majority answered */
-    RESIGNATION_LINKS = 13,      /* too many of its links were stuck; diaries have a NOTE_LINKS for this (diary.h) */
+    RESIGNATION_LINKS = 13,      /* too many of its links were stuck or lossy; see NOTE_LINKS (diary.h) */
     RESIGNATION_LAST = RESIGNATION_LINKS
 };
 
@@ -180,8 +180,9 @@ struct message {
 
     /* LINK_PROBE. The sets are about the links from the receiver to the sender. */
     channel_set stuck_channels, still_channels;
-    bool wants_padding; /* the receiver shall pad its own probes */
-    bool is_padded;     /* PROBE_PADDING_BYTES without a meaning follow the message */
+    bool wants_padding;          /* the receiver shall pad its own probes */
+    bool is_padded;              /* PROBE_PADDING_BYTES without a meaning follow the message */
+    bool wants_survey, is_sound; /* see raft/repair/loss.h */
 
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, link.h). If
      * the receiver has restarted or reconnected since it sent the request, it ignores the answer.

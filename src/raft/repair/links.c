@@ -14,7 +14,7 @@
 #define STAND_DOUBLINGS_MAX  5
 #define RESIGN_DOUBLINGS_MAX 11
 
-static int64_t patience_us(const struct server *server)
+int64_t links_patience_us(const struct server *server)
 {
     int64_t timeouts_us = 2 * server->settings.election_timeout_max_us;
     return timeouts_us > LINKS_PATIENCE_US ? timeouts_us : LINKS_PATIENCE_US;
@@ -73,6 +73,7 @@ void links_take(struct server *server)
             links->from[other].missed_rounds++;
     links->still_to = probe->still_channels;
     links->wants_padding = probe->wants_padding;
+    loss_take(server, server_find(server, peer->id));
     set_stuck(server, &links->stuck_to, probe->stuck_channels, server->settings.id, peer->id);
 }
 
@@ -85,6 +86,7 @@ void links_forget(struct server *server, int position)
     links->stuck_from = links->stuck_to = links->still_to = 0;
     links->wants_padding = false;
     links->heard_round = 0;
+    server->peers[position].loss = (struct link_loss){.is_lossy = false};
     for (int channel = 0; channel < CHANNEL_COUNT; channel++)
         links->from[channel] = (struct inbound){.round = 0};
 }
@@ -112,7 +114,7 @@ static void look_at(struct server *server, struct peer *peer)
         else
             inbound->still_us += inbound->missed_rounds * (int64_t)LINKS_ROUND_US;
         inbound->missed_rounds = 0;
-        if (inbound->still_us >= patience_us(server))
+        if (inbound->still_us >= links_patience_us(server))
             stuck |= channels_of(channel);
     }
     set_stuck(server, &links->stuck_from, stuck, peer->id, server->settings.id);
@@ -134,16 +136,17 @@ static bool look_at_all(struct server *server)
     bool hears = false, has_stuck = false, has_doubt = false;
     for (int i = 0; i < server->peer_count; i++) {
         const struct links *links = &server->peers[i].links;
-        if (links->heard_round > 0 && server->now_us - links->heard_us >= 2 * patience_us(server))
+        if (links->heard_round > 0 && server->now_us - links->heard_us >= 2 * links_patience_us(server))
             links_forget(server, i);
         look_at(server, &server->peers[i]);
         hears |= links->heard_round > 0;
         has_stuck |= links_are_stuck(server, i);
         has_doubt |= ((still_from(links) & ~links->stuck_from) | (links->still_to & ~links->stuck_to)) != 0;
     }
+    loss_look(server);
     server->probing.has_doubt = has_doubt;
     server->probing.has_stuck = has_stuck;
-    if (!has_stuck)
+    if (!has_stuck && !loss_has_lossy(server))
         server->probing.resignations = 0;
     return hears;
 }
@@ -165,6 +168,7 @@ static void send_probe(struct server *server, const struct peer *peer, enum chan
                             .still_channels = still_from(&peer->links),
                             .wants_padding = server->probing.has_doubt,
                             .is_padded = pads && channel != CHANNEL_URGENT};
+    loss_describe(server, &probe);
     server_send_over(server, peer->id, channel, &probe, NULL);
 }
 
@@ -187,7 +191,7 @@ static void reconnect_stuck(struct server *server, struct peer *peer)
     for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
         struct outbound *outbound = &peer->links.to[channel];
         if (!channels_have(peer->links.stuck_to & peer->links.still_to, channel) ||
-            server->now_us - outbound->opened_us < patience_us(server))
+            server->now_us - outbound->opened_us < links_patience_us(server))
             continue;
         outbound->opened_us = server->now_us;
         mailbox_reconnect(server->mailbox, peer->id, channel);
@@ -200,7 +204,8 @@ static bool send_round(struct server *server, struct peer *peer)
     struct links *links = &peer->links;
     bool has_doubt = server->probing.has_doubt || links->wants_padding || links->stuck_to != 0;
     bool is_quiet = server->role == FOLLOWER && server->leader_id != peer->id && !has_doubt && links->stuck_from == 0;
-    bool is_due = !is_quiet || server->probing.round % QUIET_ROUNDS == 0;
+    int padded_probes = loss_padded_probes(server, (int)(peer - server->peers));
+    bool is_due = !is_quiet || padded_probes > 0 || server->probing.round % QUIET_ROUNDS == 0;
     bool pads = has_doubt && server->now_us - links->padded_us >= PAD_EVERY_US;
     bool takes_any = false;
     if (is_due)
@@ -212,6 +217,8 @@ static bool send_round(struct server *server, struct peer *peer)
         if (is_due && takes_probes(peer, channel))
             send_probe(server, peer, channel, pads);
     }
+    for (; padded_probes > 0 && takes_probes(peer, CHANNEL_BULK); padded_probes--)
+        send_probe(server, peer, CHANNEL_BULK, true);
     return takes_any;
 }
 
@@ -270,7 +277,7 @@ static enum prospect prospect_of(const struct server *server)
 static int64_t doubled_wait_us(const struct server *server, unsigned doublings_max)
 {
     unsigned count = server->probing.resignations;
-    return patience_us(server) << (count < doublings_max ? count : doublings_max);
+    return links_patience_us(server) << (count < doublings_max ? count : doublings_max);
 }
 
 static void note_resignation(struct server *server)
@@ -291,6 +298,18 @@ static void try_another_leader(struct server *server)
     transfer_plan(server, successor_id);
 }
 
+/* Hands over if lossy links stall our commits. The successor cannot get our whole log first. */
+static bool check_loss(struct server *server, bool is_too_soon)
+{
+    raft_id successor_id = is_too_soon || server->stop_phase != RUNNING ? 0 : loss_find_successor(server);
+    if (successor_id == 0)
+        return true;
+    note_resignation(server);
+    transfer_tell_to_stand(server, successor_id);
+    server_transition(server, FOLLOWER, "our links lose packets, and those of %d do not", successor_id);
+    return false;
+}
+
 bool links_check(struct server *server)
 {
     const struct probing *probing = &server->probing;
@@ -300,7 +319,7 @@ bool links_check(struct server *server)
     if (prospect == PROSPECT_SUSPECT)
         try_another_leader(server);
     if (prospect <= PROSPECT_SUSPECT || (prospect == PROSPECT_COMMITS && is_too_soon))
-        return true;
+        return check_loss(server, is_too_soon);
     note_resignation(server);
     server_transition(server, FOLLOWER, "too many of our links are stuck");
     return false;
@@ -310,6 +329,8 @@ bool links_forbid_standing(const struct server *server)
 {
     enum prospect prospect = prospect_of(server);
     int64_t leaderless_us = server->now_us - (server->led_us > server->heard_us ? server->led_us : server->heard_us);
+    if (prospect <= PROSPECT_SUSPECT && loss_denies_majority(server))
+        prospect = PROSPECT_COMMITS;
     return prospect > PROSPECT_SUSPECT &&
            leaderless_us < doubled_wait_us(server, prospect == PROSPECT_COMMITS ? 0 : STAND_DOUBLINGS_MAX);
 }
@@ -333,5 +354,8 @@ void links_note(const struct server *server, raft_id peer_id, struct note note, 
             note.peer = peer->id;
         note_stuck(diary, note, peer->links.stuck_to, server->settings.id, peer->id);
         note_stuck(diary, note, peer->links.stuck_from, peer->id, server->settings.id);
+        if (note.kind == NOTE_LINKS && peer->loss.is_lossy && peer_id == 0)
+            diary_add(diary, note, "finds that the link from node %d to node %d loses packets", server->settings.id,
+                      peer->id);
     }
 }

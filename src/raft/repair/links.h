@@ -76,7 +76,9 @@ void links_reached(struct server *server, int position);         /* the present 
 void links_forget(struct server *server, int position);          /* the peer has a new process */
 bool links_are_stuck(const struct server *server, int position); /* any of the six with this peer */
 
-/* Steps down, and returns false, if this leader must yield. May also plan a hand-over. */
+int64_t links_patience_us(const struct server *server); /* how long a link takes to be stuck */
+
+/* Steps down, and returns false, if this leader must yield, also for lossy links (loss.h). May plan a hand-over. */
 bool links_check(struct server *server);
 bool links_forbid_standing(const struct server *server);
 

@@ -86,6 +86,7 @@ static void describe_member(const struct server *server, int position, struct me
     member->state = state_of(server, position, member->connected);
     member->stuck_to = peer->links.stuck_to;
     member->stuck_from = peer->links.stuck_from;
+    member->is_lossy = peer->loss.is_lossy;
     if (position == server->self) {
         member->room = server->room.own;
         member->has_answered = we_lead;
