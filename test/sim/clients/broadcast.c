@@ -221,9 +221,11 @@ static bool take_error(struct client *client, const struct asked *request, const
 {
     struct broadcast *broadcast = client->broadcast;
     bool is_uncertain = cable_begins(error, "-UNCERTAIN "), is_down = cable_begins(error, "-CLUSTERDOWN ");
+    bool changes_subscriptions = request->verb <= UNSUBSCRIBE || request->verb == RESET;
 
-    check_no_answer(client->node, request->sent_us, error + 1);
-    if (request->verb <= UNSUBSCRIBE || request->verb == RESET) {
+    if (!changes_subscriptions || strstr(error, "this connection is closed") == NULL) /* that tells of no outcome */
+        check_no_answer(client->node, request->sent_us, error + 1);
+    if (changes_subscriptions) {
         client->has_failed = true;
         client->leaves = strstr(error, "does not know its users") != NULL;
         return is_down && !broadcast->is_calm;
