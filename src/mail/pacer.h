@@ -5,7 +5,7 @@
  *
  * Window:    a connection may have in flight what was acknowledged during the last *span*, and a few packets more. The
  *            span is queue_us plus one and a half round trips. So the window grows exponentially until the path is
- *            full. From then on, the connection's bytes wait in a queue for about queue_us.
+ *            full. From then on, the connection's bytes wait in a queue for about queue_us and half a round trip.
  * Idle:      an idle connection keeps a part of its window, so a medium message needs no further round trip. That part
  *            is small, because the path may have become slow meanwhile.
  * Distance:  under load, a longer path looks like our own queue. So the kernel's round trip counts only if it is

@@ -190,9 +190,11 @@ def give_the_leader_a_bad_cable(nodes):
     for node in one, other:
         node.drop_large_packets(old, share=0.2)
     uploader = upload(one, 8_000_000)
+    began = time.monotonic()
     wait_for("another leader", lambda: one.page("leader") == "ok\n" or other.page("leader") == "ok\n")
     assert uploader.read_response() == b"OK"
-    await_writes("in part", [one, other])
+    wait_for("writes at the others", lambda: one.writes() and other.writes())
+    print(f"one large packet in five dropped: the others wrote after {time.monotonic() - began:.1f} s", flush=True)
     assert re.search(rf"A link (loses packets|is stuck).* from={old.id} to={one.id}", old.log())
     assert "because too many of its links were stuck or lossy" in one.lines("RAFT", "WHY")
     heal(nodes)
@@ -206,8 +208,15 @@ def give_all_a_bad_cable(nodes):
     for node, sender in itertools.permutations(nodes, 2):
         node.drop_large_packets(sender, share=0.12)
     uploader = upload(leader, 2_000_000)
-    wait_for("the lossy links", lambda: leader.lines("RAFT", "MEMBERS").count("lossy_to=bulk") == len(others))
-    assert f'mailraft_link_lossy{{peer="{others[0].id}"}} 1' in leader.page("metrics")
+
+    def are_named():
+        if uploader.can_read():  # with luck, a value gets through too soon
+            uploader.read_response()
+            uploader.send_command("SET", "huge", os.urandom(2_000_000))
+        return leader.lines("RAFT", "MEMBERS").count("lossy_to=bulk") == len(others)
+
+    wait_for("the lossy links", are_named)
+    wait_for("the metric", lambda: f'mailraft_link_lossy{{peer="{others[0].id}"}} 1' in leader.page("metrics"))
     uploader.can_read(timeout=6)
     assert count(nodes, "Leader!") == elections
 

@@ -356,6 +356,42 @@ Test(links, a_leader_stays_if_all_links_lose_packets_or_only_one)
     }
 }
 
+Test(links, a_leader_with_a_lossy_link_stays_if_nobody_could_be_elected_without_it)
+{
+    struct scene scene = open_scene(1);
+    sim_kill(scene.sim, scene.third);
+    sim_add_hop(scene.sim, scene.leader, scene.follower, LOSSY_SPEED, 20);
+    struct caller *caller = upload(scene.sim, scene.leader, 1000000);
+    sim_run_us(scene.sim, 4 * RECOVERY_US);
+    cr_assert(sim_log_has(scene.sim, scene.leader, "A link loses packets"));
+    cr_assert_not(sim_log_has(scene.sim, scene.leader, "Handing over"));
+    caller_close(caller);
+    sim_free(scene.sim);
+}
+
+/* As behind a policer, which lets the probes pass and drops a part of the load. */
+Test(links, hand_overs_become_rare_if_each_leader_loses_packets_only_while_it_leads)
+{
+    struct scene scene = open_scene(2);
+    struct caller *caller = NULL;
+    raft_term late_term = 0;
+    for (raft_id loaded = 0, step = 0; step < 6000; step++, sim_run_us(scene.sim, 100 * (int64_t)MS)) {
+        raft_id leader = sim_leader(scene.sim);
+        late_term = step == 3000 ? newest_term(&scene) : late_term;
+        if (leader <= 0 || (leader == loaded && step % 100 != 0))
+            continue;
+        for (raft_id id = 1; id <= 3 && leader != loaded; id++)
+            add_hops_from(scene.sim, id, id == leader ? LOSSY_SPEED : 0, id == leader ? 20 : 0);
+        if (caller != NULL)
+            caller_close(caller);
+        caller = upload(scene.sim, loaded = leader, 400000);
+    }
+    cr_assert_gt(late_term, scene.term + 2);
+    cr_assert_leq(newest_term(&scene), late_term + 6, "%d more terms", (int)(newest_term(&scene) - late_term));
+    caller_close(caller);
+    sim_free(scene.sim);
+}
+
 /* ---- No fault of a link ---- */
 
 Test(links, a_link_that_is_only_slow_is_not_stuck)
@@ -371,7 +407,7 @@ Test(links, a_link_that_is_only_slow_is_not_stuck)
     sim_free(scene.sim);
 }
 
-Test(links, entries_do_not_keep_heartbeats_waiting_on_a_slow_link_and_still_fill_it)
+Test(links, entries_fill_a_slow_link_which_is_neither_stuck_nor_lossy)
 {
     static const int64_t SPEEDS[] = {125000, 1250000, 12500000};
     for (size_t i = 0; i < sizeof SPEEDS / sizeof *SPEEDS; i++) {
@@ -379,13 +415,12 @@ Test(links, entries_do_not_keep_heartbeats_waiting_on_a_slow_link_and_still_fill
         add_hops_from(scene.sim, scene.leader, SPEEDS[i], 0);
         int64_t began_us = sim_now_us(scene.sim), bytes = 1000000;
         struct caller *caller = upload(scene.sim, scene.leader, (int)bytes);
-        while (caller_waits(caller) > 0 && strcmp(caller_wait(caller), "OK") == 0 && newest_term(&scene) == scene.term)
-            continue;
-        cr_assert(caller_waits(caller) == 0 && newest_term(&scene) == scene.term, "a slow link causes an election");
+        while (caller_waits(caller) > 0)
+            cr_assert_str_eq(caller_wait(caller), "OK");
+        caller_close(caller);
         cr_assert_lt(sim_now_us(scene.sim) - began_us, bytes * SECOND / SPEEDS[i] * 5 / 4 + 50 * MS);
         assert_nothing_was_stuck(&scene);
         cr_assert_not(sim_log_has(scene.sim, scene.leader, "loses packets"));
-        caller_close(caller);
         sim_free(scene.sim);
     }
 }

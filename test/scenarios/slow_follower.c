@@ -209,11 +209,15 @@ Test(slow_follower, gets_its_snapshot_at_once_when_a_stuck_link_is_repaired)
     }
 }
 
-Test(slow_follower, answers_heartbeats_in_time_while_a_snapshot_fills_its_link)
+/* The third node ends, so the leader needs this follower's answers to stay. */
+Test(slow_follower, causes_no_election_while_a_snapshot_fills_its_link)
 {
     begin(0);
+    raft_term term = leader()->current_term;
+    sim_kill(scene.sim, scene.follower % 3 + 1);
     sim_add_hop(scene.sim, scene.leader, scene.follower, 500000, 0);
     for (int64_t began_us = scene.sim->now_us; !has_snapshot(scene.sim, NULL); sim_run_us(scene.sim, 10 * MS)) {
+        cr_assert(leader()->role == LEADER && leader()->current_term == term, "a slow link causes an election");
         cr_assert_lt(follower()->round_trip_us, leader()->settings.election_timeout_min_us * 2 / 3);
         cr_assert_lt(scene.sim->now_us - began_us, 8 * SECOND);
     }

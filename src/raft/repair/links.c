@@ -13,6 +13,7 @@
 /* How often the waits double: before a node stands again, and before one that can commit steps down again. */
 #define STAND_DOUBLINGS_MAX  5
 #define RESIGN_DOUBLINGS_MAX 11
+#define WARY_US              60000000
 
 int64_t links_patience_us(const struct server *server)
 {
@@ -146,7 +147,7 @@ static bool look_at_all(struct server *server)
     loss_look(server);
     server->probing.has_doubt = has_doubt;
     server->probing.has_stuck = has_stuck;
-    if (!has_stuck && !loss_has_lossy(server))
+    if (!has_stuck && !loss_has_lossy(server) && server->now_us >= server->link_survey.wary_until_us)
         server->probing.resignations = 0;
     return hears;
 }
@@ -305,6 +306,7 @@ static bool check_loss(struct server *server, bool is_too_soon)
     if (successor_id == 0)
         return true;
     note_resignation(server);
+    server->link_survey.wary_until_us = server->now_us + WARY_US + 4 * doubled_wait_us(server, RESIGN_DOUBLINGS_MAX);
     transfer_tell_to_stand(server, successor_id);
     server_transition(server, FOLLOWER, "our links lose packets, and those of %d do not", successor_id);
     return false;

@@ -1,5 +1,7 @@
 #include "raft/repair/loss.h"
 
+#include <sys/param.h>
+
 #include "raft/server.h"
 
 #define LOSS_SHARE     16
@@ -10,9 +12,22 @@
 #define SURVEY_ROUNDS  4          /* a survey lasts this long after the last request for it */
 #define SURVEY_PROBES  2          /* padded ones in a round */
 #define RECHECK_ROUNDS 4          /* a lossy link gets padded probes this seldom, because they delay its entries */
+#define CLEAN_PACKETS  90         /* with one packet in ten lost, one run in 10,000 is this long */
+#define USUAL_BYTES    1448       /* of a packet */
+#define JUMBO_FACTOR   6          /* the most by which a real network's packets are larger */
 #define STALL_SHARE    3          /* of a link's patience: commits stall if one takes this long */
 
 /* ---- Measuring ---- */
+
+static int packet_factor(const struct link_loss *loss)
+{
+    return (int)MIN(JUMBO_FACTOR, MAX(1, loss->seen.packet_bytes / USUAL_BYTES));
+}
+
+static bool is_clean(const struct link_loss *loss)
+{
+    return loss->clean_bytes >= (uint64_t)packet_factor(loss) * CLEAN_PACKETS * USUAL_BYTES;
+}
 
 static bool is_suspect(const struct link_loss *loss)
 {
@@ -34,7 +49,8 @@ static void count(struct server *server, int position)
         now.retransmitted_bytes < before.retransmitted_bytes)
         before = (struct outflow){.acked_bytes = 0};
     uint64_t acked = now.acked_bytes - before.acked_bytes, lost = now.retransmitted_bytes - before.retransmitted_bytes;
-    bool is_busy = now.unacked_bytes > 0 && is_heard(server, peer) && !links_are_stuck(server, position);
+    bool has_work = now.unacked_bytes > 0 || mailbox_waiting_bytes(server->mailbox, peer->id, CHANNEL_BULK) > 0;
+    bool is_busy = has_work && is_heard(server, peer) && !links_are_stuck(server, position);
     loss->connection = peer->reached[CHANNEL_BULK];
     loss->seen = now;
     loss->clean_bytes = lost == 0 ? loss->clean_bytes + acked : 0;
@@ -46,10 +62,10 @@ static void count(struct server *server, int position)
 static void judge(struct server *server, struct peer *peer)
 {
     struct link_loss *loss = &peer->loss;
-    if (loss->is_lossy && loss->clean_bytes >= LOSS_CLEAN_BYTES) {
+    if (loss->is_lossy && is_clean(loss)) {
         log_info(server->log, "A link works again from=%d to=%d channel=bulk", server->settings.id, peer->id);
         *loss = (struct link_loss){loss->connection, loss->seen, .clean_bytes = loss->clean_bytes};
-    } else if (!loss->is_lossy && server->role == LEADER && is_suspect(loss) && loss->clean_bytes < LOSS_CLEAN_BYTES &&
+    } else if (!loss->is_lossy && server->role == LEADER && is_suspect(loss) && !is_clean(loss) &&
                loss->busy_rounds * (int64_t)LINKS_ROUND_US >= links_patience_us(server)) {
         log_warn(server->log, "A link loses packets: check the cables and the ports from=%d to=%d percent=%" PRIu64,
                  server->settings.id, peer->id, 100 * loss->lost_bytes / (loss->acked_bytes + loss->lost_bytes));
@@ -91,7 +107,7 @@ int loss_padded_probes(const struct server *server, int position)
     const struct link_loss *loss = &server->peers[position].loss;
     bool is_due = surveys(server) ? quorum_is_voter(server, position)
                                   : loss->is_lossy && server->probing.round % RECHECK_ROUNDS == 0;
-    return is_due && loss->seen.unacked_bytes < PROBE_PADDING_BYTES ? SURVEY_PROBES : 0;
+    return is_due && loss->seen.unacked_bytes < PROBE_PADDING_BYTES ? SURVEY_PROBES * packet_factor(loss) : 0;
 }
 
 /* Returns whether this node has a majority with the voters whose links pass a test. */
@@ -104,11 +120,6 @@ static bool has_majority(const struct server *server, bool (*passes)(const struc
         good |= (peer_set)(quorum_counts(server, i) && (i == server->self || works)) << i;
     }
     return quorum_has(server, good);
-}
-
-static bool is_clean(const struct link_loss *loss)
-{
-    return loss->clean_bytes >= LOSS_CLEAN_BYTES;
 }
 
 static bool is_not_lossy(const struct link_loss *loss)
@@ -155,15 +166,17 @@ bool loss_denies_majority(const struct server *server)
 raft_id loss_find_successor(const struct server *server)
 {
     const struct peer *best = NULL;
+    peer_set electors = 0; /* our own vote is not to be had, because our log is longer */
     if (server->commit_index >= server->link_survey.stall_index ||
         server->now_us - server->link_survey.stall_us < links_patience_us(server) / STALL_SHARE ||
         !loss_denies_majority(server))
         return 0;
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
+        electors |= (peer_set)(i != server->self && quorum_counts(server, i) && server_is_answered(server, i)) << i;
         if (peer->loss.is_sound && is_heard(server, peer) && transfer_may_take_over(server, i) &&
             (best == NULL || peer->progress.match_index > best->progress.match_index))
             best = peer;
     }
-    return best != NULL ? best->id : 0;
+    return best != NULL && quorum_has(server, electors) ? best->id : 0;
 }

@@ -7,21 +7,20 @@
  *            sixteenth of them had to be sent again. If that lasts as long as a link takes to be stuck, it is *lossy*,
  *            and is named. A slow link loses next to nothing, because its sender does not fill the buffers
  *            (mail/pacer.h).
- * Clean:     a link is *clean* if its last LOSS_CLEAN_BYTES needed no repetition. That ends its being lossy. Padded
- *            probes supply these bytes.
+ * Clean:     a link is *clean* if its last 90 packets needed no repetition. That ends its being lossy. Padded
+ *            probes supply these packets.
  * Survey:    a leader with a suspect link asks the other voters to pad their probes to all voters. A voter is *sound*
  *            if its clean links give it a majority, and says so in its probes.
- * Leading:   a leader hands over if its commits stall, it has no majority without its lossy links, and a voter is
- *            sound. So the lead stays where it is if all links are equally bad. The old leader's log is the longest, so
- *            it stands back for a while.
+ * Leading:   a leader hands over if its commits stall, it has no majority without its lossy links, and the others can
+ *            elect a sound voter. So the lead stays where it is if all links are equally bad. The old leader's log is
+ *            the longest, so it stands back for a while. Links may lose packets only under a leader's load, so each
+ *            further hand-over waits twice as long.
  * Threads:   the server's thread. */
 #ifndef RAFT_LOSS_H
 #define RAFT_LOSS_H
 
 #include "base/cargo/message.h"
 #include "net/outflow.h"
-
-#define LOSS_CLEAN_BYTES (128 * 1024) /* with one packet in ten lost, one run in 10,000 is this long */
 
 struct server;
 
@@ -39,6 +38,7 @@ struct link_loss {
 /* This node's own part in it. */
 struct link_survey {
     int64_t until_us;       /* a leader has asked for a survey that lasts until then */
+    int64_t wary_until_us;  /* until then, our last hand-over counts although our links are clean */
     raft_index stall_index; /* the leader's last entry ... */
     int64_t stall_us;       /* ... at this time, which is not committed */
 };
