@@ -625,6 +625,8 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
                                    .snapshot_bytes = databases_walk_bytes(store->databases),
                                    .digest = databases_digest(store->databases)};
     note_figures(store, standing->memory_bytes);
+    if (count == 0)
+        return true;
     struct news last = {
         .out = entries[count - 1]->news, .has_changes = store->reports_changes, .point = store->news.point};
     news_put_change(&last, REPORT_APPLIED, 0, 0, text_from(""));
