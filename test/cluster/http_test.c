@@ -418,8 +418,8 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
           cluster->nodes[0].admin_port);
     shell(cluster, "$MAILRAFTD --backup $1 $1/node1.json");
     shell(cluster, TOOLS "promtool check metrics <$1/metrics");
-    /* A lone node has no link that could be stuck. */
-    shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml | grep -v link_stuck)\n"
+    /* A lone node has no link that could be stuck or lossy. */
+    shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml | grep -v _link_)\n"
                    "for name in $names; do grep -q \"^$name[ {]\" $1/metrics $1/mailraft.prom; done");
     cluster_stop(cluster, 1);
     cluster_free(cluster);
