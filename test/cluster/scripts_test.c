@@ -124,6 +124,8 @@ Test(scripts, functions_survive_a_restart_of_all_and_can_be_killed)
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
     redisContext *client = serving_connect(cluster, follower);
     assert_answer(client, "2", "FCALL count 0");
+    /* A node that has just started needs an answer of the leader first, and that would wait behind the function. */
+    assert_answer_of(cluster, follower % 3 + 1, "3", "FCALL count 0");
     redisAppendCommand(client, "FCALL ENDLESS 1 k v");
     serving_flush(client);
     cluster_expect(cluster, leader, "text=\"I loop\"");
