@@ -126,7 +126,7 @@ static bool is_of_this_route(const struct server *server, const struct forwarded
 }
 
 /* Commits the entry that a reply names, now or when it comes (append.c). The leader would announce the commit only a
- * millisecond later (heartbeat.c).  */
+ * millisecond later (heartbeat.c). */
 static void learn_commit(struct server *server, const struct reply *reply)
 {
     if ((reply->outcome != OUTCOME_APPLIED && reply->outcome != OUTCOME_READ) || server->role != FOLLOWER ||

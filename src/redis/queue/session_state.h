@@ -74,7 +74,7 @@ struct continuation {
     void *context;
 };
 
-/* Where in the log the request of a tracker has run (tracking.h). */
+/* The place in the log where the request of a tracker has run, and the keys that it has read (tracking.h). */
 struct tracked {
     raft_index seen_index;          /* it has seen all entries up to this one, and perhaps more */
     raft_index entry_index;         /* of the entry that holds its writes; 0: none is known */
