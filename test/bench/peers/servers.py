@@ -97,19 +97,20 @@ class Server:
 
 
 class Mailraft(Server):
-    def __init__(self, build, settings=None, program=None, **conditions):
+    def __init__(self, build, settings=None, program=None, nodes=len(NODES), **conditions):
         super().__init__(build, **conditions)
+        self.nodes = NODES[:nodes]
         self.settings, self.program = settings or {}, program or f'{build}/mailraftd'
 
     def start(self):
-        peers, ports = ({node: free_port() for node in NODES} for _ in range(2))
+        peers, ports = ({node: free_port() for node in self.nodes} for _ in range(2))
         members = [{'id': node, 'peer': f'127.0.0.1:{peers[node]}', 'client': f'127.0.0.1:{ports[node]}'}
-                   for node in NODES]
-        for node in NODES:
+                   for node in self.nodes]
+        for node in self.nodes:
             with open(f'{self.folder}/{node}.json', 'w') as file:
                 json.dump({'id': node, 'data_dir': f'{self.folder}/{node}',
                            'cluster': {'name': 'bench', 'members': members}, **self.settings}, file)
-            routes = [word for other in NODES if self.delayed and other != node
+            routes = [word for other in self.nodes if self.delayed and other != node
                       for word in ('--reach', f'{other}={self.route(node, other, peers[other])}')]
             self.spawn(self.program, *routes, f'{node}.json')
             self.clients[ports[node]] = redis.Redis('127.0.0.1', ports[node])
