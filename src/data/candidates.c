@@ -33,7 +33,7 @@ static int64_t token_in(const struct key *key)
 
 static bool may_be_lock(const struct key *key)
 {
-    return key != NULL && key->expires && key_type(key) == TYPE_STRING && key_value_size(key) <= HOLDER_BYTES_MAX &&
+    return key_expires(key) && key_type(key) == TYPE_STRING && key_value_size(key) <= HOLDER_BYTES_MAX &&
            key_name(key).size <= LOCK_NAME_BYTES_MAX;
 }
 
@@ -77,8 +77,8 @@ size_t candidates_bytes(const struct keyspace *keyspace, bool must_expire)
 
 const struct key *candidates_find(const struct keyspace *keyspace, uint64_t hash)
 {
-    void **link = table_find(&keyspace->keys, hash);
-    return link != NULL && ((const struct key *)*link)->next == NULL ? *link : NULL;
+    struct twins twins = keyspace_twins(keyspace, hash);
+    return twins.count == 1 ? twins.links[0] : NULL;
 }
 
 /* The table is faster than the expiries, because its page has the keys at hand. It serves while most keys expire. */
@@ -93,7 +93,7 @@ size_t candidates_draw(const struct keyspace *keyspace, bool must_expire, uint64
     size_t count = 0;
     for (size_t i = 0; i < hash_count; i++) {
         const struct key *key = candidates_find(keyspace, hashes[i]);
-        if (key != NULL && (key->expires || !must_expire))
+        if (key != NULL && (key_expires(key) || !must_expire))
             drawn[count++] = (struct candidate){hashes[i], key};
     }
     return count;
@@ -114,7 +114,7 @@ static bool visit(struct visitor visitor, uint64_t hash)
 static bool visit_hashes(struct visitor visitor, uint64_t hash, uint64_t last)
 {
     const struct table *keys = &visitor.keyspace->keys;
-    for (const void *found = table_first(keys, &hash); found != NULL && hash <= last; found = table_next(keys, &hash))
+    for (void **found = table_first(keys, &hash); found != NULL && hash <= last; found = table_next(keys, &hash))
         if (!visit(visitor, hash))
             return false;
     return true;
@@ -135,7 +135,7 @@ void candidates_walk(const struct keyspace *keyspace, bool must_expire, uint64_t
 
 bool candidates_evict(struct keyspace *keyspace, uint64_t hash)
 {
-    void **link = table_find(&keyspace->keys, hash);
+    void **link = keyspace_twins(keyspace, hash).links;
     bool was_there = !key_is_gone(keyspace, *link);
     keyspace_release_key(keyspace, hash, keyspace_unlink_as(keyspace, hash, link, KEY_EVICTED));
     return was_there;

@@ -25,9 +25,9 @@ static void add_former(struct keyspace *keyspace, struct former former)
     struct journal *journal = keyspace->databases->journal;
     former.earlier = journal->newest;
     former.keyspace = keyspace;
-    former.bytes = sizeof former + key_memory_bytes(former.key) + former.cleared.bytes;
+    former.bytes = sizeof former + count_of_key(FORMULA_CLOSE, former.key) + former.cleared.bytes[FORMULA_CLOSE];
     if (former.key != NULL) /* its trees share most pieces with the new ones: see databases_tree_bytes() */
-        former.bytes -= key_tree_bytes_for(key_trees(former.key));
+        former.bytes -= count_of_trees(key_trees(former.key));
     else
         former.bytes += TABLE_BYTES_LEAST;
     journal->newest = memory_new(sizeof former);

@@ -3,25 +3,16 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/memory.h"
 #include "data/fingerprint.h"
 
-#define SIZE_MASK         ((1U << KEY_SIZE_BITS) - 1)
-#define MALLOC_HEAD_BYTES 8
-#define MALLOC_STEP_BYTES 16
-#define LEAF_USED_BYTES   384 /* counted as the average size of a leaf */
-#define LEAF_HEAD_BYTES   88  /* counted for each leaf: its head, its share of the tree, and malloc's header */
+#define NARROW_SIZE_MAX   127 /* a key with a larger name or value is wide */
+#define NEAR_EXPIRY_BYTES 6   /* enough for the next 8,000 years */
 
-_Static_assert(sizeof(struct key) == 24, "key_bytes_of() counts this size, and must not change");
-_Static_assert(sizeof(struct collection) == 136, "and this one");
+_Static_assert(sizeof(struct collection) > NARROW_SIZE_MAX, "only the value of a wide key is aligned");
 
 /* ---- Layout ---- */
-
-/* Rounds up to where a 64-bit number may follow. */
-static size_t align(size_t size)
-{
-    return (size + sizeof(uint64_t) - 1) & ~(sizeof(uint64_t) - 1);
-}
 
 static bool is_large(size_t value_size)
 {
@@ -34,59 +25,91 @@ static size_t held_size(size_t value_size)
     return is_large(value_size) ? sizeof(struct pieces *) : value_size;
 }
 
-static size_t size_of(size_t name_size, size_t value_size, bool expires)
+static bool needs_width(size_t name_size, size_t value_size)
 {
-    size_t size = sizeof(struct key) + held_size(value_size) + name_size;
-    return expires ? align(size) + sizeof(int64_t) : size;
+    return name_size > NARROW_SIZE_MAX || value_size > NARROW_SIZE_MAX;
 }
 
-size_t key_bytes_of(size_t name_size, size_t value_size, bool expires)
+static size_t expiry_size_for(int64_t expiry_ms)
 {
-    size_t size = size_of(name_size, value_size, expires) + MALLOC_HEAD_BYTES;
-    return (size + MALLOC_STEP_BYTES - 1) / MALLOC_STEP_BYTES * MALLOC_STEP_BYTES +
-           (is_large(value_size) ? pieces_memory(value_size) : 0);
+    if (expiry_ms == KEY_STAYS)
+        return 0;
+    return (uint64_t)expiry_ms >> 8 * NEAR_EXPIRY_BYTES == 0 ? NEAR_EXPIRY_BYTES : sizeof expiry_ms;
 }
 
-static bool fits_into_key(const struct collection *collection)
+static size_t size_of(size_t name_size, size_t value_size, size_t expiry_size)
+{
+    size_t sizes = 2 * (needs_width(name_size, value_size) ? sizeof(uint32_t) : sizeof(uint8_t));
+    return sizeof(struct key) + sizes + held_size(value_size) + name_size + expiry_size;
+}
+
+bool key_would_pack(const struct collection *collection)
 {
     return collection->side.tally.count == 0 && collection->items.tally.bytes <= TREE_LEAF_BYTES;
 }
 
 size_t key_value_size_for(const struct collection *collection)
 {
-    return fits_into_key(collection) ? 1 + collection->items.tally.bytes : sizeof *collection;
+    return key_would_pack(collection) ? 1 + collection->items.tally.bytes : sizeof *collection;
 }
 
-size_t key_tree_bytes_for(const struct collection *collection)
+static size_t name_size_of(const struct key *key)
 {
-    if (collection == NULL || fits_into_key(collection))
-        return 0;
-    size_t bytes = collection->items.tally.bytes + collection->side.tally.bytes;
-    size_t count = collection->items.tally.count + collection->side.tally.count, leaves = 1 + bytes / LEAF_USED_BYTES;
-    return bytes + (leaves < count ? leaves : count) * LEAF_HEAD_BYTES;
+    return key->is_wide ? bytes_get_u32(key->bytes) : key->bytes[0];
+}
+
+size_t key_value_size(const struct key *key)
+{
+    return key->is_wide ? bytes_get_u32(key->bytes + sizeof(uint32_t)) : key->bytes[1];
+}
+
+static void set_sizes(struct key *key, size_t name_size, size_t value_size)
+{
+    assert(name_size <= UINT32_MAX && value_size <= UINT32_MAX);
+    if (key->is_wide) {
+        bytes_put_u32(key->bytes, (uint32_t)name_size);
+        bytes_put_u32(key->bytes + sizeof(uint32_t), (uint32_t)value_size);
+    } else {
+        key->bytes[0] = (uint8_t)name_size;
+        key->bytes[1] = (uint8_t)value_size;
+    }
+}
+
+static uint8_t *value_of(const struct key *key)
+{
+    return (uint8_t *)key->bytes + 2 * (key->is_wide ? sizeof(uint32_t) : sizeof(uint8_t));
 }
 
 static struct collection *trees_of(const struct key *key)
 {
     assert(key->has_trees);
-    return (struct collection *)key->bytes; // NOLINT
+    return (void *)value_of(key);
 }
 
 static struct pieces **pieces_of(const struct key *key)
 {
-    assert(is_large(key->value_size));
-    return (struct pieces **)key->bytes; // NOLINT
+    assert(is_large(key_value_size(key)));
+    return (void *)value_of(key);
 }
 
-static int64_t *expiry_of(const struct key *key)
+static uint8_t *name_of(const struct key *key)
 {
-    assert(key->expires);
-    return (int64_t *)((uint8_t *)key + size_of(key->name_size, key->value_size, true)) - 1; // NOLINT
+    return value_of(key) + held_size(key_value_size(key));
 }
 
-static uint8_t *name_of(struct key *key)
+static uint8_t *expiry_of(const struct key *key)
 {
-    return key->bytes + held_size(key->value_size);
+    return name_of(key) + name_size_of(key);
+}
+
+/* Writes the lowest bytes of an expiry. The key must have room for them. */
+static void put_expiry(struct key *key, int64_t expiry_ms)
+{
+    uint8_t bytes[sizeof expiry_ms];
+    bytes_put_u64(bytes, (uint64_t)expiry_ms);
+    key->expiry_size = expiry_size_for(expiry_ms) & 0xf;
+    if (key_expires(key))
+        memcpy(expiry_of(key), bytes, key->expiry_size);
 }
 
 /* Copies bytes, which may overlap. `from` may be NULL if there are none; memmove(3) does not allow that. */
@@ -99,13 +122,11 @@ static void copy_bytes(uint8_t *to, const uint8_t *from, size_t size)
 /* Returns a key with this name and expiry, and with room for a value of this size. */
 static struct key *make(struct text name, size_t value_size, int64_t expiry_ms)
 {
-    bool expires = expiry_ms != KEY_STAYS;
-    assert(name.size <= SIZE_MASK && value_size <= SIZE_MASK);
-    struct key *key = memory_resize(NULL, size_of(name.size, value_size, expires));
-    *key = (struct key){.name_size = name.size & SIZE_MASK, .value_size = value_size & SIZE_MASK, .expires = expires};
+    struct key *key = memory_resize(NULL, size_of(name.size, value_size, expiry_size_for(expiry_ms)));
+    *key = (struct key){.is_wide = needs_width(name.size, value_size)};
+    set_sizes(key, name.size, value_size);
     copy_bytes(name_of(key), name.bytes, name.size);
-    if (expires)
-        *expiry_of(key) = expiry_ms;
+    put_expiry(key, expiry_ms);
     return key;
 }
 
@@ -118,14 +139,13 @@ static struct key *make_with(struct text name, struct text value, int64_t expiry
     if (is_large(value.size))
         *pieces_of(key) = pieces_new(value);
     else
-        copy_bytes(key->bytes, value.bytes, value.size);
+        copy_bytes(value_of(key), value.bytes, value.size);
     return key;
 }
 
-/* Gives a key the place that another one has in the keyspace, and frees the other one. */
+/* Gives a key the version of another one, and frees the other one. */
 static struct key *replace(struct key *old, struct key *key)
 {
-    key->next = old->next;
     key->version = old->version;
     key_free(old);
     return key;
@@ -139,7 +159,7 @@ struct key *key_new(struct text name, struct text value)
 struct key *key_restore(struct text name, struct text value, uint64_t version, int64_t expiry_ms, bool raw)
 {
     struct key *key = make_with(name, value, expiry_ms);
-    key->version = version;
+    key_set_version(key, version);
     key->raw = raw;
     return key;
 }
@@ -148,14 +168,14 @@ struct key *key_new_collection(struct text name, const struct collection *collec
                                int64_t expiry_ms)
 {
     struct key *key = make(name, key_value_size_for(collection), expiry_ms);
-    key->version = version;
-    key->packed = fits_into_key(collection);
+    key_set_version(key, version);
+    key->packed = key_would_pack(collection);
     key->has_trees = !key->packed;
     if (key->has_trees) {
         *trees_of(key) = collection_copy(collection);
     } else {
-        key->bytes[0] = (uint8_t)collection->type;
-        tree_flatten(&collection->items, key->bytes + 1);
+        value_of(key)[0] = (uint8_t)collection->type;
+        tree_flatten(&collection->items, value_of(key) + 1);
     }
     return key;
 }
@@ -164,20 +184,20 @@ struct key *key_copy(const struct key *key, struct text name)
 {
     if (key->has_trees)
         return key_new_collection(name, trees_of(key), key->version, key_expiry_ms(key));
-    struct key *copy = make(name, key->value_size, key_expiry_ms(key));
+    struct key *copy = make(name, key_value_size(key), key_expiry_ms(key));
     copy->version = key->version;
     copy->raw = key->raw;
     copy->packed = key->packed;
-    if (is_large(key->value_size))
+    if (is_large(key_value_size(key)))
         *pieces_of(copy) = pieces_hold(*pieces_of(key));
     else
-        copy_bytes(copy->bytes, key->bytes, key->value_size);
+        copy_bytes(value_of(copy), value_of(key), key_value_size(key));
     return copy;
 }
 
 void key_free(struct key *key)
 {
-    if (key != NULL && is_large(key->value_size))
+    if (key != NULL && is_large(key_value_size(key)))
         pieces_drop(*pieces_of(key));
     if (key != NULL && key->has_trees)
         collection_clear(trees_of(key));
@@ -188,9 +208,9 @@ void key_free(struct key *key)
 
 struct key *key_put(struct key *key, struct text value)
 {
-    if (value.size != key->value_size || is_large(value.size) || key_type(key) != TYPE_STRING)
+    if (value.size != key_value_size(key) || is_large(value.size) || key_type(key) != TYPE_STRING)
         return replace(key, make_with(key_name(key), value, key_expiry_ms(key)));
-    copy_bytes(key->bytes, value.bytes, value.size);
+    copy_bytes(value_of(key), value.bytes, value.size);
     key->raw = false;
     return key;
 }
@@ -200,28 +220,28 @@ static struct key *lengthen(struct key *key, size_t size)
 {
     struct key *longer = make(key_name(key), size, key_expiry_ms(key));
     longer->raw = key->raw;
-    copy_bytes(longer->bytes, key->bytes, key->value_size);
-    memset(longer->bytes + key->value_size, 0, size - key->value_size);
+    copy_bytes(value_of(longer), value_of(key), key_value_size(key));
+    memset(value_of(longer) + key_value_size(key), 0, size - key_value_size(key));
     return replace(key, longer);
 }
 
 static struct key *write(struct key *key, size_t offset, struct text part)
 {
     assert(key_type(key) == TYPE_STRING);
-    size_t end = offset + part.size, size = end > key->value_size ? end : key->value_size;
-    if (is_large(size) && !is_large(key->value_size)) {
+    size_t end = offset + part.size, size = end > key_value_size(key) ? end : key_value_size(key);
+    if (is_large(size) && !is_large(key_value_size(key))) {
         struct key *large = make(key_name(key), size, key_expiry_ms(key));
         *pieces_of(large) = pieces_new(key_value(key));
         large->raw = key->raw;
         key = replace(key, large);
-    } else if (!is_large(size) && size > key->value_size) {
+    } else if (!is_large(size) && size > key_value_size(key)) {
         key = lengthen(key, size);
     }
     if (is_large(size)) {
         *pieces_of(key) = pieces_write(*pieces_of(key), offset, part);
-        key->value_size = size & SIZE_MASK;
+        set_sizes(key, name_size_of(key), size);
     } else {
-        copy_bytes(key->bytes + offset, part.bytes, part.size);
+        copy_bytes(value_of(key) + offset, part.bytes, part.size);
     }
     return key;
 }
@@ -235,30 +255,33 @@ struct key *key_write(struct key *key, size_t offset, struct text part)
 
 struct key *key_extend(struct key *key, struct text part)
 {
-    return write(key, key->value_size, part);
+    return write(key, key_value_size(key), part);
 }
 
 struct key *key_set_expiry(struct key *key, int64_t expiry_ms)
 {
-    bool expires = expiry_ms != KEY_STAYS;
-    if (expires != key->expires)
-        key = memory_resize(key, size_of(key->name_size, key->value_size, expires));
-    key->expires = expires;
-    if (expires)
-        *expiry_of(key) = expiry_ms;
+    if (expiry_size_for(expiry_ms) != key->expiry_size)
+        key = memory_resize(key, size_of(name_size_of(key), key_value_size(key), expiry_size_for(expiry_ms)));
+    put_expiry(key, expiry_ms);
     return key;
+}
+
+void key_set_version(struct key *key, uint64_t version)
+{
+    assert(version <= KEY_VERSION_MAX);
+    key->version = version & KEY_VERSION_MAX;
 }
 
 /* ---- Looking ---- */
 
 struct text key_name(const struct key *key)
 {
-    return (struct text){name_of((struct key *)key), key->name_size};
+    return (struct text){name_of(key), name_size_of(key)};
 }
 
 enum value_type key_type(const struct key *key)
 {
-    return key->has_trees ? trees_of(key)->type : key->packed ? (enum value_type)key->bytes[0] : TYPE_STRING;
+    return key->has_trees ? trees_of(key)->type : key->packed ? (enum value_type)value_of(key)[0] : TYPE_STRING;
 }
 
 const struct collection *key_trees(const struct key *key)
@@ -271,15 +294,10 @@ struct text key_packed_items(const struct key *key)
     return key_value_at(key, 1);
 }
 
-size_t key_value_size(const struct key *key)
-{
-    return key->value_size;
-}
-
 struct text key_value_at(const struct key *key, size_t offset)
 {
-    return is_large(key->value_size) ? pieces_at(*pieces_of(key), offset)
-                                     : (struct text){key->bytes + offset, key->value_size - offset};
+    return is_large(key_value_size(key)) ? pieces_at(*pieces_of(key), offset)
+                                         : (struct text){value_of(key) + offset, key_value_size(key) - offset};
 }
 
 struct text key_value(const struct key *key)
@@ -292,14 +310,18 @@ uint64_t key_version(const struct key *key)
     return key->version;
 }
 
+/* Reads the last 8 bytes of the key, and drops those that lie in front of the expiry. */
 int64_t key_expiry_ms(const struct key *key)
 {
-    return key->expires ? *expiry_of(key) : KEY_STAYS;
+    if (key->expiry_size == 0)
+        return KEY_STAYS;
+    size_t dropped = sizeof(int64_t) - key->expiry_size;
+    return (int64_t)(bytes_get_u64(expiry_of(key) - dropped) >> 8 * dropped);
 }
 
 bool key_expires(const struct key *key)
 {
-    return key != NULL && key->expires;
+    return key != NULL && key->expiry_size != 0;
 }
 
 bool key_is_raw(const struct key *key)
@@ -324,12 +346,12 @@ static uint64_t value_fingerprint(const struct key *key, bool anew)
     if (key->has_trees)
         return fingerprint_of_collection(key_type(key), tree_fingerprint(&trees_of(key)->items, anew),
                                          tree_fingerprint(&trees_of(key)->side, anew));
-    if (!is_large(key->value_size))
+    if (!is_large(key_value_size(key)))
         return fingerprint_of_value(key_value(key));
     if (!anew)
         return pieces_fingerprint(*pieces_of(key));
     uint64_t sum = 0;
-    for (size_t i = 0; i * PIECE_BYTES < key->value_size; i++)
+    for (size_t i = 0; i * PIECE_BYTES < key_value_size(key); i++)
         sum += fingerprint_of_piece(key_value_at(key, i * PIECE_BYTES), i);
     return sum;
 }

@@ -12,20 +12,19 @@
 #include "data/collection.h"
 #include "data/pieces.h"
 
-#define KEY_STAYS     INT64_MAX /* in place of an expiry: the key does not expire */
-#define KEY_SIZE_BITS 30        /* every size of a name or a value fits */
+#define KEY_STAYS       INT64_MAX                 /* in place of an expiry: the key does not expire */
+#define KEY_VERSION_MAX ((UINT64_C(1) << 56) - 1) /* a million entries a second reach this after 2,000 years */
 
-/* Only key.c and the files that share keyspace_state.h use the fields. */
+/* Only key.c and the files that share keyspace_state.h use the fields. A cache has millions of small keys, so every
+ * byte counts. The size of the name and that of the value have one byte each, or four each in a *wide* key. */
 struct key {
-    void *next;       /* the keyspace's: the next struct key in the same list, or NULL */
-    uint64_t version; /* the keyspace's: the log entry that changed the key last */
-    uint32_t name_size : KEY_SIZE_BITS;
-    uint32_t raw : 1;    /* APPEND or SETRANGE built the value, so OBJECT ENCODING answers "raw" */
-    uint32_t packed : 1; /* the value is a byte with the type, and the items of a collection */
-    uint32_t value_size : KEY_SIZE_BITS;
-    uint32_t expires : 1;
-    uint32_t has_trees : 1; /* the value is a struct collection */
-    uint8_t bytes[];        /* the value or the pointer to its pieces, the name and, at a multiple of 8, the expiry */
+    uint64_t version : 56;  /* the keyspace's: the log entry that changed the key last */
+    uint64_t raw : 1;       /* APPEND or SETRANGE built the value, so OBJECT ENCODING answers "raw" */
+    uint64_t packed : 1;    /* the value is a byte with the type, and the items of a collection */
+    uint64_t has_trees : 1; /* the value is a struct collection */
+    uint64_t is_wide : 1;
+    uint64_t expiry_size : 4; /* 0: the key stays; 8 only for a time that 6 bytes cannot hold */
+    uint8_t bytes[];          /* both sizes, the value or the pointer to its pieces, the name, and the expiry */
 };
 
 struct key *key_new(struct text name, struct text value);
@@ -41,6 +40,7 @@ struct key *key_put(struct key *key, struct text value); /* replaces the value; 
 struct key *key_write(struct key *key, size_t offset, struct text part);
 struct key *key_extend(struct key *key, struct text part);      /* adds the next part of a value that is being read */
 struct key *key_set_expiry(struct key *key, int64_t expiry_ms); /* the cluster's time, or KEY_STAYS */
+void key_set_version(struct key *key, uint64_t version);
 
 struct text key_name(const struct key *key);
 enum value_type key_type(const struct key *key);
@@ -60,11 +60,8 @@ bool key_is_raw(const struct key *key);
  * kept with its pieces. */
 uint64_t key_fingerprint(const struct key *key, bool anew);
 
-/* Returns how much memory a key takes. It depends on nothing but the sizes, because all nodes must count the same. */
-size_t key_bytes_of(size_t name_size, size_t value_size, bool expires);
-
-/* These two return the value_size of a key with this collection, and the additional memory of its trees. */
+/* These two say how a key would hold a collection. */
+bool key_would_pack(const struct collection *collection);
 size_t key_value_size_for(const struct collection *collection);
-size_t key_tree_bytes_for(const struct collection *collection); /* 0 for NULL */
 
 #endif

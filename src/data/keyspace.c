@@ -19,17 +19,9 @@
 /* databases_bytes() counts this if there are no keys. It is the size of struct databases, rounded up. */
 #define EMPTY_BYTES (4 * 1024)
 
-/* The sizes that keyspace_bytes() assumes for a key's entries in the tables. In a large table that grows, a hash takes
- * 22 to 33 bytes. An expiry takes about 24 bytes, and up to 52 after many others were removed. So for values of 8
- * bytes, keyspace_bytes() is within 12 % of the truth if no key expires, and about a fifth too high if all do. The
- * numbers must stay as they are, because all versions in a cluster must count alike (keyspace.h). */
-#define HASH_ENTRY_BYTES 26
-#define DUE_ENTRY_BYTES  48
-
 /* How many removals one entry may look at, to find out whether watched keys have changed. That takes some 20 ms. */
 #define LOOKS_MAX (16 * 1024 * 1024)
 
-_Static_assert(KEYSPACE_VALUE_MAX < 1u << KEY_SIZE_BITS, "every size fits");
 _Static_assert(sizeof(struct databases) <= EMPTY_BYTES, "databases_bytes() counts at least what is there");
 
 /* ---- Tables ---- */
@@ -52,18 +44,17 @@ static void announce(const struct keyspace *keyspace, enum key_event event, cons
         observer->see(observer->context, event, keyspace_number(keyspace), key);
 }
 
-static void add_bytes(struct keyspace *keyspace, const struct key *key)
+/* Adds a key to the sums of memory, or subtracts it if `sign` is -1. */
+static void count_bytes(struct keyspace *keyspace, const struct key *key, int sign)
 {
-    size_t bytes = key_memory_bytes(key);
-    keyspace->bytes += bytes;
-    keyspace->unpinned_bytes[key->expires] += key_is_pinned(keyspace, key) ? 0 : bytes;
-}
-
-static void subtract_bytes(struct keyspace *keyspace, const struct key *key)
-{
-    size_t bytes = key_memory_bytes(key);
-    keyspace->bytes -= bytes;
-    keyspace->unpinned_bytes[key->expires] -= key_is_pinned(keyspace, key) ? 0 : bytes;
+    size_t name_size = key_name(key).size, value_size = key_value_size(key), trees = count_of_trees(key_trees(key));
+    size_t bytes[FORMULA_COUNT];
+    bool expires = key_expires(key);
+    for (enum formula formula = 0; formula < FORMULA_COUNT; formula++) {
+        bytes[formula] = (size_t)sign * (count_of_sizes(formula, name_size, value_size, expires) + trees);
+        keyspace->bytes[formula] += bytes[formula];
+    }
+    keyspace->unpinned_bytes[expires] += key_is_pinned(keyspace, key) ? 0 : bytes[FORMULA_CLOSE];
 }
 
 uint64_t keyspace_use_hash(const struct keyspace *keyspace, uint64_t hash)
@@ -79,21 +70,26 @@ static void count_use(const struct keyspace *keyspace, uint64_t hash, bool is_fo
     uses->last_hash = hash;
 }
 
-/* Finds the pointer that points to a key: a value of the table, or the `next` of another key. The pointer stays
- * where it is until a key is added or removed. Returns NULL if the key is absent. */
+struct twins keyspace_twins(const struct keyspace *keyspace, uint64_t hash)
+{
+    return twins_in(table_find(&keyspace->keys, hash));
+}
+
+/* Finds the link to a key (twins.h). Returns NULL if the key is absent. */
 void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct text name)
 {
-    void **link = table_find(&keyspace->keys, hash);
-    while (link != NULL && *link != NULL && !text_equals(key_name(*link), name))
-        link = &((struct key *)*link)->next;
-    bool found = link != NULL && *link != NULL;
+    struct twins twins = keyspace_twins(keyspace, hash);
+    void **link = NULL;
+    for (size_t i = 0; i < twins.count && link == NULL; i++)
+        link = text_equals(key_name(twins.links[i]), name) ? &twins.links[i] : NULL;
+    bool found = link != NULL;
     if (keyspace->databases->uses.sketch != NULL)
         count_use(keyspace, hash, found);
     const struct journal *journal = keyspace->databases->journal;
     if (journal != NULL && journal->looked_up != NULL)
         journal->looked_up(journal->context, keyspace_number(keyspace), name, hash ^ keyspace_number(keyspace),
                            found && !key_is_gone(keyspace, *link));
-    return found ? link : NULL;
+    return link;
 }
 
 /* Notes when a key expires, if it does. hash: of its name. */
@@ -110,11 +106,13 @@ static void link_due(struct keyspace *keyspace, uint64_t hash, const struct key 
         *soonest_ms = expiry_ms;
 }
 
-/* Returns whether another key has the same hash, and expires at the same time. This is very rare. */
-static bool has_due_twin(const struct keyspace *keyspace, uint64_t hash, const struct key *key)
+/* Returns whether another key has the same hash, and is due at the same time. This is very rare. */
+static bool has_due_twin(const struct keyspace *keyspace, uint64_t hash, const struct key *key,
+                         int64_t (*due_of)(const struct key *key))
 {
-    for (const struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
-        if (twin != key && key_expiry_ms(twin) == key_expiry_ms(key))
+    struct twins twins = keyspace_twins(keyspace, hash);
+    for (size_t i = 0; i < twins.count; i++)
+        if (twins.links[i] != key && due_of(twins.links[i]) == due_of(key))
             return true;
     return false;
 }
@@ -127,7 +125,7 @@ static void unlink_due(struct keyspace *keyspace, uint64_t hash, const struct ke
     keyspace->expiring--;
     keyspace->expiry_sums[0] -= (uint64_t)key_expiry_ms(key) >> 32;
     keyspace->expiry_sums[1] -= (uint32_t)key_expiry_ms(key);
-    if (!has_due_twin(keyspace, hash, key))
+    if (!has_due_twin(keyspace, hash, key, key_expiry_ms))
         dues_remove(&keyspace->dues, key_expiry_ms(key), hash);
 }
 
@@ -144,7 +142,7 @@ static int64_t field_due_of(const struct key *key)
     return key->has_trees ? fields_first_expiry_ms(key_trees(key)) : KEY_STAYS;
 }
 
-/* The next three do for the fields of hashes what those above do for keys. */
+/* The next two do for the fields of hashes what those above do for keys. */
 static void link_field_due(struct keyspace *keyspace, uint64_t hash, const struct key *key)
 {
     int64_t due_ms = field_due_of(key), *soonest_ms = &keyspace->databases->soonest_field_ms;
@@ -157,27 +155,18 @@ static void link_field_due(struct keyspace *keyspace, uint64_t hash, const struc
 static void unlink_field_due(struct keyspace *keyspace, uint64_t hash, const struct key *key)
 {
     int64_t due_ms = field_due_of(key);
-    if (due_ms == KEY_STAYS)
-        return;
-    for (const struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
-        if (twin != key && field_due_of(twin) == due_ms)
-            return;
-    dues_remove(&keyspace->field_dues, due_ms, hash);
+    if (due_ms != KEY_STAYS && !has_due_twin(keyspace, hash, key, field_due_of))
+        dues_remove(&keyspace->field_dues, due_ms, hash);
 }
 
 /* Adds a key to the tables. */
 void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
-    void **first = table_find(&keyspace->keys, hash);
-    key->next = first != NULL ? *first : NULL;
-    if (first != NULL)
-        *first = key;
-    else
-        table_add(&keyspace->keys, hash, key);
+    twins_add(&keyspace->keys, hash, key);
     keyspace->count++;
     if (keyspace->databases->hints != NULL)
         survivors_add_key(keyspace);
-    add_bytes(keyspace, key);
+    count_bytes(keyspace, key, 1);
     keyspace->digest += key_fingerprint(key, false);
     link_due(keyspace, hash, key);
     link_field_due(keyspace, hash, key);
@@ -199,16 +188,13 @@ struct key *keyspace_unlink_as(struct keyspace *keyspace, uint64_t hash, void **
     unlink_field_due(keyspace, hash, key);
     unlink_due(keyspace, hash, key);
     keyspace->digest -= key_fingerprint(key, false);
-    subtract_bytes(keyspace, key);
+    count_bytes(keyspace, key, -1);
     keyspace->count--;
     if (keyspace_number(keyspace) < DATABASE_COUNT)
         databases_note_removal(
             databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
     announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : event, key);
-    if (key->next == NULL && link == table_find(&keyspace->keys, hash))
-        table_remove(&keyspace->keys, hash);
-    else
-        *link = key->next;
+    twins_remove(&keyspace->keys, hash, link);
     return key;
 }
 
@@ -307,11 +293,16 @@ const uint8_t *databases_secret(const struct databases *databases)
     return databases->has_secret ? databases->secret : NULL;
 }
 
+void databases_set_formula(struct databases *databases, enum formula formula)
+{
+    databases->formula = formula;
+}
+
 size_t databases_bytes(const struct databases *databases)
 {
     size_t bytes = EMPTY_BYTES;
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        bytes += databases->keyspaces[i].bytes;
+        bytes += databases->keyspaces[i].bytes[databases->formula];
     return bytes;
 }
 
@@ -324,7 +315,7 @@ size_t databases_hidden_bytes(const struct databases *databases)
 {
     size_t bytes = EMPTY_BYTES;
     for (size_t i = DATABASE_COUNT; i < KEYSPACE_COUNT; i++)
-        bytes += databases->keyspaces[i].bytes;
+        bytes += databases->keyspaces[i].bytes[databases->formula];
     return bytes;
 }
 
@@ -472,12 +463,17 @@ uint64_t keyspace_mean_ttl_ms(const struct keyspace *keyspace, int64_t now_ms)
 
 size_t keyspace_bytes(const struct keyspace *keyspace)
 {
-    return keyspace->bytes;
+    return keyspace->bytes[keyspace->databases->formula];
 }
 
-size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires)
+size_t keyspace_bytes_of(const struct keyspace *keyspace, size_t name_size, size_t value_size, bool expires)
 {
-    return key_bytes_of(name_size, value_size, expires) + HASH_ENTRY_BYTES + (expires ? DUE_ENTRY_BYTES : 0);
+    return count_of_sizes(keyspace->databases->formula, name_size, value_size, expires);
+}
+
+size_t keyspace_key_bytes(const struct keyspace *keyspace, const struct key *key)
+{
+    return count_of_key(keyspace->databases->formula, key);
 }
 
 /* ---- Looking ---- */
@@ -574,21 +570,14 @@ static void foresee_end(const struct databases *databases, const struct key *key
 bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
 {
     const struct databases *databases = keyspace->databases;
-    if ((key->expires || key->has_trees) && databases->foresight.until_ms != 0 &&
+    if ((key_expires(key) || key->has_trees) && databases->foresight.until_ms != 0 &&
         keyspace_number(keyspace) < DATABASE_COUNT)
         foresee_end(databases, key);
-    bool is_gone = key->expires && key_expiry_ms(key) <= databases->moment.time_us / US_PER_MS;
+    bool is_gone = key_expires(key) && key_expiry_ms(key) <= databases->moment.time_us / US_PER_MS;
     if (is_gone && databases->journal != NULL)
         databases->journal->met_expired = true;
     return is_gone ||
            (key_has_gone_fields(keyspace, key) && fields_are_all_gone(key_trees(key), databases_now_ms(databases)));
-}
-
-size_t key_memory_bytes(const struct key *key)
-{
-    if (key == NULL)
-        return 0;
-    return keyspace_bytes_of(key->name_size, key->value_size, key_expires(key)) + key_tree_bytes_for(key_trees(key));
 }
 
 uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
@@ -598,12 +587,13 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
         return 0; /* a client made this cursor up: no key has such a place */
     uint64_t hash = place << PLACE_SHIFT;
     bool more = true;
-    for (struct key *key = table_first(&keyspace->keys, &hash); key != NULL; key = table_next(&keyspace->keys, &hash)) {
+    for (void **at = table_first(&keyspace->keys, &hash); at != NULL; at = table_next(&keyspace->keys, &hash)) {
         if (!more && hash >> PLACE_SHIFT != place)
             return place + 1;
         place = hash >> PLACE_SHIFT;
-        for (; key != NULL; key = key->next)
-            more &= each(context, key);
+        struct twins twins = twins_in(at);
+        for (size_t i = 0; i < twins.count; i++)
+            more &= each(context, twins.links[i]);
     }
     return 0;
 }
@@ -657,7 +647,7 @@ bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, ui
 /* Marks a key as changed by an entry. */
 static void set_version(struct keyspace *keyspace, struct key *key, uint64_t index)
 {
-    key->version = index;
+    key_set_version(key, index);
     if (index > keyspace->databases->versions.newest)
         keyspace->databases->versions.newest = index;
 }
@@ -666,14 +656,11 @@ static void set_version(struct keyspace *keyspace, struct key *key, uint64_t ind
  * takes its place. */
 static void begin_change(struct keyspace *keyspace, uint64_t hash, void **link)
 {
-    struct key *key = *link, *next = key->next;
+    struct key *key = *link;
     keyspace->digest -= key_fingerprint(key, false);
-    subtract_bytes(keyspace, key);
-    if (!keep_if_needed(keyspace, hash, key))
-        return;
-    struct key *copy = key_copy(key, key_name(key));
-    copy->next = next;
-    *link = copy;
+    count_bytes(keyspace, key, -1);
+    if (keep_if_needed(keyspace, hash, key))
+        *link = key_copy(key, key_name(key));
 }
 
 static struct key *end_change(struct keyspace *keyspace, void **link, uint64_t index)
@@ -681,7 +668,7 @@ static struct key *end_change(struct keyspace *keyspace, void **link, uint64_t i
     struct key *key = *link;
     set_version(keyspace, key, index);
     keyspace->digest += key_fingerprint(key, false);
-    add_bytes(keyspace, key);
+    count_bytes(keyspace, key, 1);
     announce(keyspace, KEY_CHANGED, key);
     return key;
 }
@@ -747,7 +734,6 @@ struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name,
         announce(keyspace, KEY_REMOVED, old);
         announce(keyspace, KEY_RETYPED, key);
     }
-    key->next = old->next;
     *link = key;
     key_free(old);
     link_field_due(keyspace, hash, key);

@@ -25,13 +25,11 @@
  *            is absent may seem changed although it is not, if since WATCH more keys than that were set and removed, or
  *            if any key was set and its keyspace cleared. Then a transaction is refused without need. It also may be if
  *            it watches more than a hundred absent keys, because each is compared with all removals since WATCH.
- * Memory:    databases_bytes() is computed from the sizes of names and values. It is not measured, because it must be
- *            the same on every node: each node uses it to decide which commands to refuse for lack of room. So its
- *            formula must be the same in all versions of mailraft that share a cluster, like the format of the log. */
+ * Memory:    databases_bytes() is counted, not measured, so that it is the same on every node (count.h). */
 #ifndef DATA_KEYSPACE_H
 #define DATA_KEYSPACE_H
 
-#include "data/key.h"
+#include "data/count.h"
 #include "data/sketch.h"
 #include "mailraft/buffer.h"
 #include "mailraft/machine.h"
@@ -77,6 +75,9 @@ struct keyspace *databases_at(const struct databases *databases, size_t number);
 /* Sets the secret of the hash. Call it once, before the first key is added. */
 void databases_set_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
 const uint8_t *databases_secret(const struct databases *databases); /* NULL: not set yet */
+
+/* Chooses how memory is counted from now on, also for the keys that exist. At first it is FORMULA_CLOSE. */
+void databases_set_formula(struct databases *databases, enum formula formula);
 
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */
@@ -149,10 +150,13 @@ uint64_t databases_digest_anew(const struct databases *databases);
 /* ---- One database: its size ---- */
 
 size_t keyspace_number(const struct keyspace *keyspace);
-size_t keyspace_count(const struct keyspace *keyspace);                      /* how many keys there are */
-size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
-size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
-size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* memory that one more key would take */
+size_t keyspace_count(const struct keyspace *keyspace);    /* how many keys there are */
+size_t keyspace_expiring(const struct keyspace *keyspace); /* how many of them have an expiry */
+size_t keyspace_bytes(const struct keyspace *keyspace);    /* memory of its keys */
+
+/* These two return a key's share of keyspace_bytes(): of a string that would be added, and of a key or NULL. */
+size_t keyspace_bytes_of(const struct keyspace *keyspace, size_t name_size, size_t value_size, bool expires);
+size_t keyspace_key_bytes(const struct keyspace *keyspace, const struct key *key);
 
 int64_t keyspace_first_expiry_ms(const struct keyspace *keyspace); /* KEY_STAYS: no key has one */
 
@@ -193,8 +197,6 @@ struct prefetch {
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name);
 void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, uint64_t hash);
 void prefetch_finish(const struct prefetch *keys);
-
-size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes(); 0 for NULL */
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */
 uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name);

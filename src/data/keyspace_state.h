@@ -4,8 +4,8 @@
 
 #include "data/dues.h"
 #include "data/journal.h"
-#include "data/table.h"
 #include "data/tidy.h"
+#include "data/twins.h"
 #include "data/walk.h"
 
 #define US_PER_MS          1000
@@ -13,13 +13,14 @@
 
 struct keyspace {
     struct databases *databases; /* that it belongs to */
-    struct table keys;           /* hash -> first struct key with this hash */
+    struct table keys;           /* by the hashes of their names (twins.h) */
     struct dues *dues;           /* when they expire (dues.h) */
     struct dues *field_dues;     /* when the first field of each hash expires */
-    size_t count, expiring, bytes;
-    size_t unpinned_bytes[2]; /* of the keys without and with an expiry (candidates.h) */
-    uint64_t expiry_sums[2];  /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
-    uint64_t digest;          /* of the keys (fingerprint.h) */
+    size_t count, expiring;
+    size_t bytes[FORMULA_COUNT]; /* all are kept, because counting anew would pause the clients */
+    size_t unpinned_bytes[2];    /* of the keys without and with an expiry (candidates.h), by FORMULA_CLOSE */
+    uint64_t expiry_sums[2];     /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
+    uint64_t digest;             /* of the keys (fingerprint.h) */
 };
 
 /* How far the walk is: it has visited all databases before this one, and here all hashes below this one. */
@@ -41,7 +42,7 @@ struct walk {
     bool active;
     uint64_t index; /* the last log entry before the walk: later ones must not show */
     struct cursor cursor;
-    struct key *kept[KEYSPACE_COUNT]; /* keys that changed before the walk came to them */
+    struct mailraft_buffer kept; /* a stack of the keys that changed before the walk came to them */
     size_t kept_bytes;
 };
 
@@ -49,11 +50,12 @@ struct databases {
     struct keyspace keyspaces[KEYSPACE_COUNT];
     bool has_secret;
     uint8_t secret[KEYSPACE_SECRET_BYTES];
+    enum formula formula;
     struct moment moment;
     int64_t soonest_ms;       /* no key of any database expires earlier */
     int64_t soonest_field_ms; /* likewise for fields */
     struct waste *waste;
-    size_t waste_bytes; /* of its keys and tables */
+    size_t waste_bytes; /* of its keys and tables, by FORMULA_CLOSE */
     struct forest forest;
     struct observer observer;
     struct walk walk;
@@ -75,6 +77,7 @@ bool key_is_pinned(const struct keyspace *keyspace, const struct key *key);
 
 /* ---- keyspace.c ---- */
 
+struct twins keyspace_twins(const struct keyspace *keyspace, uint64_t hash);
 void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct text name);
 void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key);
 struct key *keyspace_unlink_key(struct keyspace *keyspace, uint64_t hash, void **link);

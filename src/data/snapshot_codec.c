@@ -328,7 +328,8 @@ static bool read_key(struct load *load, struct rest *rest)
     struct text name = {.size = bytes_get_u32(head + 2)};
     load->large_size = bytes_get_u32(head + 6);
     uint64_t version = bytes_get_u64(head + 10), newest = bytes_get_u64(load->head + 8);
-    if (name.size > KEYSPACE_VALUE_MAX || load->large_size > KEYSPACE_VALUE_MAX || version > newest)
+    if (name.size > KEYSPACE_VALUE_MAX || load->large_size > KEYSPACE_VALUE_MAX || version > newest ||
+        version > KEY_VERSION_MAX)
         return false;
     struct text value = {.size = next_piece(load->large_size, 0)};
     name.bytes = take(rest, name.size);

@@ -5,8 +5,8 @@
 
 #include "base/memory.h"
 
-#define SLOT_COUNT 64
-#define USED_MAX   58 /* a page that has this many hashes is split before it gets another */
+#define SLOT_STEP  8 /* the number of slots in a page is a multiple of this */
+#define SLOTS_MAX  64
 #define MERGED_MAX 40 /* two halves are merged if they have no more hashes than this together */
 
 /* The directory shrinks when the pages have halved to this many or fewer. Looking at more would pause the clients. */
@@ -15,50 +15,93 @@
 /* The lower bits of a hash choose its *home* slot. If that slot is taken, the hash goes into the next free one. No free
  * slot ever lies between a hash and its home. */
 struct table_page {
+    unsigned depth; /* the page holds all hashes that share this many upper bits; at most the table's depth */
+    unsigned used;
     struct slot {
         uint64_t hash;
         void *value; /* NULL: the slot is free */
-    } slots[SLOT_COUNT];
-    unsigned depth; /* the page holds all hashes that share this many upper bits; at most the table's depth */
-    unsigned used;
+    } slots[];
 };
 
-_Static_assert(sizeof(struct table_page) < TABLE_BYTES_LEAST, "the rest is for the directory and for malloc");
+/* A page with its size. An entry of the directory holds both: the size is in the lowest bits of the address. So a
+ * look-up loads nothing of a page but its slots. */
+struct sized_page {
+    struct table_page *at;
+    size_t slot_count;
+};
+
+#define SIZE_MASK (SLOTS_MAX / SLOT_STEP - 1)
+
+_Static_assert(SIZE_MASK < _Alignof(max_align_t), "the address of a page leaves these bits free");
+_Static_assert(sizeof(struct table_page) + SLOTS_MAX * sizeof(struct slot) < TABLE_BYTES_LEAST,
+               "the rest is for the directory and for malloc");
 
 /* ---- Within a page ---- */
 
-/* Returns the slot with a hash, or the free slot where it belongs. */
-static struct slot *slot_of(struct table_page *page, uint64_t hash)
+/* Returns how many hashes a page may hold. In a fuller one, searches would be long. */
+static size_t capacity_of(size_t slot_count)
 {
-    size_t at = hash % SLOT_COUNT;
-    while (page->slots[at].value != NULL && page->slots[at].hash != hash)
-        at = (at + 1) % SLOT_COUNT;
-    return &page->slots[at];
+    return slot_count * 29 / 32;
+}
+
+/* Returns the smallest size for a page with this many hashes. */
+static size_t slots_for(size_t used)
+{
+    size_t slot_count = SLOT_STEP;
+    while (capacity_of(slot_count) < used)
+        slot_count += SLOT_STEP;
+    return slot_count;
+}
+
+static size_t home_of(struct sized_page page, uint64_t hash)
+{
+    return (uint16_t)hash * page.slot_count >> 16;
+}
+
+static size_t next_slot(struct sized_page page, size_t at)
+{
+    return at + 1 < page.slot_count ? at + 1 : 0;
+}
+
+/* Returns how many calls of next_slot() lead from one slot to another. */
+static size_t distance(struct sized_page page, size_t from, size_t to)
+{
+    return to >= from ? to - from : to + page.slot_count - from;
+}
+
+/* Returns the slot with a hash, or the free slot where it belongs. */
+static struct slot *slot_of(struct sized_page page, uint64_t hash)
+{
+    size_t at = home_of(page, hash);
+    while (page.at->slots[at].value != NULL && page.at->slots[at].hash != hash)
+        at = next_slot(page, at);
+    return &page.at->slots[at];
 }
 
 /* Frees a slot. A later hash moves into the gap if the gap would part it from its home (Knuth, Algorithm 6.4R). */
-static void free_slot(struct table_page *page, size_t gap)
+static void free_slot(struct sized_page page, size_t gap)
 {
-    for (size_t at = (gap + 1) % SLOT_COUNT; page->slots[at].value != NULL; at = (at + 1) % SLOT_COUNT)
-        if ((at - page->slots[at].hash) % SLOT_COUNT >= (at - gap) % SLOT_COUNT) {
-            page->slots[gap] = page->slots[at];
+    struct slot *slots = page.at->slots;
+    for (size_t at = next_slot(page, gap); slots[at].value != NULL; at = next_slot(page, at))
+        if (distance(page, home_of(page, slots[at].hash), at) >= distance(page, gap, at)) {
+            slots[gap] = slots[at];
             gap = at;
         }
-    page->slots[gap] = (struct slot){0};
-    page->used--;
+    slots[gap] = (struct slot){0};
+    page.at->used--;
 }
 
 /* Returns the slot with the lowest hash from `least` on, or NULL. The loop finds the smallest distance above `least`.
  * For a lower hash or a free slot (hash 0), the subtraction wraps around, so the loop needs no branch to skip them. */
-static const struct slot *lowest_slot(struct table_page *page, uint64_t least)
+static struct slot *lowest_slot(struct sized_page page, uint64_t least)
 {
-    const struct slot *slot = slot_of(page, least);
+    struct slot *slot = slot_of(page, least);
     if (slot->value != NULL)
         return slot;
     uint64_t above = least + 1, nearest = UINT64_MAX;
-    for (size_t i = 0; i < SLOT_COUNT; i++)
-        if (page->slots[i].hash - above < nearest)
-            nearest = page->slots[i].hash - above;
+    for (size_t i = 0; i < page.slot_count; i++)
+        if (page.at->slots[i].hash - above < nearest)
+            nearest = page.at->slots[i].hash - above;
     return above + nearest > least ? slot_of(page, above + nearest) : NULL;
 }
 
@@ -69,9 +112,15 @@ static size_t index_of(const struct table *table, uint64_t hash)
     return table->depth > 0 ? hash >> (64 - table->depth) : 0;
 }
 
-static struct table_page *page_of(const struct table *table, uint64_t hash)
+static struct sized_page page_at(const struct table *table, size_t index)
 {
-    return table->directory[index_of(table, hash)];
+    size_t size_bits = (uintptr_t)table->directory[index] & SIZE_MASK;
+    return (struct sized_page){(void *)(table->directory[index] - size_bits), (size_bits + 1) * SLOT_STEP};
+}
+
+static struct sized_page page_of(const struct table *table, uint64_t hash)
+{
+    return page_at(table, index_of(table, hash));
 }
 
 /* Returns the bit of a hash that chooses between the halves of a split page. depth: of each half. */
@@ -83,7 +132,7 @@ static uint64_t half_bit(unsigned depth)
 static void deepen(struct table *table)
 {
     size_t count = (size_t)1 << ++table->depth;
-    table->directory = memory_resize(table->directory, count * sizeof(struct table_page *));
+    table->directory = memory_resize(table->directory, count * sizeof *table->directory);
     for (size_t i = count - 1; i > 0; i--)
         table->directory[i] = table->directory[i / 2];
 }
@@ -93,63 +142,75 @@ static void flatten(struct table *table)
 {
     unsigned depth = 0;
     for (size_t i = 0; i < (size_t)1 << table->depth; i++)
-        if (table->directory[i]->depth > depth)
-            depth = table->directory[i]->depth;
+        if (page_at(table, i).at->depth > depth)
+            depth = page_at(table, i).at->depth;
     for (size_t i = 0; i < (size_t)1 << depth; i++)
         table->directory[i] = table->directory[i << (table->depth - depth)];
-    table->directory = memory_resize(table->directory, sizeof(struct table_page *) << depth);
+    table->directory = memory_resize(table->directory, sizeof *table->directory << depth);
     table->depth = depth;
 }
 
-/* Enters an empty page for all hashes that share `depth` upper bits with this one. */
-static void add_page(struct table *table, uint64_t hash, unsigned depth)
+/* Enters an empty page for all hashes that share `depth` upper bits with this one. It has room for `count` hashes. */
+static void add_page(struct table *table, uint64_t hash, unsigned depth, size_t count)
 {
-    struct table_page *page = memory_new(sizeof *page);
+    size_t slot_count = slots_for(count);
+    struct table_page *page = memory_new(sizeof *page + slot_count * sizeof *page->slots);
     page->depth = depth;
     table->page_count++;
-    size_t count = (size_t)1 << (table->depth - depth), first = index_of(table, hash) / count * count;
-    for (size_t i = first; i < first + count; i++)
-        table->directory[i] = page;
+    size_t entries = (size_t)1 << (table->depth - depth), first = index_of(table, hash) / entries * entries;
+    for (size_t i = first; i < first + entries; i++)
+        table->directory[i] = (uint8_t *)page + slot_count / SLOT_STEP - 1;
 }
 
 static void put(const struct table *table, struct slot slot)
 {
-    struct table_page *page = page_of(table, slot.hash);
+    struct sized_page page = page_of(table, slot.hash);
     *slot_of(page, slot.hash) = slot;
-    page->used++;
+    page.at->used++;
 }
 
 /* Moves the hashes of a replaced page to their new pages, and frees it. */
-static void dissolve(struct table *table, struct table_page *page)
+static void dissolve(struct table *table, struct sized_page page)
 {
-    for (size_t i = 0; i < SLOT_COUNT; i++)
-        if (page->slots[i].value != NULL)
-            put(table, page->slots[i]);
-    memory_free(page);
+    for (size_t i = 0; i < page.slot_count; i++)
+        if (page.at->slots[i].value != NULL)
+            put(table, page.at->slots[i]);
+    memory_free(page.at);
     table->page_count--;
+}
+
+/* Replaces the page of a hash by one with room for `count` hashes. */
+static void resize(struct table *table, uint64_t hash, size_t count)
+{
+    struct sized_page page = page_of(table, hash);
+    add_page(table, hash, page.at->depth, count);
+    dissolve(table, page);
 }
 
 static void split(struct table *table, uint64_t hash)
 {
-    struct table_page *page = page_of(table, hash);
-    unsigned depth = page->depth + 1;
+    struct sized_page page = page_of(table, hash);
+    unsigned depth = page.at->depth + 1;
+    size_t near = 0; /* hashes in the same half as this one */
+    for (size_t i = 0; i < page.slot_count; i++)
+        near += page.at->slots[i].value != NULL && ((page.at->slots[i].hash ^ hash) & half_bit(depth)) == 0;
     if (depth > table->depth)
         deepen(table);
-    add_page(table, hash, depth);
-    add_page(table, hash ^ half_bit(depth), depth);
+    add_page(table, hash, depth, near);
+    add_page(table, hash ^ half_bit(depth), depth, page.at->used - near);
     dissolve(table, page);
 }
 
 /* Merges the page of a hash with its other half, if both are sparse. Returns whether it did. */
 static bool merge(struct table *table, uint64_t hash)
 {
-    struct table_page *page = page_of(table, hash);
-    if (page->depth == 0)
+    struct sized_page page = page_of(table, hash);
+    if (page.at->depth == 0)
         return false;
-    struct table_page *other = page_of(table, hash ^ half_bit(page->depth));
-    if (other->depth != page->depth || page->used + other->used > MERGED_MAX)
+    struct sized_page other = page_of(table, hash ^ half_bit(page.at->depth));
+    if (other.at->depth != page.at->depth || page.at->used + other.at->used > MERGED_MAX)
         return false;
-    add_page(table, hash, page->depth - 1);
+    add_page(table, hash, page.at->depth - 1, page.at->used + other.at->used);
     dissolve(table, page);
     dissolve(table, other);
     if ((table->page_count & (table->page_count - 1)) == 0 && table->page_count <= FLATTENED_PAGES_MAX)
@@ -171,30 +232,36 @@ void table_add(struct table *table, uint64_t hash, void *value)
 {
     assert(value != NULL);
     if (table->directory == NULL) {
-        table->directory = memory_new(sizeof(struct table_page *));
-        add_page(table, hash, 0);
+        table->directory = memory_new(sizeof *table->directory);
+        add_page(table, hash, 0, 1);
     }
-    while (page_of(table, hash)->used == USED_MAX)
+    while (page_of(table, hash).at->used == capacity_of(SLOTS_MAX))
         split(table, hash);
+    struct sized_page page = page_of(table, hash);
+    if (page.at->used == capacity_of(page.slot_count))
+        resize(table, hash, page.at->used + 1);
     put(table, (struct slot){hash, value});
 }
 
+/* A page shrinks only when it is two steps too large. Otherwise a hash that comes and goes could resize it often. */
 void table_remove(struct table *table, uint64_t hash)
 {
-    struct table_page *page = page_of(table, hash);
+    struct sized_page page = page_of(table, hash);
     const struct slot *slot = slot_of(page, hash);
     assert(slot->value != NULL);
-    free_slot(page, (size_t)(slot - page->slots));
+    free_slot(page, (size_t)(slot - page.at->slots));
+    if (slots_for(page.at->used) + 2 * SLOT_STEP <= page.slot_count)
+        resize(table, hash, page.at->used + 1);
     while (merge(table, hash))
         continue;
-    if (table->page_count == 1 && table->directory[0]->used == 0)
+    if (table->page_count == 1 && page_at(table, 0).at->used == 0)
         table_clear(table);
 }
 
 void table_clear(struct table *table)
 {
     for (size_t i = 0; table->page_count > 0; table->page_count--) {
-        struct table_page *page = table->directory[i];
+        struct table_page *page = page_at(table, i).at;
         i += (size_t)1 << (table->depth - page->depth);
         memory_free(page);
     }
@@ -202,36 +269,39 @@ void table_clear(struct table *table)
     *table = (struct table){.directory = NULL};
 }
 
-void *table_first(const struct table *table, uint64_t *hash)
+void **table_first(const struct table *table, uint64_t *hash)
 {
     if (table->directory == NULL)
         return NULL;
     uint64_t least = *hash;
     do {
-        struct table_page *page = page_of(table, least);
-        const struct slot *slot = page->used > 0 ? lowest_slot(page, least) : NULL;
+        struct sized_page page = page_of(table, least);
+        struct slot *slot = page.at->used > 0 ? lowest_slot(page, least) : NULL;
         if (slot != NULL) {
             *hash = slot->hash;
-            return slot->value;
+            return &slot->value;
         }
-        least = (least | UINT64_MAX >> page->depth) + 1; /* where the next page begins */
+        least = (least | UINT64_MAX >> page.at->depth) + 1; /* where the next page begins */
     } while (least != 0);
     return NULL;
 }
 
-void *table_next(const struct table *table, uint64_t *hash)
+void **table_next(const struct table *table, uint64_t *hash)
 {
     return ++*hash != 0 ? table_first(table, hash) : NULL;
 }
 
 size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most)
 {
+    /* These primes divide no size of a page. So each meets all slots, and favours none behind a gap. */
+    static const uint8_t STEPS[] = {11, 13, 17, 19, 23, 29, 31, 37, 41, 43, 47, 53, 59, 61, 67, 71};
     if (table->directory == NULL)
         return 0;
-    const struct table_page *page = page_of(table, random);
-    size_t count = 0, step = random / SLOT_COUNT | 1; /* an odd one meets all slots, and favours none behind a gap */
-    for (size_t i = 0; i < SLOT_COUNT && count < most; i++) {
-        const struct slot *slot = &page->slots[(random + i * step) % SLOT_COUNT];
+    struct sized_page page = page_of(table, random);
+    size_t count = 0, at = home_of(page, random), step = STEPS[(random >> 16) % sizeof STEPS] % page.slot_count;
+    for (size_t i = 0; i < page.slot_count && count < most; i++) {
+        const struct slot *slot = &page.at->slots[at];
+        at = at >= step ? at - step : at + page.slot_count - step;
         if (slot->value == NULL)
             continue;
         memory_prefetch(slot->value, 1);
@@ -242,6 +312,9 @@ size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, 
 
 void table_prefetch(const struct table *table, uint64_t hash)
 {
-    if (table->directory != NULL)
-        __builtin_prefetch(&page_of(table, hash)->slots[hash % SLOT_COUNT]);
+    if (table->directory == NULL)
+        return;
+    struct sized_page page = page_of(table, hash);
+    memory_prefetch(&page.at->slots[home_of(page, hash)],
+                    2 * CACHE_LINE_BYTES); /* a search may go on behind the home */
 }

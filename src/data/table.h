@@ -1,7 +1,8 @@
 /* table.h - a hash table from 64-bit hashes to pointers, which can also be read in the order of the hashes.
  *
- * The upper bits of a hash choose a page, and the lower bits choose a slot in that page. A full page is split in two.
- * The keyspace needs three things that follow from this:
+ * The upper bits of a hash choose a page, and the lower bits choose a slot in that page. A page grows and shrinks with
+ * its hashes, so that about four in five slots are used. At its largest size, it is split in two. The keyspace needs
+ * three things that follow from this:
  *
  *   - The order does not depend on the table's size or past. So a client can continue a SCAN on any node, at any time.
  *   - The table grows and shrinks a page at a time. No client waits while all keys move. Only the directory of
@@ -20,11 +21,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TABLE_BYTES_LEAST 1088 /* the memory of a table with one page */
+#define TABLE_BYTES_LEAST 1088 /* the memory of a table with one page of the largest size */
 
 /* All zeros: an empty table. Only table.c uses the fields. */
 struct table {
-    struct table_page **directory; /* the page for each value of a hash's upper `depth` bits */
+    uint8_t **directory; /* the page for each value of a hash's upper `depth` bits */
     unsigned depth, page_count;
 };
 
@@ -34,9 +35,9 @@ void table_remove(struct table *table, uint64_t hash);           /* the hash mus
 void table_clear(struct table *table);                           /* removes all hashes at once */
 
 /* table_first() finds the lowest hash from *hash on, and table_next() the lowest one above it. Both store that hash in
- * *hash, and return its value. They return NULL if there is none. */
-void *table_first(const struct table *table, uint64_t *hash);
-void *table_next(const struct table *table, uint64_t *hash);
+ * *hash, and return the address of its value. They return NULL if there is none. */
+void **table_first(const struct table *table, uint64_t *hash);
+void **table_next(const struct table *table, uint64_t *hash);
 
 /* Copies up to `most` hashes from a random page, and returns how many. Begins to load what their values point to. */
 size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most);

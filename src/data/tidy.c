@@ -23,10 +23,11 @@
 /* Finds the link to a key of this hash that has expired. */
 static void **find_gone(const struct keyspace *keyspace, uint64_t hash)
 {
-    void **link = table_find(&keyspace->keys, hash);
-    while (link != NULL && *link != NULL && !key_is_gone(keyspace, *link))
-        link = &((struct key *)*link)->next;
-    return link != NULL && *link != NULL ? link : NULL;
+    struct twins twins = keyspace_twins(keyspace, hash);
+    for (size_t i = 0; i < twins.count; i++)
+        if (key_is_gone(keyspace, twins.links[i]))
+            return twins.links + i;
+    return NULL;
 }
 
 /* Removes the keys of one hash that have expired. */
@@ -73,7 +74,7 @@ void tidy_add_waste(const struct keyspace *keyspace, size_t database)
                        database,
                        databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
     databases->waste = waste;
-    databases->waste_bytes += keyspace->bytes + TABLE_BYTES_LEAST;
+    databases->waste_bytes += keyspace->bytes[FORMULA_CLOSE] + TABLE_BYTES_LEAST;
 }
 
 /* Deletes the first hash of the first time. Returns false if there is none. */
@@ -87,31 +88,29 @@ static bool remove_first_due(struct dues **dues)
     return true;
 }
 
-/* Frees the keys with the lowest hash, or keeps them for the walk. Returns false if there are none. */
-static bool free_first_keys(struct databases *databases, struct waste *waste)
+/* Frees a key with the lowest hash, or keeps it for the walk. Returns false if there is none. */
+static bool free_first_key(struct databases *databases, struct waste *waste)
 {
     uint64_t hash = 0;
-    struct key *key = table_first(&waste->keys, &hash), *next;
-    if (key == NULL)
+    void **link = twins_in(table_first(&waste->keys, &hash)).links;
+    if (link == NULL)
         return false;
-    table_remove(&waste->keys, hash);
-    for (; key != NULL; key = next) {
-        next = key->next;
-        databases->waste_bytes -= key_memory_bytes(key);
-        if (walk_is_ahead(&databases->walk, waste->walked, waste->database, hash, key))
-            walk_keep_key(&databases->walk, waste->database, key);
-        else
-            key_free(key);
-    }
+    struct key *key = *link;
+    twins_remove(&waste->keys, hash, link);
+    databases->waste_bytes -= count_of_key(FORMULA_CLOSE, key);
+    if (walk_is_ahead(&databases->walk, waste->walked, waste->database, hash, key))
+        walk_keep_key(&databases->walk, waste->database, key);
+    else
+        key_free(key);
     return true;
 }
 
-/* Frees a part of the keyspaces that were cleared: at most `most` hashes of keys or expiries. */
+/* Frees a part of the keyspaces that were cleared: at most `most` keys or expiries. */
 void tidy_free_waste(struct databases *databases, size_t most)
 {
     struct waste *waste;
     for (; (waste = databases->waste) != NULL && most > 0; most--) {
-        if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_keys(databases, waste))
+        if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_key(databases, waste))
             continue;
         databases->waste = waste->next;
         databases->waste_bytes -= TABLE_BYTES_LEAST;
@@ -163,9 +162,12 @@ static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most)
         return 1;
     }
     struct key *key = NULL; /* the order of keys with the same hash differs between nodes, so their names decide */
-    for (struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
+    struct twins twins = keyspace_twins(keyspace, hash);
+    for (size_t i = 0; i < twins.count; i++) {
+        struct key *twin = twins.links[i];
         if (key_has_gone_fields(keyspace, twin) && (key == NULL || text_compare(key_name(twin), key_name(key)) < 0))
             key = twin;
+    }
     assert(key != NULL);
     struct collection fields = collection_copy(key_trees(key));
     size_t gone = fields_gone(&fields, databases_now_ms(databases)), count = gone == 0 ? 1 : gone < most ? gone : most;

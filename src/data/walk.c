@@ -1,11 +1,19 @@
 #include "data/walk.h"
 
 #include <assert.h>
+#include <string.h>
 
+#include "base/buffer.h"
 #include "base/memory.h"
 #include "data/keyspace_state.h"
 
 #define WALK_STEPS_MAX 4096 /* keys that a walk looks at in one go, even if all of them are too new for it */
+
+/* An item of walk->kept. */
+struct kept_key {
+    size_t database;
+    struct key *key;
+};
 
 /* ---- Keys that are about to change ---- */
 
@@ -21,15 +29,25 @@ bool walk_is_ahead(const struct walk *walk, struct cursor walked, size_t databas
  * (raft/machine/applier.h). */
 static size_t kept_bytes_of(const struct key *key)
 {
-    size_t size = key_value_size(key) + key_tree_bytes_for(key_trees(key));
-    return key_bytes_of(key_name(key).size, size < 2 * PIECE_BYTES ? size : 2 * PIECE_BYTES, key_expires(key));
+    size_t size = key_value_size(key) + count_of_trees(key_trees(key));
+    return count_of_sizes(FORMULA_CLOSE, key_name(key).size, size < 2 * PIECE_BYTES ? size : 2 * PIECE_BYTES,
+                          key_expires(key));
 }
 
 void walk_keep_key(struct walk *walk, size_t database, struct key *key)
 {
-    key->next = walk->kept[database];
-    walk->kept[database] = key;
+    mailraft_buffer_put(&walk->kept, &(struct kept_key){database, key}, sizeof(struct kept_key));
     walk->kept_bytes += kept_bytes_of(key);
+}
+
+/* Hands over the key that was kept last. There must be one. */
+static struct kept_key take_kept(struct walk *walk)
+{
+    struct kept_key kept;
+    walk->kept.size -= sizeof kept;
+    memcpy(&kept, walk->kept.bytes + walk->kept.size, sizeof kept);
+    walk->kept_bytes -= kept_bytes_of(kept.key);
+    return kept;
 }
 
 /* ---- Walking ---- */
@@ -56,14 +74,11 @@ static bool visit_kept(struct walk *walk, bool (*each)(void *context, size_t dat
                        void *context)
 {
     bool more = true;
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        while (more && walk->kept[i] != NULL) {
-            struct key *key = walk->kept[i];
-            walk->kept[i] = key->next;
-            walk->kept_bytes -= kept_bytes_of(key);
-            more = each(context, i, key);
-            key_free(key);
-        }
+    while (more && walk->kept.size > 0) {
+        struct kept_key kept = take_kept(walk);
+        more = each(context, kept.database, kept.key);
+        key_free(kept.key);
+    }
     return more;
 }
 
@@ -75,14 +90,15 @@ static bool visit_database(struct databases *databases,
     const struct keyspace *keyspace = &databases->keyspaces[walk->cursor.database];
     uint64_t hash = walk->cursor.hash;
     bool more = true;
-    const struct key *next = table_first(&keyspace->keys, &hash);
+    void **next = table_first(&keyspace->keys, &hash);
     for (int steps = 1; next != NULL && more; steps++) {
-        const struct key *key = next;
+        struct twins twins = twins_in(next);
         walk->cursor.hash = hash + 1;
         next = table_next(&keyspace->keys, &hash);
         if (next != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
-            memory_prefetch(next, KEY_PREFETCH_BYTES);
-        for (; key != NULL; key = key->next) {
+            memory_prefetch(*next, KEY_PREFETCH_BYTES);
+        for (size_t i = 0; i < twins.count; i++) {
+            const struct key *key = twins.links[i];
             if (key->version <= walk->index && more)
                 more = each(context, keyspace_number(keyspace), key);
             else if (key->version <= walk->index) /* the cursor cannot stay between keys with the same hash */
@@ -116,11 +132,9 @@ bool databases_walk(struct databases *databases, bool (*each)(void *context, siz
 
 void databases_end_walk(struct databases *databases)
 {
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        for (struct key *key = databases->walk.kept[i], *next; key != NULL; key = next) {
-            next = key->next;
-            key_free(key);
-        }
+    while (databases->walk.kept.size > 0)
+        key_free(take_kept(&databases->walk).key);
+    buffer_fini(&databases->walk.kept);
     databases->walk = (struct walk){.active = false};
 }
 

@@ -222,9 +222,9 @@ void store_close(struct store_call *call)
 int64_t store_growth(const struct store_call *call, struct text name, const struct collection *collection)
 {
     const struct key *key = keyspace_find(call->keyspace, name);
-    size_t wanted =
-        keyspace_bytes_of(name.size, key_value_size_for(collection), key_expires(key)) + key_tree_bytes_for(collection);
-    return (collection_is_empty(collection) ? 0 : (int64_t)wanted) - (int64_t)key_memory_bytes(key);
+    size_t wanted = keyspace_bytes_of(call->keyspace, name.size, key_value_size_for(collection), key_expires(key)) +
+                    count_of_trees(collection);
+    return (collection_is_empty(collection) ? 0 : (int64_t)wanted) - (int64_t)keyspace_key_bytes(call->keyspace, key);
 }
 
 bool store_may_change(struct store_call *call, int64_t growth)
@@ -586,9 +586,9 @@ bool store_may_grow(struct store_call *call, size_t bytes)
 
 bool store_may_hold(struct store_call *call, struct text name, size_t value_size, bool expires)
 {
-    size_t wanted = keyspace_bytes_of(name.size, value_size, expires);
+    size_t wanted = keyspace_bytes_of(call->keyspace, name.size, value_size, expires);
     if (has_room(call, wanted))
         return true; /* the usual case, which saves a look-up of the present key */
-    size_t present = key_memory_bytes(keyspace_find(call->keyspace, name));
+    size_t present = keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name));
     return wanted <= present || store_may_grow(call, wanted - present);
 }

@@ -560,6 +560,12 @@ static void load_maxmemory(struct store *store)
     note_pools(store);
 }
 
+static void choose_formula(const struct store *store)
+{
+    databases_set_formula(store->databases,
+                          store->last.feature_level >= FEATURE_COMPACT ? FORMULA_CLOSE : FORMULA_FIRST);
+}
+
 static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
 {
     if (!check_level(store, entry->index, entry->feature_level, err))
@@ -570,6 +576,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
         known_users_load(store->users, store->databases);
     }
     store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
+    choose_formula(store);
     bool is_known = change_data(store, entry, err);
     known_users_follow(store->users, store->databases);
     if (store->has_new_settings)
@@ -745,6 +752,7 @@ static void replace_databases(struct store *store, struct databases *databases)
 {
     databases_free(store->databases);
     store->databases = databases;
+    choose_formula(store);
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
     channels_load_events(databases, &store->news);

@@ -28,7 +28,8 @@ static uint64_t own_evictable_bytes(const struct store_call *call, enum eviction
 {
     const struct key *key =
         call->count > 0 && call->keyspace != NULL ? keyspace_peek(call->keyspace, call->arguments[0]) : NULL;
-    return key != NULL && (key_expires(key) || !policy_is_volatile(policy)) ? key_memory_bytes(key) : 0;
+    return key != NULL && (key_expires(key) || !policy_is_volatile(policy)) ? keyspace_key_bytes(call->keyspace, key)
+                                                                            : 0;
 }
 
 static bool has_larger_argument(const struct store_call *call, uint64_t bytes)
@@ -121,7 +122,7 @@ static bool evict(void *context, struct keyspace *keyspace, struct candidate can
     struct purge *purge = context;
     int64_t *excess_bytes = &purge->excess_bytes[pool_of(purge->settings, keyspace_number(keyspace))];
     if (*excess_bytes > 0 && key_version(candidate.key) <= purge->version_max) {
-        *excess_bytes -= (int64_t)key_memory_bytes(candidate.key);
+        *excess_bytes -= (int64_t)keyspace_key_bytes(keyspace, candidate.key);
         purge->removed++;
         purge->evicted[keyspace_number(keyspace)] += candidates_evict(keyspace, candidate.hash);
     }

@@ -70,7 +70,7 @@ static bool offer(void *context, struct keyspace *keyspace, struct candidate can
         table_add(&selection->chosen, id, selection);
         mailraft_buffer_put(selection->call->out, &(uint8_t){(uint8_t)keyspace_number(keyspace)}, 1);
         buffer_put_u64(selection->call->out, candidate.hash);
-        selection->excess_bytes -= (int64_t)key_memory_bytes(candidate.key);
+        selection->excess_bytes -= (int64_t)keyspace_key_bytes(keyspace, candidate.key);
         selection->count++;
     }
     return needs_more(selection);

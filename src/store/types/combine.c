@@ -133,7 +133,7 @@ static bool keep(struct combining *job, struct text name, double score)
     } else if (job->builder.count == 0) { /* a small result is searched from end to end */
         store_count_more(job->call, store_work_of_passing(job->call, collection_count(job->result)));
     }
-    size_t bytes = key_tree_bytes_for(job->result);
+    size_t bytes = count_of_trees(job->result);
     if (job->stores)
         return bytes <= job->replaced_bytes || store_may_grow(job->call, bytes - job->replaced_bytes);
     job->call->too_large = job->name_bytes > job->call->answer_bytes_max;
@@ -249,7 +249,8 @@ void store_combine(struct store_call *call)
     if (!read_key_count(call, &job))
         return;
     job.result = store_open_new(call, call->type);
-    job.replaced_bytes = job.stores ? key_memory_bytes(keyspace_find(call->keyspace, call->arguments[0])) : 0;
+    job.replaced_bytes =
+        job.stores ? keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, call->arguments[0])) : 0;
     job.sources = memory_new(job.key_count * sizeof *job.sources);
     job.builder.result = job.result;
     if (prepare(call, &job) && combine(&job)) {

@@ -345,10 +345,12 @@ static void keep(const struct restoring *restoring, int64_t expiry_ms)
     const struct collection *collection = restoring->collection;
     struct text name = call->arguments[0], string = {restoring->string.bytes, restoring->string.size};
     bool expires = expiry_ms != KEY_STAYS;
-    size_t bytes = collection == NULL ? keyspace_bytes_of(name.size, string.size, expires)
-                                      : keyspace_bytes_of(name.size, key_value_size_for(collection), expires) +
-                                            key_tree_bytes_for(collection);
-    if (!store_may_change(call, (int64_t)bytes - (int64_t)key_memory_bytes(keyspace_find(call->keyspace, name))))
+    size_t bytes = collection == NULL
+                       ? keyspace_bytes_of(call->keyspace, name.size, string.size, expires)
+                       : keyspace_bytes_of(call->keyspace, name.size, key_value_size_for(collection), expires) +
+                             count_of_trees(collection);
+    if (!store_may_change(call, (int64_t)bytes -
+                                    (int64_t)keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name))))
         return;
     reply_put_simple(call->out, "OK");
     if (store_is_due(call, expiry_ms) || fields_are_all_gone(collection, databases_now_ms(call->databases))) {

@@ -84,8 +84,8 @@ bool store_may_expire(struct store_call *call, const struct key *key, int64_t ex
     if (store_is_due(call, expiry_ms) || key_expires(key))
         return true;
     size_t name_size = key_name(key).size, value_size = key_value_size(key);
-    return store_may_grow(call, keyspace_bytes_of(name_size, value_size, true) -
-                                    keyspace_bytes_of(name_size, value_size, false));
+    return store_may_grow(call, keyspace_bytes_of(call->keyspace, name_size, value_size, true) -
+                                    keyspace_bytes_of(call->keyspace, name_size, value_size, false));
 }
 
 void store_set_expiry(struct store_call *call, struct text name, struct key *key, int64_t expiry_ms)

@@ -21,7 +21,7 @@ void store_memory_usage(struct store_call *call)
     if (key == NULL)
         reply_put_null(call->out, call->resp3);
     else
-        reply_put_integer(call->out, (int64_t)key_memory_bytes(key));
+        reply_put_integer(call->out, (int64_t)keyspace_key_bytes(call->keyspace, key));
 }
 
 /* Puts the title of a section if the script has asked for it, and returns whether it has. */

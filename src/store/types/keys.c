@@ -78,9 +78,10 @@ void store_remove_members(struct store_call *call)
 /* Checks that there is room for a key under another name, which may be longer. moves: the old key will be removed. */
 static bool may_copy(struct store_call *call, const struct key *from, struct text name, bool moves)
 {
-    size_t wanted =
-        keyspace_bytes_of(name.size, key_value_size(from), key_expires(from)) + key_tree_bytes_for(key_trees(from));
-    size_t freed = (moves ? key_memory_bytes(from) : 0) + key_memory_bytes(keyspace_find(call->keyspace, name));
+    size_t wanted = keyspace_bytes_of(call->keyspace, name.size, key_value_size(from), key_expires(from)) +
+                    count_of_trees(key_trees(from));
+    size_t freed = (moves ? keyspace_key_bytes(call->keyspace, from) : 0) +
+                   keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name));
     return wanted <= freed || store_may_grow(call, wanted - freed);
 }
 

@@ -509,8 +509,8 @@ static bool put_pairs(struct store_call *call)
 {
     size_t more = 0;
     for (size_t i = 0; i < call->count; i += 2) {
-        size_t wanted = keyspace_bytes_of(call->arguments[i].size, call->arguments[i + 1].size, false);
-        size_t present = key_memory_bytes(keyspace_find(call->keyspace, call->arguments[i]));
+        size_t wanted = keyspace_bytes_of(call->keyspace, call->arguments[i].size, call->arguments[i + 1].size, false);
+        size_t present = keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, call->arguments[i]));
         if (wanted > present) /* a value that shrinks makes no room for others, because its key may come again */
             more += wanted - present;
     }
@@ -547,8 +547,9 @@ static bool may_hold_pairs(struct store_call *call, size_t end, unsigned options
     for (size_t i = 1; i < end; i += 2) {
         const struct key *key = keyspace_find(call->keyspace, call->arguments[i]);
         bool expires = (options & TIMES) != 0 || ((options & KEEPTTL) != 0 && key_expires(key));
-        size_t wanted = keyspace_bytes_of(call->arguments[i].size, call->arguments[i + 1].size, expires);
-        more += wanted > key_memory_bytes(key) ? wanted - key_memory_bytes(key) : 0;
+        size_t wanted =
+            keyspace_bytes_of(call->keyspace, call->arguments[i].size, call->arguments[i + 1].size, expires);
+        more += wanted > keyspace_key_bytes(call->keyspace, key) ? wanted - keyspace_key_bytes(call->keyspace, key) : 0;
     }
     return more == 0 || store_may_grow(call, more);
 }

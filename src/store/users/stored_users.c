@@ -215,7 +215,8 @@ static void keep_user(struct store_call *call, const struct key *old, struct tex
     struct bulletin head = next_change(call);
     bool is_default = text_equals_string(call->arguments[1], ACL_DEFAULT_NAME);
     if (old == NULL && !is_default && keyspace_count(settings_of(call->databases)) > USERS_SPARED &&
-        !store_may_grow(call, keyspace_bytes_of(RECORD_KEY_BYTES + call->arguments[1].size, line.size, false)))
+        !store_may_grow(
+            call, keyspace_bytes_of(call->keyspace, RECORD_KEY_BYTES + call->arguments[1].size, line.size, false)))
         return;
     uint64_t generation = old != NULL  ? number_in(old, 0)
                           : is_default ? GENERATION_FIRST

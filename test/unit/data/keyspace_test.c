@@ -188,9 +188,9 @@ Test(keyspace, the_memory_of_a_key_is_counted_until_it_is_removed)
 {
     size_t empty = keyspace_bytes(keyspace);
     put("name", "some value", 1);
-    cr_assert_eq(keyspace_bytes(keyspace), empty + keyspace_bytes_of(4, 10, false));
+    cr_assert_eq(keyspace_bytes(keyspace), empty + keyspace_bytes_of(keyspace, 4, 10, false));
     put("name", "a value that is a good deal longer than it was before", 2);
-    cr_assert_eq(keyspace_bytes(keyspace), empty + keyspace_bytes_of(4, 53, false));
+    cr_assert_eq(keyspace_bytes(keyspace), empty + keyspace_bytes_of(keyspace, 4, 53, false));
     keyspace_remove(keyspace, text("name"));
     cr_assert_eq(keyspace_bytes(keyspace), empty);
 }
@@ -207,23 +207,45 @@ Test(keyspace, only_a_key_with_an_expiry_takes_memory_for_it)
     cr_assert_eq(keyspace_expiring(keyspace), 0);
 }
 
+/* Sizes from 128 on need a wide key, and times from 2^48 on a longer expiry. */
+Test(keyspace, a_key_keeps_its_parts_on_both_sides_of_each_change_of_its_layout)
+{
+    static const int64_t EXPIRIES_MS[] = {1, (INT64_C(1) << 48) - 1, INT64_C(1) << 48, 7, KEY_STAYS, KEY_STAYS - 1};
+    char name[200] = "", value[200] = "";
+    for (size_t name_size = 126; name_size < 130; name_size++) {
+        memset(name, 'n', name_size);
+        memset(value, 0, sizeof value);
+        for (size_t size = 0; size < 130; size++) {
+            int64_t expiry_ms = EXPIRIES_MS[size % (sizeof EXPIRIES_MS / sizeof *EXPIRIES_MS)];
+            value[size] = 'v';
+            write_at(name, size, "v", 1);
+            expire_at(name, expiry_ms);
+            write_at(name, 0, "v", KEY_VERSION_MAX);
+            assert_value(name, value);
+            cr_assert_eq(key_expiry_ms(find(name)), expiry_ms);
+            cr_assert_eq(key_version(find(name)), KEY_VERSION_MAX);
+        }
+    }
+    assert_digest();
+}
+
 Test(keyspace, a_key_knows_its_memory)
 {
     size_t empty = keyspace_bytes(keyspace);
-    cr_assert_eq(key_memory_bytes(NULL), 0);
+    cr_assert_eq(keyspace_key_bytes(keyspace, NULL), 0);
     cr_assert_not(key_expires(NULL));
     put("name", "some value", 1);
-    cr_assert_eq(key_memory_bytes(find("name")), keyspace_bytes(keyspace) - empty);
+    cr_assert_eq(keyspace_key_bytes(keyspace, find("name")), keyspace_bytes(keyspace) - empty);
     cr_assert_not(key_expires(find("name")));
     expire_at("name", 5);
-    cr_assert_eq(key_memory_bytes(find("name")), keyspace_bytes(keyspace) - empty);
+    cr_assert_eq(keyspace_key_bytes(keyspace, find("name")), keyspace_bytes(keyspace) - empty);
     cr_assert(key_expires(find("name")));
 }
 
 Test(keyspace, a_large_value_takes_whole_pages)
 {
-    cr_assert_geq(keyspace_bytes_of(10, 1 << 20, false), (1 << 20) + 10);
-    cr_assert_lt(keyspace_bytes_of(10, 1 << 20, false), (1 << 20) + 8192);
+    cr_assert_geq(keyspace_bytes_of(keyspace, 10, 1 << 20, false), (1 << 20) + 10);
+    cr_assert_lt(keyspace_bytes_of(keyspace, 10, 1 << 20, false), (1 << 20) + 8192);
 }
 
 /* ---- Looking ---- */

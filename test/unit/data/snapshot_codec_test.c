@@ -404,11 +404,11 @@ static bool expect_flips_in_key_are_found(void *context, struct key *key)
     struct text name = key_name(key);
     const char *name_end = (const char *)name.bytes + name.size;
     (void)context;
-    expect_flip_is_found(&key->version);
+    expect_flip_is_found(key); /* it begins with the version */
     if (name.size > 0)
         expect_flip_is_found(name.bytes);
-    if (key_expires(key)) /* the expiry is at the next multiple of 8 */
-        expect_flip_is_found(name_end + -(uintptr_t)name_end % 8);
+    if (key_expires(key)) /* the expiry follows the name */
+        expect_flip_is_found(name_end);
     if (key_trees(key) != NULL) {
         expect_flips_in_tree_are_found(&key_trees(key)->items);
         expect_flips_in_tree_are_found(&key_trees(key)->side);

@@ -36,6 +36,11 @@ static void set(size_t i, bool wanted)
     is_in[i] = wanted;
 }
 
+static const void *value_at(void **address)
+{
+    return address != NULL ? *address : NULL;
+}
+
 static void check_all(void)
 {
     const uint64_t *next = NULL;
@@ -44,9 +49,9 @@ static void check_all(void)
         uint64_t after = hashes[i], from = hashes[i];
         void **found = table_find(&table, hashes[i]);
         is_right &= is_in[i] ? found != NULL && *found == &hashes[i] : found == NULL;
-        is_right &= table_next(&table, &after) == next && (next == NULL || after == *next);
+        is_right &= value_at(table_next(&table, &after)) == next && (next == NULL || after == *next);
         next = is_in[i] ? &hashes[i] : next;
-        is_right &= table_first(&table, &from) == next && (next == NULL || from == *next);
+        is_right &= value_at(table_first(&table, &from)) == next && (next == NULL || from == *next);
     }
     cr_assert(is_right);
 }

@@ -97,7 +97,7 @@ Test(call, there_is_room_up_to_the_limit)
 Test(call, a_value_may_grow_up_to_the_limit_and_shrink_above_it)
 {
     assert_answer("set a 0123456789012345678901234567890123456789", "+OK");
-    bare.limit = databases_bytes(bare.databases) + keyspace_bytes_of(1, 100, false);
+    bare.limit = databases_bytes(bare.databases) + keyspace_bytes_of(bare.keyspace, 1, 100, false);
     cr_assert(store_may_hold(&bare, bare_text("b"), 100, false));
     cr_assert(store_may_hold(&bare, bare_text("a"), 100, false));
     bare.limit--;

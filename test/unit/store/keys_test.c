@@ -184,7 +184,7 @@ Test(keys, a_copy_and_a_longer_name_need_room)
     assert_answer("rename a c", "+OK");
     assert_answer("copy b c replace", ":1");
     assert_answer("mget a b c", "*3 $-1 $1 2 $1 2");
-    bare.limit = databases_bytes(bare.databases) + keyspace_bytes_of(1, 1, false);
+    bare.limit = databases_bytes(bare.databases) + keyspace_bytes_of(bare.keyspace, 1, 1, false);
     assert_answer("copy b d", ":1");
     assert_answer("expire b 10", oom);
     assert_answer("copy b d db 1", oom);

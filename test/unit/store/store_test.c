@@ -531,8 +531,9 @@ Test(store, the_first_secret_in_the_log_counts)
 
 Test(store, the_limit_of_the_leader_counts_on_every_node)
 {
-    struct store_settled settled = {
-        .limit = keyspace_bytes_of(1, 1, false), .random = 1, .secret = (const uint8_t *)"sixteen letters!"};
+    struct store_settled settled = {.limit = count_of_sizes(FORMULA_CLOSE, 1, 1, false),
+                                    .random = 1,
+                                    .secret = (const uint8_t *)"sixteen letters!"};
     begin(0);
     store_request_ops(&building);
     add_op(STORE_SET, "a 1");
@@ -577,7 +578,22 @@ Test(store, standing_holds_the_memory_of_the_data)
     ask(STORE_DEL, "a");
     size_t empty = standing.memory_bytes;
     ask(STORE_SET, "name value");
-    cr_assert_eq(standing.memory_bytes, empty + keyspace_bytes_of(4, 5, false));
+    cr_assert_eq(standing.memory_bytes, empty + count_of_sizes(FORMULA_CLOSE, 4, 5, false));
+}
+
+/* All versions in a cluster must refuse the same commands. */
+Test(store, the_feature_level_decides_how_memory_is_counted_also_for_keys_that_exist)
+{
+    feature_level = FEATURE_COMPACT - 1;
+    ask(STORE_SETEX, "key:0000001 100 value-08");
+    cr_assert_eq(standing.memory_bytes, databases_empty_bytes() + 138);
+    cr_assert_str_eq(ask(STORE_MEMORY_USAGE, "USAGE key:0000001"), ":138\r\n");
+    feature_level = FEATURE_COMPACT;
+    pass_time(1);
+    cr_assert_eq(standing.memory_bytes, databases_empty_bytes() + 92);
+    cr_assert_str_eq(ask(STORE_MEMORY_USAGE, "USAGE key:0000001"), ":92\r\n");
+    ask(STORE_DEL, "key:0000001");
+    cr_assert_eq(standing.memory_bytes, databases_empty_bytes());
 }
 
 /* Otherwise clients could not fill a full store again until all its memory is free. */
