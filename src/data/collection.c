@@ -1,14 +1,10 @@
 #include "data/collection.h"
 
-#include <string.h>
-
 #include "resp/number.h"
 
 /* A collection is hashed before it grows beyond one of these. Both belong to the feature level. */
 #define SMALL_COUNT_MAX 128
 #define SMALL_BYTES_MAX (20 * 1024)
-
-#define SIGN_BIT (UINT64_C(1) << 63)
 
 const char *const TYPE_NAMES[TYPE_COUNT] = {"string", "list", "set", "hash", "zset", "stream"};
 
@@ -128,6 +124,19 @@ static void hash_all(struct collection *collection)
     tree_drop(collection->forest, &members);
 }
 
+/* Writes the members of a sorted set anew, without short heads (tree.h). A hashed one has none. */
+static void lengthen_heads(struct collection *zset)
+{
+    struct tree members = tree_hold(&zset->items);
+    struct tree_reader reader = {.tree = &members};
+    struct tree_writer writer = {.forest = zset->forest, .tree = &zset->items};
+    tree_drop(zset->forest, &zset->items);
+    for (size_t i = 0; i < members.tally.count; i++)
+        tree_write(&writer, tree_read(&reader, i));
+    tree_flush(&writer);
+    tree_drop(zset->forest, &members);
+}
+
 /* Returns where a new member of a small set belongs: an integer before the first larger one, all else at the end. */
 static size_t rank_in_set(const struct tree *set, struct text name)
 {
@@ -149,6 +158,8 @@ bool collection_put(struct collection *collection, struct item member)
 {
     bool was_hashed = collection_by_hash(collection) != NULL,
          is_hashed = was_hashed || !stays_small(collection, member);
+    if (is_hashed && !was_hashed && collection->type == TYPE_ZSET)
+        lengthen_heads(collection);
     if (is_hashed && !was_hashed)
         hash_all(collection);
     if (is_hashed)
@@ -163,7 +174,7 @@ bool collection_put(struct collection *collection, struct item member)
     }
     if (found)
         collection_splice(collection, rank, 1, NULL);
-    tree_put(collection->forest, &collection->items, member);
+    tree_put_scored(collection->forest, &collection->items, member);
     return !found;
 }
 
@@ -189,21 +200,4 @@ void collection_remove_ranks(struct collection *collection, size_t rank, size_t 
     collection_splice(collection, rank, count, NULL);
     if (has_side && keeps_few)
         hash_all(collection);
-}
-
-/* ---- Scores ---- */
-
-uint64_t order_of_score(double score)
-{
-    uint64_t bits;
-    memcpy(&bits, &score, sizeof bits);
-    return score < 0 ? ~bits : bits | SIGN_BIT;
-}
-
-double score_of_order(uint64_t order)
-{
-    uint64_t bits = (order & SIGN_BIT) != 0 ? order & ~SIGN_BIT : ~order;
-    double score;
-    memcpy(&score, &bits, sizeof score);
-    return score;
 }

@@ -59,8 +59,4 @@ const struct tree *collection_by_hash(const struct collection *collection);
 /* Returns a member as an item of that tree. score: memory for the item's value. */
 struct item collection_hashed_item(const struct collection *collection, struct item member, uint64_t *score);
 
-/* These two convert a score to an order that sorts alike, and back. The score must not be NaN. -0 becomes 0. */
-uint64_t order_of_score(double score);
-double score_of_order(uint64_t order);
-
 #endif

@@ -255,6 +255,7 @@ struct databases *databases_new(void)
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         databases->keyspaces[i].databases = databases;
     databases->soonest_ms = databases->soonest_field_ms = KEY_STAYS;
+    databases_set_compact(databases, true);
     return databases;
 }
 
@@ -293,9 +294,10 @@ const uint8_t *databases_secret(const struct databases *databases)
     return databases->has_secret ? databases->secret : NULL;
 }
 
-void databases_set_formula(struct databases *databases, enum formula formula)
+void databases_set_compact(struct databases *databases, bool is_compact)
 {
-    databases->formula = formula;
+    databases->formula = is_compact ? FORMULA_CLOSE : FORMULA_FIRST;
+    databases->forest.is_compact = is_compact;
 }
 
 size_t databases_bytes(const struct databases *databases)

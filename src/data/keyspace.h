@@ -76,8 +76,9 @@ struct keyspace *databases_at(const struct databases *databases, size_t number);
 void databases_set_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
 const uint8_t *databases_secret(const struct databases *databases); /* NULL: not set yet */
 
-/* Chooses how memory is counted from now on, also for the keys that exist. At first it is FORMULA_CLOSE. */
-void databases_set_formula(struct databases *databases, enum formula formula);
+/* Says whether FEATURE_COMPACT is in force (store/feature.h); at first it is. That decides how the memory of all keys
+ * is counted, and which forms new items may have. */
+void databases_set_compact(struct databases *databases, bool is_compact);
 
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */

@@ -12,6 +12,9 @@
 #define HEAD_BYTES_MAX   (2 * VARINT_BYTES_MAX + 8)
 #define VARINT_BYTES_MAX 5
 #define WEIGHT_STEP      UINT64_C(0x9e3779b97f4a7c15) /* W in fingerprint.h */
+#define SIGN_BIT         (UINT64_C(1) << 63)
+#define SHORT_NAME_MAX   63     /* bytes of the name behind a short head */
+#define SHORT_SCORE_END  0x1p35 /* what a varint cannot hold */
 
 enum { HAS_ORDER = 1, HAS_VALUE = 2, NAME_SHIFT = 2 };
 
@@ -25,6 +28,23 @@ struct row {
     size_t count;
     struct tree trees[WIDTH_MAX + 2];
 };
+
+/* ---- Scores ---- */
+
+uint64_t order_of_score(double score)
+{
+    uint64_t bits;
+    memcpy(&bits, &score, sizeof bits);
+    return score < 0 ? ~bits : bits | SIGN_BIT;
+}
+
+double score_of_order(uint64_t order)
+{
+    uint64_t bits = (order & SIGN_BIT) != 0 ? order & ~SIGN_BIT : ~order;
+    double score;
+    memcpy(&score, &bits, sizeof score);
+    return score;
+}
 
 /* ---- Items ---- */
 
@@ -57,9 +77,32 @@ static struct text put_head(uint8_t head[HEAD_BYTES_MAX], const struct item *ite
     return (struct text){head, (size_t)(at - head)};
 }
 
+/* Puts a short head if the item can have one, and otherwise the usual one. */
+static struct text put_short_head(uint8_t head[HEAD_BYTES_MAX], const struct item *item)
+{
+    double score = score_of_order(item->order), amount = score < 0 ? -score : score;
+    if (item->value.size > 0 || item->name.size > SHORT_NAME_MAX || !(amount < SHORT_SCORE_END) ||
+        (double)(size_t)amount != amount)
+        return put_head(head, item);
+    head[0] = (uint8_t)(0x80 | item->name.size << 1 | (score < 0));
+    head[1] = 0;
+    return (struct text){head, (size_t)(put_varint(head + 2, (size_t)amount) - head)};
+}
+
+static inline const uint8_t *get_short_head(const uint8_t *at, struct item *item)
+{
+    size_t amount;
+    const uint8_t *name = get_varint(at + 2, &amount);
+    int64_t score = (at[0] & 1) != 0 ? -(int64_t)amount : (int64_t)amount;
+    *item = (struct item){.order = order_of_score((double)score), .name.size = at[0] >> 1 & SHORT_NAME_MAX};
+    return name;
+}
+
 /* Reads the order and both sizes. Returns where the name begins. */
 static inline const uint8_t *get_head(const uint8_t *at, struct item *item)
 {
+    if (at[0] >= 0x80 && at[1] == 0)
+        return get_short_head(at, item);
     size_t first;
     at = get_varint(at, &first);
     *item = (struct item){.name.size = first >> NAME_SHIFT};
@@ -551,6 +594,15 @@ bool tree_put(struct forest *forest, struct tree *tree, struct item item)
     if (old == NULL || !text_equals(item_at(old).value, item.value))
         tree_splice(forest, tree, rank, old != NULL, &item);
     return old == NULL;
+}
+
+void tree_put_scored(struct forest *forest, struct tree *tree, struct item item)
+{
+    uint8_t bytes[HEAD_BYTES_MAX];
+    struct text head = forest->is_compact ? put_short_head(bytes, &item) : put_head(bytes, &item);
+    size_t rank;
+    tree_seek(tree, item.order, item.name, &rank);
+    splice_root(forest, tree, rank, 0, new_leaf(forest, (struct text[]){head, item.name, item.value}, 3, NULL));
 }
 
 void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name)

@@ -13,6 +13,13 @@
  *                varint   size of the value, if it is not empty
  *                bytes    the name, and the value
  *
+ *            An item without a value, whose order is a whole score, may have a *short head* instead. No varint begins
+ *            like that, because the last one of several bytes is never 0.
+ *
+ *                u8       128 + 2 * size of the name, + 1 if the score is negative
+ *                u8       0
+ *                varint   the score, without its sign
+ *
  * Ownership: a struct tree is one reference. An item that was read is borrowed until that tree changes. It may be an
  *            argument of the change.
  * Errors:    none. An item beyond the end is empty, and a change there happens at the end.
@@ -31,6 +38,10 @@ struct item {
     uint64_t order;
     struct text name, value;
 };
+
+/* These two convert a score to an order that sorts alike, and back. The score must not be NaN. -0 becomes 0. */
+uint64_t order_of_score(double score);
+double score_of_order(uint64_t order);
 
 /* The sums over some items. All zeros: there are none. */
 struct tally {
@@ -53,6 +64,7 @@ struct forest {
     size_t bytes;                /* of all pieces, as they were allocated */
     struct mailraft_buffer dead; /* a stack of struct tree: dropped trees that are not freed yet ... */
     size_t dead_bytes;           /* ... and the size of their items */
+    bool is_compact;             /* new items may have the forms of FEATURE_COMPACT (store/feature.h) */
 };
 
 struct tree tree_hold(const struct tree *tree); /* returns a copy, which shares all pieces */
@@ -95,6 +107,10 @@ void tree_splice(struct forest *forest, struct tree *tree, size_t rank, size_t c
 /* Puts an item into a sorted tree, in place of the one with the same order and name. Returns whether it is new. */
 bool tree_put(struct forest *forest, struct tree *tree, struct item item);
 
+/* Adds an absent item to a tree that is sorted by scores. In a compact forest it gets a short head, if it can. That is
+ * for small trees: in a large one, a change would take longer, because it goes through all items of a leaf. */
+void tree_put_scored(struct forest *forest, struct tree *tree, struct item item);
+
 /* Removes an item from a sorted tree, if it is there. */
 void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name);
 
@@ -121,7 +137,7 @@ void tree_flush(struct tree_writer *writer);
  * it to *seen. */
 struct text tree_next_leaf(const struct tree *tree, struct tally *seen);
 
-size_t tree_item_bytes(struct item item);                   /* what it adds to tally.bytes */
+size_t tree_item_bytes(struct item item);                   /* what it adds to tally.bytes, without a short head */
 void tree_flatten(const struct tree *tree, uint8_t *bytes); /* writes all items: tally.bytes */
 
 bool tree_is_leaf(struct text bytes); /* checks bytes from outside */

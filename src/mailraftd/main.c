@@ -155,6 +155,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     set_board(config);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
+    config->node.held_bytes = service_held_bytes(service);
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;

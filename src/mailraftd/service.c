@@ -87,6 +87,11 @@ size_t service_clients_max(const struct service *service)
     return clients_can_connect(&service->settings.clients) ? service->settings.clients.connections_max : 0;
 }
 
+const _Atomic uint64_t *service_held_bytes(const struct service *service)
+{
+    return &store_figures(service->store)->held_bytes;
+}
+
 const struct mailraft_machine *service_machine(const struct service *service)
 {
     return &service->machine;

@@ -62,6 +62,8 @@ struct node_settings {
     const struct mailraft_machine *machine; /* borrowed; NULL: none, and proposals are refused */
     struct pile *watcher; /* gets a LETTER_STATUS whenever the route to the leader changes; outlives the node; NULL:
                            * nobody watches */
+    /* The memory that the machine's thread holds for it. NULL: what it frees is not given back (base/scavenger.h). */
+    const _Atomic uint64_t *held_bytes;
     struct shortcut *shortcut; /* node_new() sets this, if this node allows leases */
     struct board *board;       /* outlives the node; NULL: none */
 

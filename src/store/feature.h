@@ -17,7 +17,7 @@
 #define FEATURE_OWNERS    7 /* a waiter has a user, and leaves its lines when that user loses the right */
 #define FEATURE_READINGS  7 /* the leader tells a client with a cache which keys its script has read */
 #define FEATURE_EVICTION  7 /* maxmemory, its policy and the budgets are data, and keys can be evicted */
-#define FEATURE_COMPACT   7 /* keys count less memory (data/count.h) */
+#define FEATURE_COMPACT   7 /* keys count less memory (data/count.h); sorted sets and streams have shorter items */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

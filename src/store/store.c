@@ -560,12 +560,6 @@ static void load_maxmemory(struct store *store)
     note_pools(store);
 }
 
-static void choose_formula(const struct store *store)
-{
-    databases_set_formula(store->databases,
-                          store->last.feature_level >= FEATURE_COMPACT ? FORMULA_CLOSE : FORMULA_FIRST);
-}
-
 static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
 {
     if (!check_level(store, entry->index, entry->feature_level, err))
@@ -576,7 +570,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
         known_users_load(store->users, store->databases);
     }
     store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
-    choose_formula(store);
+    databases_set_compact(store->databases, entry->feature_level >= FEATURE_COMPACT);
     bool is_known = change_data(store, entry, err);
     known_users_follow(store->users, store->databases);
     if (store->has_new_settings)
@@ -606,6 +600,7 @@ static void note_figures(struct store *store, size_t bytes)
     size_t key_bytes = bytes - databases_hidden_bytes(store->databases);
     atomic_store_explicit(&store->figures.bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
+    atomic_store_explicit(&store->figures.held_bytes, bytes + databases_waste(store->databases), memory_order_relaxed);
     store->figures.applied_index = databases_moment(store->databases).index; /* before apply() loads reports_changes */
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
@@ -752,7 +747,7 @@ static void replace_databases(struct store *store, struct databases *databases)
 {
     databases_free(store->databases);
     store->databases = databases;
-    choose_formula(store);
+    databases_set_compact(databases, store->last.feature_level >= FEATURE_COMPACT);
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
     channels_load_events(databases, &store->news);

@@ -237,6 +237,12 @@ const struct mailraft_machine *service_machine(const struct service *service)
     return &service->machine;
 }
 
+const _Atomic uint64_t *service_held_bytes(const struct service *service)
+{
+    (void)service;
+    return NULL;
+}
+
 bool service_start(struct service *service, struct node *node, struct log *log, struct mailraft_error *err)
 {
     service->node = node;

@@ -2,16 +2,13 @@
 
 #include <stdio.h>
 
-#include "base/clock.h"
 #include "bench/lib/figures.h"
 #include "bench/lib/load.h"
 #include "bench/lib/nodes.h"
-#include "bench/lib/process.h"
 #include "bench/lib/redis.h"
 
 #define NODES        3
 #define MEMBER_BYTES 20 /* of redis-benchmark's "element:000000000000" */
-#define REST_US      1000000
 
 /* Tests of redis-benchmark. Each pop takes what the row before has added. */
 static const char *const TESTS[] = {"SET", "LPUSH", "LPOP", "SADD", "HSET", "ZADD", "ZPOPMIN", "LRANGE_100"};
@@ -70,25 +67,8 @@ static void report_speed(int runs, long requests, int value_bytes, const struct 
                figures_take_median(&ratio[i]));
 }
 
-static void report_memory(const char *name, const char *command, long count, const struct workplace *workplace)
-{
-    struct pair pair;
-    open_pair(&pair, workplace);
-    load_repeat(command, count, pair.our_port);
-    load_repeat(command, count, pair.redis.port.number);
-    nodes_watch(&pair.nodes, clock_now_us() + REST_US);
-    double ours = 0, redis = (double)process_status(pair.redis.pid, "VmRSS:") / 1024;
-    for (int i = 0; i < NODES; i++) {
-        double mib = (double)process_status(pair.nodes.list[i].pid, "VmRSS:") / 1024;
-        ours = mib > ours ? mib : ours;
-    }
-    close_pair(&pair);
-    printf("| %ld %s | %.1f | %.1f | %.2f |\n", count, name, ours, redis, ours / redis);
-}
-
 void service_types_report(bool quick, const struct workplace *workplace)
 {
-    long count = quick ? 100000 : 1000000;
     long requests = quick ? 5000 : 20000;
     int runs = quick ? 2 : 9;
     bench_say("\n### Collections\n\n"
@@ -99,8 +79,4 @@ void service_types_report(bool quick, const struct workplace *workplace)
               LOAD_KEYS, MEMBER_BYTES, runs, requests);
     report_speed(runs, requests, LOAD_VALUE_BYTES, workplace);
     report_speed(runs, requests, MEMBER_BYTES, workplace);
-    printf("\n| MiB (VmRSS) | the largest node | redis-server | mailraft / redis-server |\n|---|---|---|---|\n");
-    report_memory("hashes of five short fields", "HSET user:%ld name Ada city London role admin age 36 token %ld",
-                  count, workplace);
-    report_memory("members of one sorted set", "ZADD ranking %2$ld member:%1$012ld", count, workplace);
 }

@@ -1,4 +1,4 @@
-/* service_types.h - measures speed and memory of lists, sets, hashes and sorted sets, compared with redis-server. */
+/* service_types.h - measures the speed of lists, sets, hashes and sorted sets, compared with redis-server. */
 #ifndef BENCH_SERVICE_TYPES_H
 #define BENCH_SERVICE_TYPES_H
 

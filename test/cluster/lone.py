@@ -215,6 +215,19 @@ def a_flush_is_taken_back_after_the_log_has_dropped_it() -> None:
 
 # ---- Directives ----
 
+def memory_goes_back_to_the_system_after_a_flush() -> None:
+    node, user = start("--port", "6379"), client()
+    empty = user.info()["used_memory_rss"]
+    for batch in range(200):
+        user.mset({f"{batch}:{key}": "v" * 2000 for key in range(500)})
+    user.execute_command("SCRIPT LOAD", "return 1" + " " * 3000)  # stays, behind the keys
+    data = user.info()["used_memory"]
+    assert user.info()["used_memory_rss"] > data
+    user.flushall()
+    wait_for("less resident memory", lambda: user.info()["used_memory_rss"] < empty + data / 4)
+    stop(node)
+
+
 def files_and_flags_mean_the_same_in_each_spelling() -> None:
     Path("a b/conf.d").mkdir(parents=True)
     flags = ["--dir", "a b", "--port", "7000", "--bind", "127.0.0.1", "::1", "--requirepass", "sesame"]

@@ -108,6 +108,21 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     assert "old.rdb is not read" in said()
 
 
+def small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over() -> None:
+    server, source = start_redis(), client()
+    while source.info()["used_memory"] < 6.2 * 2 ** 20:
+        first, pipeline = source.dbsize(), source.pipeline(transaction=False)
+        for key in range(first, first + 100):
+            pipeline.zadd(f"ranking:{key}", {str(member): member for member in range(100)})
+        pipeline.execute()
+    count = source.dbsize()
+    source.save()
+    stop_redis(server)
+    node = start("--maxmemory", "12mb")
+    assert client().dbsize() == count and client().zscore("ranking:0", "99") == 99
+    stop(node)
+
+
 def take_over_append_only_data(program: str, *names: str) -> None:
     flags = ["--dir", tempfile.mkdtemp(dir="."), *names]
     server = start_redis(*flags, "--appendonly", "yes", "--appendfsync", "always", program=program)

@@ -86,7 +86,12 @@ static void show_stream(struct showing *showing, struct collection *data)
     struct tree_reader reader = {.tree = &data->items};
     struct mailraft_buffer fields = {.bytes = NULL};
     for (size_t i = 0; i < collection_count(data) && showing->good; i++) {
-        struct rdb_part entry = {RDB_ENTRY, .id = xstream_split(tree_read(&reader, i), &fields)};
+        struct item item = tree_read(&reader, i);
+        struct xfields rest = xentry_fields(data, item);
+        buffer_clear(&fields);
+        for (struct text field; xfields_take(&rest, &field);)
+            mailraft_buffer_put(&fields, &field, sizeof field);
+        struct rdb_part entry = {RDB_ENTRY, .id = xentry_id(item)};
         entry.fields = (const void *)fields.bytes;
         entry.count = fields.size / sizeof *entry.fields;
         show(showing, entry);

@@ -8,8 +8,6 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 
-#define LONG_FIELD 255
-
 enum { HEAD_ORDER, GROUPS_ORDER };
 enum group_part { CONSUMERS, CONSUMER_NAMES, PENDING, PENDING_BY_CONSUMER, GROUP_PART_COUNT };
 
@@ -23,16 +21,6 @@ struct xplace {
 static const struct text NO_TEXT;
 
 /* ---- Ids ---- */
-
-xid xid_of(uint64_t ms, uint64_t sequence)
-{
-    return (xid)ms << 64 | sequence;
-}
-
-static uint64_t ms_of(xid id)
-{
-    return (uint64_t)(id >> 64);
-}
 
 static bool parse_half(const char *digits, uint64_t *number)
 {
@@ -94,7 +82,7 @@ static char *write_before(char *end, uint64_t number)
 struct text xid_write(char text[XID_TEXT_MAX], xid id)
 {
     char *end = text + XID_TEXT_MAX, *dash = write_before(end, (uint64_t)id) - 1,
-         *begin = write_before(dash, ms_of(id));
+         *begin = write_before(dash, xid_ms(id));
     *dash = '-';
     return (struct text){(const uint8_t *)begin, (size_t)(end - begin)};
 }
@@ -188,7 +176,7 @@ bool xstream_open(struct xstream *stream, struct store_call *call, struct text k
 void xstream_write_head(struct xstream *stream)
 {
     xid last = stream->last_id, gone = stream->deleted_id_max;
-    uint64_t head[] = {ms_of(last), (uint64_t)last, ms_of(gone), (uint64_t)gone, stream->added, stream->last_number};
+    uint64_t head[] = {xid_ms(last), (uint64_t)last, xid_ms(gone), (uint64_t)gone, stream->added, stream->last_number};
     side_put(stream, HEAD_ORDER, NO_TEXT, text_from_u64s(head, 6));
 }
 
@@ -232,73 +220,34 @@ int64_t xstream_ms_since(const struct xstream *stream, uint64_t then_ms)
 
 /* ---- Entries ---- */
 
-static struct xplace entry_place(xid id)
-{
-    return (struct xplace){ms_of(id), 1, {htobe64((uint64_t)id)}};
-}
-
-static xid id_of(struct item entry)
-{
-    return xid_of(entry.order, number_in_name(entry, 0));
-}
-
-static void put_field(struct mailraft_buffer *row, struct text field)
-{
-    uint8_t head[5] = {field.size < LONG_FIELD ? (uint8_t)field.size : LONG_FIELD};
-    bytes_put_u32(head + 1, (uint32_t)field.size);
-    mailraft_buffer_put(row, head, field.size < LONG_FIELD ? 1 : sizeof head);
-    mailraft_buffer_put(row, field.bytes, field.size);
-}
-
-static bool take_field(struct text *row, struct text *field)
-{
-    size_t head = row->size > 0 && row->bytes[0] == LONG_FIELD ? 5 : 1;
-    if (row->size < head)
-        return false;
-    *field = (struct text){row->bytes + head, head == 1 ? row->bytes[0] : bytes_get_u32(row->bytes + 1)};
-    if (field->size > row->size - head)
-        return false;
-    *row = (struct text){field->bytes + field->size, row->size - head - field->size};
-    return true;
-}
-
 void xstream_add(struct xstream *stream, xid id, const struct text *fields, size_t count)
 {
-    struct mailraft_buffer row = {.bytes = NULL};
-    struct xplace place = entry_place(id);
-    for (size_t i = 0; i < count; i++)
-        put_field(&row, fields[i]);
-    collection_splice(stream->data, SIZE_MAX, 0, &(struct item){place.order, name_of(&place), {row.bytes, row.size}});
-    buffer_fini(&row);
+    xentry_add(stream->data, id, fields, count);
     stream->last_id = id;
     stream->added++;
     xstream_write_head(stream);
-}
-
-xid xstream_split(struct item entry, struct mailraft_buffer *fields)
-{
-    buffer_clear(fields);
-    for (struct text field; take_field(&entry.value, &field);)
-        mailraft_buffer_put(fields, &field, sizeof field);
-    return id_of(entry);
 }
 
 void xstream_remove(struct xstream *stream, struct ranks entries)
 {
     if (entries.count == 0)
         return;
-    collection_splice(stream->data, entries.first, entries.count, NULL);
+    xentry_remove(stream->data, entries.first, entries.count);
     stream->changed = true;
 }
 
 struct ranks xstream_entries(const struct xstream *stream, xid first, xid last)
 {
-    return ranks_between(&stream->data->items, entry_place(first), entry_place(last));
+    size_t begin, end;
+    xentry_seek(stream->data, first, &begin);
+    if (xentry_seek(stream->data, last, &end))
+        end++;
+    return (struct ranks){begin, end > begin ? end - begin : 0};
 }
 
 xid xstream_id_at(const struct xstream *stream, size_t rank)
 {
-    return id_of(tree_at(&stream->data->items, rank));
+    return xentry_id(tree_at(&stream->data->items, rank));
 }
 
 /* ---- Groups ---- */
@@ -333,7 +282,7 @@ void xgroup_write(struct xgroup *group)
 {
     if (group->number == 0)
         group->number = new_number(group->stream);
-    uint64_t value[] = {ms_of(group->last_id), (uint64_t)group->last_id, group->read, group->number};
+    uint64_t value[] = {xid_ms(group->last_id), (uint64_t)group->last_id, group->read, group->number};
     side_put(group->stream, GROUPS_ORDER, group->name, text_from_u64s(value, 4));
 }
 
@@ -453,7 +402,7 @@ void xconsumer_remove(const struct xgroup *group, struct text name)
 
 static struct xplace pending_place(const struct xgroup *group, uint64_t consumer, xid id)
 {
-    uint64_t ms = htobe64(ms_of(id)), sequence = htobe64((uint64_t)id);
+    uint64_t ms = htobe64(xid_ms(id)), sequence = htobe64((uint64_t)id);
     if (consumer == 0)
         return (struct xplace){order_of(group, PENDING), 2, {ms, sequence}};
     return (struct xplace){order_of(group, PENDING_BY_CONSUMER), 3, {htobe64(consumer), ms, sequence}};
@@ -552,13 +501,13 @@ bool xreply_is_wanted(const struct store_call *call)
     return call->awaited && !call->too_large;
 }
 
-static void put_entry(struct store_call *call, xid id, struct text fields)
+static void put_entry(struct store_call *call, xid id, struct xfields fields)
 {
     struct text field;
     size_t count = 0;
-    if (!store_may_put(call, fields.size))
+    if (!store_may_put(call, xfields_bytes(fields)))
         return;
-    for (struct text row = fields; take_field(&row, &field);)
+    for (struct xfields rest = fields; xfields_take(&rest, &field);)
         count++;
     if (call->is_read) /* a write's work must not depend on whether this node answers it */
         store_count_work(call, count / 2);
@@ -568,14 +517,16 @@ static void put_entry(struct store_call *call, xid id, struct text fields)
         reply_put_null_array(call->out, call->resp3);
     else
         reply_put_array(call->out, count);
-    while (take_field(&fields, &field))
+    while (xfields_take(&fields, &field))
         store_put_bulk(call, field);
 }
 
-static struct text fields_of(const struct xstream *stream, xid id)
+static struct xfields fields_of(const struct xstream *stream, xid id)
 {
-    struct ranks entry = xstream_entries(stream, id, id);
-    return entry.count > 0 ? tree_at(&stream->data->items, entry.first).value : NO_TEXT;
+    size_t rank;
+    if (!xentry_seek(stream->data, id, &rank))
+        return (struct xfields){.taken = 0};
+    return xentry_fields(stream->data, tree_at(&stream->data->items, rank));
 }
 
 void xreply_put_entry(const struct xstream *stream, xid id)
@@ -590,7 +541,7 @@ void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool
     reply_put_array(stream->call->out, entries.count);
     for (size_t i = 0; i < entries.count && xreply_is_wanted(stream->call); i++) {
         struct item entry = tree_read(&reader, entries.first + (reversed ? entries.count - 1 - i : i));
-        put_entry(stream->call, id_of(entry), entry.value);
+        put_entry(stream->call, xentry_id(entry), xentry_fields(stream->data, entry));
     }
 }
 
@@ -600,7 +551,7 @@ bool xreply_may_list(const struct xstream *stream, const struct mailraft_buffer 
     for (size_t at = 0; fits && at < ids->size; at += sizeof(xid)) {
         xid id;
         memcpy(&id, ids->bytes + at, sizeof id);
-        fits = store_may_take_bytes(stream->call, just_ids ? 0 : fields_of(stream, id).size);
+        fits = store_may_take_bytes(stream->call, just_ids ? 0 : xfields_bytes(fields_of(stream, id)));
     }
     return fits;
 }

@@ -1,7 +1,6 @@
 /* xstream.h - a Redis stream with its consumer groups, as the operations XADD, XCLAIM and their like see it.
  *
- * Entries:   each is an item of a collection. The order is the id's time, and the name is its sequence number. The
- *            value holds the fields and their values, each behind its size: one byte, or 255 and a u32.
+ * Entries:   each is an item of a collection (xentry.h).
  * The rest:  the side tree holds it, sorted. So every count is a difference of ranks, and an empty stream still exists.
  *            Numbers are big-endian in names, and little-endian u64 in values. An id is two numbers.
  *
@@ -12,6 +11,7 @@
  *     name of C              4G + 1  C                      its name
  *     pending entry          4G + 2  id                     when it was delivered, how often, C
  *     pending entry of C     4G + 3  C, id
+ *     shape (xentry.h)       last    one byte               its fields
  *
  * Numbers:   groups and consumers get numbers, from 1 on. So a long name is not repeated for each pending entry.
  * Changes:   an operation changes a copy (call.h), until it calls xstream_save().
@@ -20,8 +20,7 @@
 #define STORE_XSTREAM_H
 
 #include "store/call.h"
-
-__extension__ typedef unsigned __int128 xid; /* of an entry: its time in ms, and below it 64 bits of sequence number */
+#include "store/types/xentry.h"
 
 #define XID_MAX         (~(xid)0)
 #define XID_TEXT_MAX    42
@@ -64,7 +63,6 @@ struct ranks ranks_limit(struct ranks ranks, int64_t most); /* keeps the first o
 
 /* ---- Ids ---- */
 
-xid xid_of(uint64_t ms, uint64_t sequence);
 bool xid_parse(struct text text, uint64_t default_sequence, xid *id);
 bool xid_read(struct store_call *call, struct text text, xid *id);
 bool xid_read_bound(struct store_call *call, struct text text, bool is_end, xid *id); /* also "-", "+" and "(id" */
@@ -88,9 +86,6 @@ void xstream_add(struct xstream *stream, xid id, const struct text *fields, size
 void xstream_remove(struct xstream *stream, struct ranks entries);
 struct ranks xstream_entries(const struct xstream *stream, xid first, xid last);
 xid xstream_id_at(const struct xstream *stream, size_t rank); /* 0 if there is no such entry */
-
-/* Returns the id of an entry, and fills `fields` with a struct text for each of its fields and values. */
-xid xstream_split(struct item entry, struct mailraft_buffer *fields);
 
 /* ---- Groups ---- */
 

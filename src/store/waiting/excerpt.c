@@ -1,6 +1,7 @@
 #include "store/waiting/excerpt.h"
 
 #include "base/bytes.h"
+#include "store/types/xentry.h"
 #include "store/waiting/waiters.h"
 
 #define KEPT_MS     60000
@@ -14,7 +15,8 @@ static struct text name_of(const struct excerpt *excerpt)
 /* Saves an excerpt, or removes it if it has no readers. Clears the copy. Returns the key, or NULL if it was removed. */
 static struct key *put(const struct store_call *call, struct text name, struct collection *entries, uint64_t readers)
 {
-    tree_splice(entries->forest, &entries->side, 0, entries->side.tally.count, &(struct item){.order = readers});
+    size_t needless = entries->side.tally.count - xentry_shape_count(entries);
+    tree_splice(entries->forest, &entries->side, 0, needless, &(struct item){.order = readers});
     if (readers == 0)
         collection_clear(entries);
     struct key *key = keyspace_put_collection(waiters_keyspace(call), name, entries, true, call->index);

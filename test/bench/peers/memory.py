@@ -76,9 +76,7 @@ def holding_of(server: Server) -> Holding:
 def measure(bench: Bench, server: Server, kind: Kind, counts: list[int]) -> list[Holding]:
     """Returns the bytes that each key or item takes, at each of the counts."""
     with server:
-        client = server.clients[wait_for(server.leader_port)]
-        send(bench, server, (kind.command(n % 10) for n in range(WARM_UP // kind.divisor)))
-        client.flushall()
+        send(bench, server, ['SET warm up'] * WARM_UP)
         empty, holdings = holding_of(server), []
         for first, count in zip([0, *counts], counts):
             send(bench, server, map(kind.command, range(first, count)))

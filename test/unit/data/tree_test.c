@@ -1,5 +1,6 @@
 #include "data/tree.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -238,4 +239,34 @@ Test(tree, junk_is_no_leaf_or_can_be_read)
     }
     cr_assert_gt(accepted, 0);
     cr_assert_eq(tree.tally.bytes, accepted);
+}
+
+Test(tree, an_item_has_a_short_head_only_for_a_whole_score_in_a_compact_forest)
+{
+    static const struct {
+        double score;
+        size_t name_size, head_size;
+    } ITEMS[] = {{-INFINITY, 1, 9}, {-0x1p35, 1, 9},    {1 - 0x1p35, 1, 7}, {-1, 63, 3},
+                 {0, 0, 3},         {0.5, 1, 9},        {1, 64, 10},        {127, 1, 3},
+                 {128, 32, 4},      {0x1p35 - 1, 1, 7}, {0x1p35, 1, 9},     {1e300, 1, 9}};
+    static const uint8_t NAME[64];
+    const size_t count = sizeof ITEMS / sizeof *ITEMS;
+    struct forest compact = {.is_compact = true}, plain = {.is_compact = false};
+    struct tree brief = {.root = NULL}, usual = {.root = NULL};
+    for (size_t i = 0; i < count; i++) {
+        size_t at = i * 5 % count, brief_bytes = brief.tally.bytes, usual_bytes = usual.tally.bytes;
+        struct item item = {.order = order_of_score(ITEMS[at].score), .name = {NAME, ITEMS[at].name_size}};
+        tree_put_scored(&compact, &brief, item);
+        tree_put_scored(&plain, &usual, item);
+        cr_assert_eq(brief.tally.bytes - brief_bytes, ITEMS[at].head_size + item.name.size, "%zu", at);
+        cr_assert_eq(usual.tally.bytes - usual_bytes, tree_item_bytes(item));
+    }
+    for (size_t i = 0; i < count; i++) {
+        cr_assert_eq(tree_at(&brief, i).order, order_of_score(ITEMS[i].score));
+        cr_assert_eq(tree_at(&brief, i).name.size, ITEMS[i].name_size);
+    }
+    tree_drop(&compact, &brief);
+    tree_drop(&plain, &usual);
+    cr_assert(tree_is_leaf((struct text){(const uint8_t *)"\203\0\5m", 4}));
+    cr_assert_not(tree_is_leaf((struct text){(const uint8_t *)"\203\0\205", 3}));
 }

@@ -362,6 +362,23 @@ Test(waiters, readers_of_one_excerpt_get_their_own_parts)
     twins_close();
 }
 
+Test(waiters, an_excerpt_keeps_the_shapes_of_its_entries)
+{
+    twins_open(SECOND);
+    for (int i = 0; i < 20; i++)
+        twins_ask("xadd|s|0-*|f|v");
+    twins_ask("xgroup|create|s|g|0");
+    xread(0, FROM_NOW);
+    xread(1, FROM_NOW);
+    twins_ask("xadd|s|1-0|f|v");
+    twins_ask("del|s");
+    for (uint64_t number = 0; number < 2; number++) {
+        cr_assert_str_eq(xread(number, FROM_NOW), "A*1 *2 $1 s *1" ENTRY(1));
+        send_receipt(number);
+    }
+    twins_close();
+}
+
 #define LARGE 900000
 
 static void add_large_entry(void)

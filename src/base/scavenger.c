@@ -1,0 +1,123 @@
+#include "base/scavenger.h"
+
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+
+#define KIB        ((size_t)1024)
+#define DROP_LEAST (16 * KIB * KIB)
+#define PAUSE_US   2000 /* between two steps */
+#define FREED_MAX  64   /* blocks in one step */
+
+/* A stage ends when this many steps in a row have enlarged the process, because malloc has no more such blocks then.
+ * After a single step, another thread may have been the cause. */
+#define GROWTHS_MAX 2
+
+/* The first page of a block stays in memory, so large blocks come first. */
+static const struct stage {
+    size_t block_bytes, blocks_per_step;
+} STAGES[] = {{2048 * KIB, 2}, {128 * KIB, 16}, {16 * KIB, 64}};
+
+#define STAGE_COUNT (sizeof STAGES / sizeof *STAGES)
+
+/* The beginning of a block. */
+struct block_link {
+    struct block_link *next;
+};
+
+/* Returns how much writable memory the process has mapped, or 0 if that is not known. It allocates nothing. */
+static size_t mapped_bytes(void)
+{
+    char text[200] = "";
+    size_t pages = 0;
+    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    bool is_read = read(fd, text, sizeof text - 1) > 0 && sscanf(text, "%*u %*u %*u %*u %*u %zu", &pages) == 1;
+    close(fd);
+    return is_read ? pages * (size_t)getpagesize() : 0;
+}
+
+/* Allocates a block, and drops the pages that lie wholly behind its link. Returns false if there is no memory. */
+static bool take_block(struct scavenger *scavenger, size_t size)
+{
+    struct block_link *block = malloc(size); /* memory_new() would touch the pages, and must not fail */
+    if (block == NULL)
+        return false;
+    block->next = scavenger->blocks;
+    scavenger->blocks = block;
+    size_t page = (size_t)getpagesize(), skipped = roundup((uintptr_t)(block + 1), page) - (uintptr_t)block;
+    if (size >= skipped + page)
+        madvise((uint8_t *)block + skipped, (size - skipped) / page * page, MADV_DONTNEED);
+    return true;
+}
+
+static void take_blocks(struct scavenger *scavenger)
+{
+    struct stage stage = STAGES[scavenger->stage - 1];
+    size_t before = mapped_bytes(), taken = 0;
+    while (before > 0 && taken < stage.blocks_per_step && take_block(scavenger, stage.block_bytes))
+        taken++;
+    scavenger->growths = mapped_bytes() > before ? scavenger->growths + 1 : 0;
+    if (taken == stage.blocks_per_step && scavenger->growths < GROWTHS_MAX)
+        return;
+    scavenger->stage++;
+    scavenger->growths = 0;
+}
+
+static void free_blocks(struct scavenger *scavenger, size_t most)
+{
+    for (struct block_link *block; most > 0 && (block = scavenger->blocks) != NULL; most--) {
+        scavenger->blocks = block->next;
+        free(block);
+    }
+}
+
+/* Notes the size of the data while there is no pass. */
+static void watch(struct scavenger *scavenger, size_t data_bytes, int64_t now_us)
+{
+    size_t drop = MAX(DROP_LEAST, data_bytes / 4);
+    if (data_bytes > scavenger->goal_bytes + drop)
+        scavenger->goal_bytes = data_bytes - drop;
+    if (data_bytes >= scavenger->goal_bytes)
+        scavenger->due_us = 0;
+    else if (scavenger->due_us == 0)
+        scavenger->due_us = now_us + SCAVENGER_PATIENCE_US;
+}
+
+void scavenger_step(struct scavenger *scavenger, size_t data_bytes, int64_t now_us)
+{
+    if (scavenger->stage == 0)
+        watch(scavenger, data_bytes, now_us);
+    if (now_us < scavenger_due_us(scavenger))
+        return;
+    if (scavenger->stage == 0) {
+        scavenger->goal_bytes = data_bytes / 2;
+        scavenger->stage = 1;
+    }
+    scavenger->due_us = now_us + PAUSE_US;
+    if (scavenger->stage <= STAGE_COUNT) {
+        take_blocks(scavenger);
+    } else if (scavenger->blocks != NULL) {
+        free_blocks(scavenger, FREED_MAX);
+    } else {
+        *scavenger = (struct scavenger){.goal_bytes = scavenger->goal_bytes};
+        watch(scavenger, data_bytes, now_us);
+    }
+}
+
+int64_t scavenger_due_us(const struct scavenger *scavenger)
+{
+    return scavenger->due_us != 0 ? scavenger->due_us : CLOCK_NEVER;
+}
+
+void scavenger_fini(struct scavenger *scavenger)
+{
+    free_blocks(scavenger, SIZE_MAX);
+}
