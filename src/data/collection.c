@@ -50,21 +50,12 @@ const struct tree *collection_by_hash(const struct collection *collection)
     return tree->first_order != 0 ? tree : NULL;
 }
 
-static bool search(const struct tree *tree, struct text name, size_t *rank)
-{
-    struct tree_reader reader = {.tree = tree};
-    for (*rank = 0; *rank < tree->tally.count; ++*rank)
-        if (text_equals(tree_read(&reader, *rank).name, name))
-            return true;
-    return false;
-}
-
 bool collection_find(const struct collection *collection, struct text name, size_t *rank)
 {
     const struct tree *hashed = collection_by_hash(collection);
     size_t at;
     if (hashed != NULL ? !tree_seek(hashed, hash_of(collection, name), name, &at)
-                       : !search(&collection->items, name, &at))
+                       : !tree_search(&collection->items, name, &at))
         return false;
     if (rank == NULL)
         return true;
@@ -77,7 +68,7 @@ bool collection_find_score(const struct collection *zset, struct text name, doub
 {
     bool is_hashed = collection_by_hash(zset) != NULL;
     size_t rank;
-    if (is_hashed ? !tree_seek(&zset->side, hash_of(zset, name), name, &rank) : !search(&zset->items, name, &rank))
+    if (is_hashed ? !tree_seek(&zset->side, hash_of(zset, name), name, &rank) : !tree_search(&zset->items, name, &rank))
         return false;
     *score =
         score_of_order(is_hashed ? text_u64(tree_at(&zset->side, rank).value, 0) : tree_at(&zset->items, rank).order);

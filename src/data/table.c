@@ -5,8 +5,9 @@
 
 #include "base/memory.h"
 
-#define SLOT_STEP  8 /* the number of slots in a page is a multiple of this */
+#define SLOT_STEP  16 /* the number of slots in a page is a multiple of this */
 #define SLOTS_MAX  64
+#define SPARE_MIN  6  /* a page shrinks if it still has room for this many more hashes afterwards */
 #define MERGED_MAX 40 /* two halves are merged if they have no more hashes than this together */
 
 /* The directory shrinks when the pages have halved to this many or fewer. Looking at more would pause the clients. */
@@ -228,7 +229,7 @@ void **table_find(const struct table *table, uint64_t hash)
     return slot->value != NULL ? &slot->value : NULL;
 }
 
-void table_add(struct table *table, uint64_t hash, void *value)
+void **table_add(struct table *table, uint64_t hash, void *value)
 {
     assert(value != NULL);
     if (table->directory == NULL) {
@@ -240,18 +241,23 @@ void table_add(struct table *table, uint64_t hash, void *value)
     struct sized_page page = page_of(table, hash);
     if (page.at->used == capacity_of(page.slot_count))
         resize(table, hash, page.at->used + 1);
-    put(table, (struct slot){hash, value});
+    page = page_of(table, hash);
+    struct slot *slot = slot_of(page, hash);
+    if (slot->value != NULL)
+        return &slot->value;
+    *slot = (struct slot){hash, value};
+    page.at->used++;
+    return NULL;
 }
 
-/* A page shrinks only when it is two steps too large. Otherwise a hash that comes and goes could resize it often. */
 void table_remove(struct table *table, uint64_t hash)
 {
     struct sized_page page = page_of(table, hash);
     const struct slot *slot = slot_of(page, hash);
     assert(slot->value != NULL);
     free_slot(page, (size_t)(slot - page.at->slots));
-    if (slots_for(page.at->used) + 2 * SLOT_STEP <= page.slot_count)
-        resize(table, hash, page.at->used + 1);
+    if (slots_for(page.at->used + SPARE_MIN) < page.slot_count)
+        resize(table, hash, page.at->used + SPARE_MIN);
     while (merge(table, hash))
         continue;
     if (table->page_count == 1 && page_at(table, 0).at->used == 0)

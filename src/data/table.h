@@ -1,7 +1,7 @@
 /* table.h - a hash table from 64-bit hashes to pointers, which can also be read in the order of the hashes.
  *
  * The upper bits of a hash choose a page, and the lower bits choose a slot in that page. A page grows and shrinks with
- * its hashes, so that about four in five slots are used. At its largest size, it is split in two. The keyspace needs
+ * its hashes, so that about three in four slots are used. At its largest size, it is split in two. The keyspace needs
  * three things that follow from this:
  *
  *   - The order does not depend on the table's size or past. So a client can continue a SCAN on any node, at any time.
@@ -29,10 +29,12 @@ struct table {
     unsigned depth, page_count;
 };
 
-void **table_find(const struct table *table, uint64_t hash);     /* NULL: the hash is absent */
-void table_add(struct table *table, uint64_t hash, void *value); /* the hash must be absent, and the value not NULL */
-void table_remove(struct table *table, uint64_t hash);           /* the hash must be there */
-void table_clear(struct table *table);                           /* removes all hashes at once */
+void **table_find(const struct table *table, uint64_t hash); /* NULL: the hash is absent */
+void table_remove(struct table *table, uint64_t hash);       /* the hash must be there */
+void table_clear(struct table *table);                       /* removes all hashes at once */
+
+/* Adds a hash, and returns NULL. If the hash is there, returns the address of its value instead. value: not NULL. */
+void **table_add(struct table *table, uint64_t hash, void *value);
 
 /* table_first() finds the lowest hash from *hash on, and table_next() the lowest one above it. Both store that hash in
  * *hash, and return the address of its value. They return NULL if there is none. */

@@ -202,7 +202,8 @@ int64_t databases_deadline_without_us(const struct databases *databases, size_t 
 {
     int64_t first_ms = KEY_STAYS;
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        if (i != number && keyspace_first_expiry_ms(&databases->keyspaces[i]) < first_ms)
+        if (i != number && databases->keyspaces[i].expiring > 0 &&
+            keyspace_first_expiry_ms(&databases->keyspaces[i]) < first_ms)
             first_ms = keyspace_first_expiry_ms(&databases->keyspaces[i]);
     for (size_t i = 0; i < KEYSPACE_COUNT && databases->soonest_field_ms < first_ms; i++) {
         int64_t due_ms = first_field_due_ms(&databases->keyspaces[i], &(uint64_t){0});

@@ -16,6 +16,9 @@
 #define SHORT_NAME_MAX   63     /* bytes of the name behind a short head */
 #define SHORT_SCORE_END  0x1p35 /* what a varint cannot hold */
 
+/* Loops over items are fast only if the compiler can leave out what they do not use, such as the order. */
+#define ALWAYS_INLINE inline __attribute__((always_inline))
+
 enum { HAS_ORDER = 1, HAS_VALUE = 2, NAME_SHIFT = 2 };
 
 struct tree_piece {
@@ -89,7 +92,7 @@ static struct text put_short_head(uint8_t head[HEAD_BYTES_MAX], const struct ite
     return (struct text){head, (size_t)(put_varint(head + 2, (size_t)amount) - head)};
 }
 
-static inline const uint8_t *get_short_head(const uint8_t *at, struct item *item)
+static ALWAYS_INLINE const uint8_t *get_short_head(const uint8_t *at, struct item *item)
 {
     size_t amount;
     const uint8_t *name = get_varint(at + 2, &amount);
@@ -99,7 +102,7 @@ static inline const uint8_t *get_short_head(const uint8_t *at, struct item *item
 }
 
 /* Reads the order and both sizes. Returns where the name begins. */
-static inline const uint8_t *get_head(const uint8_t *at, struct item *item)
+static ALWAYS_INLINE const uint8_t *get_head(const uint8_t *at, struct item *item)
 {
     if (at[0] >= 0x80 && at[1] == 0)
         return get_short_head(at, item);
@@ -113,7 +116,7 @@ static inline const uint8_t *get_head(const uint8_t *at, struct item *item)
     return (first & HAS_VALUE) != 0 ? get_varint(at, &item->value.size) : at;
 }
 
-static inline struct item item_at(const uint8_t *at)
+static ALWAYS_INLINE struct item item_at(const uint8_t *at)
 {
     struct item item;
     const uint8_t *name = get_head(at, &item);
@@ -122,7 +125,7 @@ static inline struct item item_at(const uint8_t *at)
     return item;
 }
 
-static inline const uint8_t *skip(const uint8_t *at, size_t count)
+static ALWAYS_INLINE const uint8_t *skip(const uint8_t *at, size_t count)
 {
     for (; count > 0; count--) {
         struct text value = item_at(at).value;
@@ -363,6 +366,28 @@ struct item tree_read(struct tree_reader *reader, size_t rank)
     return item_at(reader->leaf + reader->offsets[rank - reader->first]);
 }
 
+bool tree_search(const struct tree *tree, struct text name, size_t *rank)
+{
+    *rank = 0;
+    for (size_t i = 0, within; i < tree->width; i++) {
+        bool found = tree_search(&tree->root->branches[i], name, &within);
+        *rank += within;
+        if (found)
+            return true;
+    }
+    const uint8_t *at = tree->root != NULL ? bytes_of(tree).bytes : NULL;
+    for (size_t i = 0; tree->height == 0 && i < tree->tally.count; i++) {
+        struct item item = item_at(at);
+        if (item.name.size == name.size && prefix_of(item.name) == prefix_of(name) && text_equals(item.name, name)) {
+            *rank = i;
+            return true;
+        }
+        at = item.value.bytes + item.value.size;
+    }
+    *rank = tree->tally.count;
+    return false;
+}
+
 static struct text first_name(const struct tree *tree)
 {
     while (tree->height > 0)
@@ -498,7 +523,8 @@ static size_t at_most(size_t number, size_t most)
 static void splice_leaf(struct forest *forest, struct tree tree, size_t from, size_t to, struct tree *leaf,
                         struct row *out)
 {
-    if (tree.tally.count > 1 && tree.tally.bytes + leaf->tally.bytes <= TREE_LEAF_BYTES) {
+    bool keeps_items_together = to == 0 || from == tree.tally.count; /* then a merge saves hashing them again */
+    if (!keeps_items_together && tree.tally.count > 1 && tree.tally.bytes + leaf->tally.bytes <= TREE_LEAF_BYTES) {
         const uint8_t *begin = bytes_of(&tree).bytes, *gap = skip(begin, from), *rest = skip(gap, to - from);
         struct text parts[] = {{begin, (size_t)(gap - begin)},
                                leaf->root != NULL ? bytes_of(leaf) : NO_ITEM.name,

@@ -81,6 +81,9 @@ void forest_fini(struct forest *forest); /* after all its trees were dropped */
 
 struct item tree_at(const struct tree *tree, size_t rank);
 
+/* Searches any tree from end to end. Sets *rank to that of the first item with this name, or else to the count. */
+bool tree_search(const struct tree *tree, struct text name, size_t *rank);
+
 /* Searches a sorted tree. Sets *rank to the number of items that come before this order and name. Returns whether the
  * item of that rank has both. */
 bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank);

@@ -24,11 +24,9 @@ struct twins twins_in(void **value)
 
 void twins_add(struct table *table, uint64_t hash, void *key)
 {
-    void **value = table_find(table, hash);
-    if (value == NULL) {
-        table_add(table, hash, key);
+    void **value = table_add(table, hash, key);
+    if (value == NULL)
         return;
-    }
     size_t count = twins_in(value).count;
     struct twin_array *array = memory_resize(array_in(*value), sizeof *array + (count + 1) * sizeof *array->keys);
     if (count == 1)

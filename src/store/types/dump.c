@@ -84,10 +84,11 @@ static void show_stream(struct showing *showing, struct collection *data)
 {
     struct xstream stream = xstream_of(data);
     struct tree_reader reader = {.tree = &data->items};
+    struct xentry_reader shapes = {.stream = data};
     struct mailraft_buffer fields = {.bytes = NULL};
     for (size_t i = 0; i < collection_count(data) && showing->good; i++) {
         struct item item = tree_read(&reader, i);
-        struct xfields rest = xentry_fields(data, item);
+        struct xfields rest = xentry_fields(&shapes, item);
         buffer_clear(&fields);
         for (struct text field; xfields_take(&rest, &field);)
             mailraft_buffer_put(&fields, &field, sizeof field);

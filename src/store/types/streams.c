@@ -440,12 +440,13 @@ static bool may_grow(const struct xreading *reading, size_t more)
 /* Checks that the answer has room for the new entries, because the group hands them out only once. */
 static bool may_take(struct store_call *call, const struct xsource *source)
 {
-    const struct collection *data = source->stream->data;
-    struct tree_reader reader = {.tree = &data->items};
-    for (size_t i = 0; i < source->taken.count; i++)
-        if (!store_may_take_bytes(call,
-                                  xfields_bytes(xentry_fields(data, tree_read(&reader, source->taken.first + i)))))
+    struct tree_reader reader = {.tree = &source->stream->data->items};
+    struct xentry_reader shapes = {.stream = source->stream->data};
+    for (size_t i = 0; i < source->taken.count; i++) {
+        struct item entry = tree_read(&reader, source->taken.first + i);
+        if (!store_may_take_bytes(call, xfields_bytes(xentry_fields(&shapes, entry))))
             return false;
+    }
     return true;
 }
 

@@ -89,7 +89,7 @@ static void put_row(struct mailraft_buffer *row, const struct text *fields, size
         put_field(row, fields[i], LONG_FIELD - 1);
 }
 
-static bool take_field(struct text *row, struct text *field)
+static inline bool take_field(struct text *row, struct text *field)
 {
     size_t head = row->size > 0 && row->bytes[0] == LONG_FIELD ? 5 : 1;
     if (row->size < head)
@@ -106,23 +106,33 @@ static struct text shape_named(const struct collection *stream, uint8_t name)
     return tree_get(&stream->side, SHAPES_ORDER, (struct text){&name, 1});
 }
 
-struct xfields xentry_fields(const struct collection *stream, struct item entry)
+struct xfields xentry_fields(struct xentry_reader *reader, struct item entry)
 {
     struct text row = entry.value;
     if (is_long(entry) || row.size == 0 || row.bytes[0] < SHAPE_FIRST || row.bytes[0] == LONG_FIELD)
-        return (struct xfields){.rows = {NO_TEXT, row}};
-    return (struct xfields){.rows = {shape_named(stream, row.bytes[0]), {row.bytes + 1, row.size - 1}}};
+        return (struct xfields){.row = row};
+    if (reader->shape_name != row.bytes[0])
+        reader->shape = shape_named(reader->stream, reader->shape_name = row.bytes[0]);
+    return (struct xfields){.shape = reader->shape, .row = {row.bytes + 1, row.size - 1}};
 }
 
 bool xfields_take(struct xfields *fields, struct text *next)
 {
-    bool is_in_shape = fields->taken++ % 2 == 0 && fields->rows[0].size > 0;
-    return take_field(&fields->rows[is_in_shape ? 0 : 1], next);
+    bool is_in_shape = fields->taken++ % 2 == 0 && fields->shape.size > 0;
+    return is_in_shape ? take_field(&fields->shape, next) : take_field(&fields->row, next);
+}
+
+size_t xfields_count(struct xfields fields)
+{
+    size_t count = 0;
+    for (struct text next; take_field(&fields.shape, &next) || take_field(&fields.row, &next);)
+        count++;
+    return count;
 }
 
 size_t xfields_bytes(struct xfields fields)
 {
-    return fields.rows[0].size + fields.rows[1].size;
+    return fields.shape.size + fields.row.size;
 }
 
 /* ---- Shapes ---- */
@@ -146,12 +156,13 @@ static bool has_fields(struct text row, size_t step, const struct text *fields, 
 
 static bool is_worth_a_shape(const struct collection *stream, const struct text *fields, size_t count)
 {
+    struct xentry_reader reader = {.stream = stream};
     size_t length = collection_count(stream), bytes = 0;
     for (size_t i = 0; i < count; i += 2)
         bytes += 1 + fields[i].size;
     for (size_t back = 1; back <= NEIGHBOURS && length >= NEIGHBOURS && bytes <= SHAPE_BYTES_MAX; back++) {
-        struct xfields other = xentry_fields(stream, tree_at(&stream->items, length - back));
-        if (other.rows[0].size == 0 && has_fields(other.rows[1], 2, fields, count))
+        struct xfields other = xentry_fields(&reader, tree_at(&stream->items, length - back));
+        if (other.shape.size == 0 && has_fields(other.row, 2, fields, count))
             return true;
     }
     return false;

@@ -23,7 +23,7 @@ uint64_t xid_ms(xid id);
 
 /* The fields and values of an entry that were not taken yet. They are borrowed until the stream changes. */
 struct xfields {
-    struct text rows[2]; /* the shape, which may be empty, and the entry's own row */
+    struct text shape, row; /* the shape is empty if the entry has none */
     size_t taken;
 };
 
@@ -34,9 +34,19 @@ void xentry_remove(struct collection *stream, size_t rank, size_t count);
 bool xentry_seek(const struct collection *stream, xid id, size_t *rank);
 
 xid xentry_id(struct item entry);
-struct xfields xentry_fields(const struct collection *stream, struct item entry);
+
+/* Reads the fields of entries, and remembers the last shape. Set `stream` and leave the rest zero. A reader is valid
+ * until the stream changes. */
+struct xentry_reader {
+    const struct collection *stream;
+    uint8_t shape_name;
+    struct text shape;
+};
+
+struct xfields xentry_fields(struct xentry_reader *reader, struct item entry);
 bool xfields_take(struct xfields *fields, struct text *next); /* a field, then its value; false at the end */
-size_t xfields_bytes(struct xfields fields);                  /* roughly the size of all fields and values */
+size_t xfields_count(struct xfields fields);                  /* of all fields and values */
+size_t xfields_bytes(struct xfields fields);                  /* roughly their size */
 
 size_t xentry_shape_count(const struct collection *stream);
 

@@ -504,11 +504,9 @@ bool xreply_is_wanted(const struct store_call *call)
 static void put_entry(struct store_call *call, xid id, struct xfields fields)
 {
     struct text field;
-    size_t count = 0;
     if (!store_may_put(call, xfields_bytes(fields)))
         return;
-    for (struct xfields rest = fields; xfields_take(&rest, &field);)
-        count++;
+    size_t count = xfields_count(fields);
     if (call->is_read) /* a write's work must not depend on whether this node answers it */
         store_count_work(call, count / 2);
     reply_put_array(call->out, 2);
@@ -526,7 +524,7 @@ static struct xfields fields_of(const struct xstream *stream, xid id)
     size_t rank;
     if (!xentry_seek(stream->data, id, &rank))
         return (struct xfields){.taken = 0};
-    return xentry_fields(stream->data, tree_at(&stream->data->items, rank));
+    return xentry_fields(&(struct xentry_reader){.stream = stream->data}, tree_at(&stream->data->items, rank));
 }
 
 void xreply_put_entry(const struct xstream *stream, xid id)
@@ -538,10 +536,11 @@ void xreply_put_entry(const struct xstream *stream, xid id)
 void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool reversed)
 {
     struct tree_reader reader = {.tree = &stream->data->items};
+    struct xentry_reader shapes = {.stream = stream->data};
     reply_put_array(stream->call->out, entries.count);
     for (size_t i = 0; i < entries.count && xreply_is_wanted(stream->call); i++) {
         struct item entry = tree_read(&reader, entries.first + (reversed ? entries.count - 1 - i : i));
-        put_entry(stream->call, xentry_id(entry), xentry_fields(stream->data, entry));
+        put_entry(stream->call, xentry_id(entry), xentry_fields(&shapes, entry));
     }
 }
 
