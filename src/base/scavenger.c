@@ -15,9 +15,9 @@
 #define PAUSE_US   2000 /* between two steps */
 #define FREED_MAX  64   /* blocks in one step */
 
-/* A stage ends when this many steps in a row have enlarged the process, because malloc has no more such blocks then.
- * After a single step, another thread may have been the cause. */
-#define GROWTHS_MAX 2
+/* A stage ends when its steps have enlarged the process by this much, because malloc has no more such blocks then. A
+ * little growth may come from other threads. */
+#define GROWTH_MAX (6 * 1024 * 1024)
 
 /* The first page of a block stays in memory, so large blocks come first. */
 static const struct stage {
@@ -44,12 +44,15 @@ static size_t mapped_bytes(void)
     return is_read ? pages * (size_t)getpagesize() : 0;
 }
 
-/* Allocates a block, and drops the pages that lie wholly behind its link. Returns false if there is no memory. */
+/* Allocates a block, and drops the pages that lie wholly behind its link. Returns false if there is none. */
 static bool take_block(struct scavenger *scavenger, size_t size)
 {
+    if (scavenger->taken_bytes > 2 * scavenger->peak_bytes)
+        return false;                        /* this malloc maps far more than it is asked for */
     struct block_link *block = malloc(size); /* memory_new() would touch the pages, and must not fail */
     if (block == NULL)
         return false;
+    scavenger->taken_bytes += size;
     block->next = scavenger->blocks;
     scavenger->blocks = block;
     size_t page = (size_t)getpagesize(), skipped = roundup((uintptr_t)(block + 1), page) - (uintptr_t)block;
@@ -64,11 +67,11 @@ static void take_blocks(struct scavenger *scavenger)
     size_t before = mapped_bytes(), taken = 0;
     while (before > 0 && taken < stage.blocks_per_step && take_block(scavenger, stage.block_bytes))
         taken++;
-    scavenger->growths = mapped_bytes() > before ? scavenger->growths + 1 : 0;
-    if (taken == stage.blocks_per_step && scavenger->growths < GROWTHS_MAX)
+    scavenger->grown_bytes += (int64_t)mapped_bytes() - (int64_t)before;
+    if (taken == stage.blocks_per_step && scavenger->grown_bytes < GROWTH_MAX)
         return;
     scavenger->stage++;
-    scavenger->growths = 0;
+    scavenger->grown_bytes = 0;
 }
 
 static void free_blocks(struct scavenger *scavenger, size_t most)
@@ -93,6 +96,7 @@ static void watch(struct scavenger *scavenger, size_t data_bytes, int64_t now_us
 
 void scavenger_step(struct scavenger *scavenger, size_t data_bytes, int64_t now_us)
 {
+    scavenger->peak_bytes = MAX(scavenger->peak_bytes, data_bytes);
     if (scavenger->stage == 0)
         watch(scavenger, data_bytes, now_us);
     if (now_us < scavenger_due_us(scavenger))
@@ -107,7 +111,7 @@ void scavenger_step(struct scavenger *scavenger, size_t data_bytes, int64_t now_
     } else if (scavenger->blocks != NULL) {
         free_blocks(scavenger, FREED_MAX);
     } else {
-        *scavenger = (struct scavenger){.goal_bytes = scavenger->goal_bytes};
+        *scavenger = (struct scavenger){.peak_bytes = scavenger->peak_bytes, .goal_bytes = scavenger->goal_bytes};
         watch(scavenger, data_bytes, now_us);
     }
 }

@@ -12,7 +12,7 @@
  * Hashes:    must be spread evenly, so they must come from a keyed function. A caller that searches for close hashes
  *            can enlarge the directory, but by less than a byte for each hash that it tries.
  * Ownership: the table does not own what its values point to. An empty table holds no memory. The address of a value is
- *            valid until the next hash is added or removed.
+ *            valid until the next call of table_add() or table_remove().
  * Threads:   one thread at a time may use a table.
  * Source:    Fagin and others, "Extendible Hashing" (1979). */
 #ifndef DATA_TABLE_H

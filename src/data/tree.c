@@ -14,7 +14,7 @@
 #define WEIGHT_STEP      UINT64_C(0x9e3779b97f4a7c15) /* W in fingerprint.h */
 #define SIGN_BIT         (UINT64_C(1) << 63)
 #define SHORT_NAME_MAX   63     /* bytes of the name behind a short head */
-#define SHORT_SCORE_END  0x1p35 /* what a varint cannot hold */
+#define SHORT_SCORE_END  0x1p35 /* the lowest score that does not fit into a varint */
 
 /* Loops over items are fast only if the compiler can leave out what they do not use, such as the order. */
 #define ALWAYS_INLINE inline __attribute__((always_inline))

@@ -132,13 +132,15 @@ bool dump_show(struct databases *databases, const struct key *key, struct rdb_ke
 
 /* ---- DUMP ---- */
 
-/* Checks the work and the size of the answer. The latter is roughly that of the key in memory. */
+/* Checks the work and the size of the answer. The latter is roughly that of the key in memory, without shapes. */
 static bool may_dump(struct store_call *call, const struct key *key)
 {
     const struct collection *trees = key_trees(key);
     size_t bytes = trees != NULL ? trees->items.tally.bytes : key_value_size(key);
     size_t items = trees != NULL ? trees->items.tally.count + trees->side.tally.count : 1;
-    return store_may_work(call, items) && store_may_put(call, bytes);
+    if (!store_may_work(call, items))
+        return false;
+    return store_may_put(call, bytes + (trees != NULL && trees->type == TYPE_STREAM ? xentry_shared_bytes(trees) : 0));
 }
 
 void store_dump(struct store_call *call)

@@ -8,9 +8,10 @@
 #define NAME_BYTES_MAX  9
 #define LARGE_SEQUENCE  240
 #define SHAPE_FIRST     240
-#define SHAPES_MAX      (LONG_FIELD - SHAPE_FIRST)
 #define SHAPES_ORDER    UINT64_MAX
 #define SHAPE_BYTES_MAX 1024
+
+#define SAVED_BYTES 4 /* by the short name of an entry, roughly */
 
 /* Fields become a shape if one of this many last entries has them, too. A shorter stream gets no shape. */
 #define NEIGHBOURS 16
@@ -106,10 +107,17 @@ static struct text shape_named(const struct collection *stream, uint8_t name)
     return tree_get(&stream->side, SHAPES_ORDER, (struct text){&name, 1});
 }
 
+/* Returns the name of an entry's shape, or 0. */
+static uint8_t shape_in(struct item entry)
+{
+    uint8_t first = is_long(entry) || entry.value.size == 0 ? 0 : entry.value.bytes[0];
+    return first >= SHAPE_FIRST && first != LONG_FIELD ? first : 0;
+}
+
 struct xfields xentry_fields(struct xentry_reader *reader, struct item entry)
 {
     struct text row = entry.value;
-    if (is_long(entry) || row.size == 0 || row.bytes[0] < SHAPE_FIRST || row.bytes[0] == LONG_FIELD)
+    if (shape_in(entry) == 0)
         return (struct xfields){.row = row};
     if (reader->shape_name != row.bytes[0])
         reader->shape = shape_named(reader->stream, reader->shape_name = row.bytes[0]);
@@ -137,11 +145,38 @@ size_t xfields_bytes(struct xfields fields)
 
 /* ---- Shapes ---- */
 
-size_t xentry_shape_count(const struct collection *stream)
+/* Returns the rank of the first shape in the side tree. */
+static size_t first_shape(const struct collection *stream)
 {
     size_t rank;
     tree_seek(&stream->side, SHAPES_ORDER, NO_TEXT, &rank);
-    return stream->side.tally.count - rank;
+    return rank;
+}
+
+size_t xentry_shape_count(const struct collection *stream)
+{
+    return stream->side.tally.count - first_shape(stream);
+}
+
+static uint8_t name_of_shape(struct item shape)
+{
+    return shape.name.size > 0 ? shape.name.bytes[0] : 0;
+}
+
+/* Returns the bit of a shape in a set of shapes, or 0 for no shape. */
+static unsigned bit_of(uint8_t name)
+{
+    return name >= SHAPE_FIRST ? 1u << (name - SHAPE_FIRST) : 0;
+}
+
+size_t xentry_shared_bytes(const struct collection *stream)
+{
+    struct tree_reader entries = {.tree = &stream->items};
+    struct xentry_reader shapes = {.stream = stream};
+    size_t bytes = 0, count = xentry_shape_count(stream) > 0 ? collection_count(stream) : 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += xentry_fields(&shapes, tree_read(&entries, i)).shape.size;
+    return bytes;
 }
 
 /* Returns whether a row has exactly the given fields. step: 1 for a shape, and 2 for a row with values. */
@@ -171,11 +206,15 @@ static bool is_worth_a_shape(const struct collection *stream, const struct text 
 /* Returns the name of the shape with these fields, or 0. Makes the shape if that is worthwhile. */
 static uint8_t shape_for(struct collection *stream, const struct text *fields, size_t count)
 {
-    uint8_t name = SHAPE_FIRST;
-    for (struct text shape; name < SHAPE_FIRST + SHAPES_MAX && (shape = shape_named(stream, name)).size > 0; name++)
-        if (has_fields(shape, 1, fields, count))
-            return name;
-    if (name == SHAPE_FIRST + SHAPES_MAX || !is_worth_a_shape(stream, fields, count))
+    unsigned used = 0;
+    for (size_t rank = first_shape(stream); rank < stream->side.tally.count; rank++) {
+        struct item shape = tree_at(&stream->side, rank);
+        if (has_fields(shape.value, 1, fields, count))
+            return name_of_shape(shape);
+        used |= bit_of(name_of_shape(shape));
+    }
+    uint8_t name = (uint8_t)(SHAPE_FIRST + __builtin_ctz(~used));
+    if (name < SHAPE_FIRST || name == LONG_FIELD || !is_worth_a_shape(stream, fields, count))
         return 0;
     struct mailraft_buffer shape = {.bytes = NULL};
     put_row(&shape, fields, 0, count, 2);
@@ -184,11 +223,40 @@ static uint8_t shape_for(struct collection *stream, const struct text *fields, s
     return name;
 }
 
+/* Removes the shapes that no entry uses, unless they take less than the short names have saved. So only a stream of a
+ * few thousand entries is ever searched. */
+static void drop_unused_shapes(struct collection *stream)
+{
+    size_t first = first_shape(stream), bytes = 0;
+    unsigned unused = 0;
+    for (size_t rank = first; rank < stream->side.tally.count; rank++) {
+        struct item shape = tree_at(&stream->side, rank);
+        bytes += tree_item_bytes(shape);
+        unused |= bit_of(name_of_shape(shape));
+    }
+    if (bytes <= SAVED_BYTES * collection_count(stream))
+        return;
+    struct tree_reader reader = {.tree = &stream->items};
+    for (size_t rank = collection_count(stream); rank > 0 && unused != 0; rank--)
+        unused &= ~bit_of(shape_in(tree_read(&reader, rank - 1)));
+    for (size_t rank = stream->side.tally.count; rank > first; rank--)
+        if ((unused & bit_of(name_of_shape(tree_at(&stream->side, rank - 1)))) != 0)
+            tree_splice(stream->forest, &stream->side, rank - 1, 1, NULL);
+}
+
 /* ---- Changing ---- */
+
+/* A very large sequence number is shorter in the long form. That form may go on until the first short entry. */
+static bool needs_long_form(const struct collection *stream, xid id)
+{
+    size_t count = collection_count(stream);
+    return !stream->forest->is_compact || is_long_at(stream, xid_ms(id)) ||
+           ((uint64_t)id >> 48 != 0 && (count == 0 || is_long(tree_at(&stream->items, count - 1))));
+}
 
 void xentry_add(struct collection *stream, xid id, const struct text *fields, size_t count)
 {
-    bool as_long = !stream->forest->is_compact || is_long_at(stream, xid_ms(id));
+    bool as_long = needs_long_form(stream, id);
     uint8_t name[NAME_BYTES_MAX], shape = as_long || count == 0 ? 0 : shape_for(stream, fields, count);
     struct mailraft_buffer row = {.bytes = NULL};
     if (shape != 0)
@@ -204,7 +272,5 @@ void xentry_add(struct collection *stream, xid id, const struct text *fields, si
 void xentry_remove(struct collection *stream, size_t rank, size_t count)
 {
     collection_splice(stream, rank, count, NULL);
-    size_t shapes = collection_count(stream) == 0 ? xentry_shape_count(stream) : 0;
-    if (shapes > 0)
-        tree_splice(stream->forest, &stream->side, stream->side.tally.count - shapes, shapes, NULL);
+    drop_unused_shapes(stream);
 }

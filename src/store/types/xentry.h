@@ -10,7 +10,7 @@
  * Order:     long entries come before short ones, and all entries of one millisecond have the same form.
  * Shapes:    most entries of a stream have the same fields. A *shape* is a row of such fields, without values. If a
  *            short entry begins with a byte from 240 to 254, that is the name of a shape, and only the values follow.
- *            Shapes are the last items of the side tree. They stay until the stream has no entries. */
+ *            Shapes are the last items of the side tree. An unused one stays only in a long stream. */
 #ifndef STORE_XENTRY_H
 #define STORE_XENTRY_H
 
@@ -49,5 +49,7 @@ size_t xfields_count(struct xfields fields);                  /* of all fields a
 size_t xfields_bytes(struct xfields fields);                  /* roughly their size */
 
 size_t xentry_shape_count(const struct collection *stream);
+size_t
+xentry_shared_bytes(const struct collection *stream); /* that the entries leave to their shapes; reads them all */
 
 #endif

@@ -1,5 +1,6 @@
 #include "base/scavenger.h"
 
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,6 +91,17 @@ Test(scavenger, gives_back_the_memory_between_the_values_that_stay)
         free(values[i]);
     }
     cr_assert(are_whole);
+}
+
+Test(scavenger, ends_its_pass_even_if_malloc_maps_much_memory_at_once)
+{
+    mallopt(M_TOP_PAD, (int)(1024 * MIB));
+    cr_assert_not(scavenge(20 * MIB));
+    size_t most = resident_bytes() + 16 * MIB;
+    do {
+        scavenger_step(&scavenger, 0, now_us);
+        cr_assert_lt(resident_bytes(), most);
+    } while ((now_us = scavenger_due_us(&scavenger)) != CLOCK_NEVER);
 }
 
 #endif

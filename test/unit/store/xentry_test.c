@@ -88,6 +88,46 @@ Test(xentry, gets_a_shape_only_for_fields_that_repeat_and_an_empty_stream_has_no
     assert_answer("exists s", ":1");
 }
 
+static void add_with_long_fields(int count, int fields, const char *trimming)
+{
+    char command[400];
+    for (int i = 0; i < count; i++) {
+        snprintf(command, sizeof command, "xadd s %s1-* %0200d v", trimming, i % fields);
+        bare_ask(command);
+    }
+}
+
+/* Returns the memory of a capped stream whose fields have changed, and of one with large sequence numbers. */
+static size_t bytes_of_odd_streams(bool is_compact, bool is_capped)
+{
+    databases_set_compact(bare.databases, is_compact);
+    bare_ask("del s");
+    add_with_long_fields(is_capped ? 100 : 0, 15, "maxlen 20 ");
+    for (uint64_t i = 0; i < 100; i++) {
+        char command[100];
+        snprintf(command, sizeof command, "xadd s maxlen 20 2-%" PRIu64 " f%" PRIu64 " v", is_capped ? i : i << 56, i);
+        if (is_capped || i > 0)
+            bare_ask(command);
+    }
+    return count_of_trees(stream());
+}
+
+Test(xentry, takes_no_more_memory_than_in_the_long_form)
+{
+    cr_assert_lt(bytes_of_odd_streams(true, true), bytes_of_odd_streams(false, true));
+    cr_assert_eq(bytes_of_odd_streams(true, false), bytes_of_odd_streams(false, false));
+}
+
+/* Otherwise a small stream could make a huge payload before it is refused. */
+Test(xentry, counts_with_its_shape_towards_the_size_of_a_dump)
+{
+    add_with_long_fields(1000, 1, "");
+    bare.answer_bytes_max = 300000;
+    cr_assert_eq(bare_ask("dump s")[0], '$');
+    bare.answer_bytes_max = 100000;
+    assert_answer("dump s", "");
+}
+
 Test(xentry, drawn_commands_on_long_streams_answer_as_in_redis)
 {
     static const char *const GRAMMAR[] = {
