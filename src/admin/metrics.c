@@ -4,10 +4,10 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "admin/pages.h"
 #include "base/clock.h"
+#include "base/footprint.h"
 #include "base/letter.h"
 
 #define FIRST_BUCKET 6 /* all times up to 64 microseconds share one bucket */
@@ -64,17 +64,6 @@ static void put_histogram(struct mailraft_buffer *out, const char *name, const s
 
 /* ---- The metrics ---- */
 
-uint64_t metrics_resident_bytes(void)
-{
-    uint64_t pages;
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL)
-        return 0;
-    bool is_read = fscanf(file, "%*u %" SCNu64, &pages) == 1;
-    fclose(file);
-    return is_read ? pages * (uint64_t)getpagesize() : 0;
-}
-
 static void put_process(struct mailraft_buffer *out, const struct facts *facts)
 {
     int64_t user_us, system_us;
@@ -91,7 +80,7 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
         "1 if the changed config, certificates or passwords could not be loaded.");
     put(out, "mailraft_passwords", facts->board->passwords, "Passwords that clients may use: 2 during a change.");
     put(out, "mailraft_cluster_secrets", facts->board->secrets, "Secrets that peers may use: 2 during a change.");
-    uint64_t resident_bytes = metrics_resident_bytes();
+    uint64_t resident_bytes = footprint_resident_bytes();
     if (resident_bytes > 0)
         put(out, "process_resident_memory_bytes", resident_bytes, "Resident memory of the process.");
 }

@@ -42,8 +42,6 @@ page_function page_metrics;                                                     
 page_function page_home;                                                                     /* status_page.c */
 page_function page_cluster;                                                                  /* survey.c */
 
-uint64_t metrics_resident_bytes(void); /* of this process; 0: not known */
-
 bool health_leads(const struct facts *facts);      /* this node leads, and a majority has answered lately */
 bool health_has_leader(const struct facts *facts); /* health_leads(), or this node hears a leader */
 

@@ -1,14 +1,13 @@
 #include "base/scavenger.h"
 
-#include <fcntl.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/footprint.h"
 
 #define KIB        ((size_t)1024)
 #define DROP_LEAST (16 * KIB * KIB)
@@ -31,19 +30,6 @@ struct block_link {
     struct block_link *next;
 };
 
-/* Returns how much writable memory the process has mapped, or 0 if that is not known. It allocates nothing. */
-static size_t mapped_bytes(void)
-{
-    char text[200] = "";
-    size_t pages = 0;
-    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return 0;
-    bool is_read = read(fd, text, sizeof text - 1) > 0 && sscanf(text, "%*u %*u %*u %*u %*u %zu", &pages) == 1;
-    close(fd);
-    return is_read ? pages * (size_t)getpagesize() : 0;
-}
-
 /* Allocates a block, and drops the pages that lie wholly behind its link. Returns false if there is none. */
 static bool take_block(struct scavenger *scavenger, size_t size)
 {
@@ -64,11 +50,13 @@ static bool take_block(struct scavenger *scavenger, size_t size)
 static void take_blocks(struct scavenger *scavenger)
 {
     struct stage stage = STAGES[scavenger->stage - 1];
-    size_t before = mapped_bytes(), taken = 0;
+    uint64_t before = footprint_mapped_bytes();
+    size_t taken = 0;
     while (before > 0 && taken < stage.blocks_per_step && take_block(scavenger, stage.block_bytes))
         taken++;
-    scavenger->grown_bytes += (int64_t)mapped_bytes() - (int64_t)before;
-    if (taken == stage.blocks_per_step && scavenger->grown_bytes < GROWTH_MAX)
+    uint64_t after = footprint_mapped_bytes();
+    scavenger->grown_bytes += (int64_t)after - (int64_t)before;
+    if (after > 0 && taken == stage.blocks_per_step && scavenger->grown_bytes < GROWTH_MAX)
         return;
     scavenger->stage++;
     scavenger->grown_bytes = 0;

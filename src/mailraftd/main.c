@@ -17,9 +17,9 @@
 #include <json-c/json.h>
 
 #include "admin/http.h"
-#include "admin/pages.h"
 #include "admin/space.h"
 #include "admin/survey.h"
+#include "base/footprint.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
 #include "mailraftd/lone/lone.h"
@@ -262,7 +262,7 @@ static bool find_source(struct config *config, struct mailraft_error *err)
 static void complete_config(struct config *config)
 {
     config->node.pid = config->service.sessions.pid = getpid();
-    config->service.sessions.resident_bytes = metrics_resident_bytes;
+    config->service.sessions.resident_bytes = footprint_resident_bytes;
     char real[PATH_MAX], source[LINE_MAX_BYTES / 4], shown[LINE_MAX_BYTES / 2];
     const char *path = config->path != NULL ? config->path : "";
     static struct memory_limit memory; /* static, because it is large */

@@ -1,12 +1,11 @@
 #include "base/scavenger.h"
 
 #include <malloc.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
+#include "base/footprint.h"
 #include "check.h"
 
 #define MIB ((size_t)1 << 20)
@@ -58,21 +57,12 @@ Test(scavenger, passes_again_when_the_data_halve_but_not_when_a_small_queue_empt
 #define VALUE_BYTES 2000
 #define VALUES      100000
 
-static size_t resident_bytes(void)
-{
-    size_t pages;
-    FILE *file = fopen("/proc/self/statm", "r");
-    cr_assert(file != NULL && fscanf(file, "%*u %zu", &pages) == 1);
-    fclose(file);
-    return pages * (size_t)getpagesize();
-}
-
 /* The values that stay lie ever closer together, so that each size of blocks is needed. */
 Test(scavenger, gives_back_the_memory_between_the_values_that_stay)
 {
     static uint8_t *values[VALUES];
     static const size_t DISTANCES[] = {5000, 500, 50};
-    size_t before = resident_bytes();
+    size_t before = footprint_resident_bytes();
     for (size_t i = 0; i < VALUES; i++)
         values[i] = memset(malloc(VALUE_BYTES), 'v', VALUE_BYTES);
     cr_assert_not(scavenge((size_t)VALUES * VALUE_BYTES));
@@ -81,9 +71,9 @@ Test(scavenger, gives_back_the_memory_between_the_values_that_stay)
             free(values[i]);
             values[i] = NULL;
         }
-    cr_assert_gt(resident_bytes(), before + 180 * MIB);
+    cr_assert_gt(footprint_resident_bytes(), before + 180 * MIB);
     cr_assert(scavenge(MIB));
-    cr_assert_lt(resident_bytes(), before + 40 * MIB);
+    cr_assert_lt(footprint_resident_bytes(), before + 40 * MIB);
     bool are_whole = true;
     for (size_t i = 0; i < VALUES; i++) {
         are_whole &=
@@ -97,10 +87,10 @@ Test(scavenger, ends_its_pass_even_if_malloc_maps_much_memory_at_once)
 {
     mallopt(M_TOP_PAD, (int)(1024 * MIB));
     cr_assert_not(scavenge(20 * MIB));
-    size_t most = resident_bytes() + 16 * MIB;
+    size_t most = footprint_resident_bytes() + 16 * MIB;
     do {
         scavenger_step(&scavenger, 0, now_us);
-        cr_assert_lt(resident_bytes(), most);
+        cr_assert_lt(footprint_resident_bytes(), most);
     } while ((now_us = scavenger_due_us(&scavenger)) != CLOCK_NEVER);
 }
 

@@ -1,0 +1,31 @@
+#include "base/footprint.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum statm_field { RESIDENT = 1, DATA = 5 };
+
+static uint64_t read_field(enum statm_field field)
+{
+    char text[200] = "", *at = text;
+    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    ssize_t size = read(fd, text, sizeof text - 1);
+    close(fd);
+    uint64_t pages = 0;
+    for (unsigned i = 0; size > 0 && i <= field; i++)
+        pages = strtoull(at, &at, 10);
+    return pages * (uint64_t)getpagesize();
+}
+
+uint64_t footprint_resident_bytes(void)
+{
+    return read_field(RESIDENT);
+}
+
+uint64_t footprint_mapped_bytes(void)
+{
+    return read_field(DATA);
+}
