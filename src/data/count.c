@@ -7,7 +7,7 @@
 #define POINTER_BYTES     8   /* to the pieces of a large value */
 #define SHORT_SIZE_MAX    127
 
-/* What a formula counts beside the name and the value. */
+/* Each formula counts these bytes beside the name and the value. */
 static const struct {
     size_t short_head, long_head; /* of the key; the first if name and value are at most SHORT_SIZE_MAX each */
     size_t expiry;                /* in the key */

@@ -584,11 +584,16 @@ bool store_may_grow(struct store_call *call, size_t bytes)
     return false;
 }
 
+size_t store_present_bytes(const struct store_call *call, struct text name)
+{
+    return keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name));
+}
+
 bool store_may_hold(struct store_call *call, struct text name, size_t value_size, bool expires)
 {
     size_t wanted = keyspace_bytes_of(call->keyspace, name.size, value_size, expires);
     if (has_room(call, wanted))
         return true; /* the usual case, which saves a look-up of the present key */
-    size_t present = keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name));
+    size_t present = store_present_bytes(call, name);
     return wanted <= present || store_may_grow(call, wanted - present);
 }

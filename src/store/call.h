@@ -275,4 +275,6 @@ bool store_may_grow(struct store_call *call, size_t bytes);
  * because it will be replaced. expires: the key will have an expiry. */
 bool store_may_hold(struct store_call *call, struct text name, size_t value_size, bool expires);
 
+size_t store_present_bytes(const struct store_call *call, struct text name); /* a key's memory; 0 if it is absent */
+
 #endif

@@ -249,8 +249,7 @@ void store_combine(struct store_call *call)
     if (!read_key_count(call, &job))
         return;
     job.result = store_open_new(call, call->type);
-    job.replaced_bytes =
-        job.stores ? keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, call->arguments[0])) : 0;
+    job.replaced_bytes = job.stores ? store_present_bytes(call, call->arguments[0]) : 0;
     job.sources = memory_new(job.key_count * sizeof *job.sources);
     job.builder.result = job.result;
     if (prepare(call, &job) && combine(&job)) {

@@ -357,8 +357,7 @@ static void keep(const struct restoring *restoring, int64_t expiry_ms)
                        ? keyspace_bytes_of(call->keyspace, name.size, string.size, expires)
                        : keyspace_bytes_of(call->keyspace, name.size, key_value_size_for(collection), expires) +
                              count_of_trees(collection);
-    if (!store_may_change(call, (int64_t)bytes -
-                                    (int64_t)keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name))))
+    if (!store_may_change(call, (int64_t)bytes - (int64_t)store_present_bytes(call, name)))
         return;
     reply_put_simple(call->out, "OK");
     if (store_is_due(call, expiry_ms) || fields_are_all_gone(collection, databases_now_ms(call->databases))) {

@@ -80,8 +80,7 @@ static bool may_copy(struct store_call *call, const struct key *from, struct tex
 {
     size_t wanted = keyspace_bytes_of(call->keyspace, name.size, key_value_size(from), key_expires(from)) +
                     count_of_trees(key_trees(from));
-    size_t freed = (moves ? keyspace_key_bytes(call->keyspace, from) : 0) +
-                   keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, name));
+    size_t freed = (moves ? keyspace_key_bytes(call->keyspace, from) : 0) + store_present_bytes(call, name);
     return wanted <= freed || store_may_grow(call, wanted - freed);
 }
 

@@ -510,7 +510,7 @@ static bool put_pairs(struct store_call *call)
     size_t more = 0;
     for (size_t i = 0; i < call->count; i += 2) {
         size_t wanted = keyspace_bytes_of(call->keyspace, call->arguments[i].size, call->arguments[i + 1].size, false);
-        size_t present = keyspace_key_bytes(call->keyspace, keyspace_find(call->keyspace, call->arguments[i]));
+        size_t present = store_present_bytes(call, call->arguments[i]);
         if (wanted > present) /* a value that shrinks makes no room for others, because its key may come again */
             more += wanted - present;
     }

@@ -102,11 +102,6 @@ static inline bool take_field(struct text *row, struct text *field)
     return true;
 }
 
-static struct text shape_named(const struct collection *stream, uint8_t name)
-{
-    return tree_get(&stream->side, SHAPES_ORDER, (struct text){&name, 1});
-}
-
 /* Returns the name of an entry's shape, or 0. */
 static uint8_t shape_in(struct item entry)
 {
@@ -119,8 +114,10 @@ struct xfields xentry_fields(struct xentry_reader *reader, struct item entry)
     struct text row = entry.value;
     if (shape_in(entry) == 0)
         return (struct xfields){.row = row};
-    if (reader->shape_name != row.bytes[0])
-        reader->shape = shape_named(reader->stream, reader->shape_name = row.bytes[0]);
+    if (reader->shape_name != row.bytes[0]) {
+        reader->shape_name = row.bytes[0];
+        reader->shape = tree_get(&reader->stream->side, SHAPES_ORDER, (struct text){row.bytes, 1});
+    }
     return (struct xfields){.shape = reader->shape, .row = {row.bytes + 1, row.size - 1}};
 }
 
