@@ -34,6 +34,7 @@ def members(count: int) -> str:
 
 
 FOUR_MEMBERS, MANY_MEMBERS, LONG_VALUE = members(4), members(100), 'v' * 256
+INTEGERS = ' '.join(str(100000 + 7 * number) for number in range(500))
 KINDS = {
     'string': Kind('a string of 8 bytes', lambda n: f'SET key:{n:07} value-08'),
     'expiry': Kind('the same with an expiry', lambda n: f'SET key:{n:07} value-08 EX 3600'),
@@ -42,6 +43,7 @@ KINDS = {
     'hash': Kind('a hash of three fields', lambda n: f'HSET key:{n:07} name Ada city London token t{n:07}'),
     'list': Kind('a list of four elements', lambda n: f'RPUSH key:{n:07} one two three four'),
     'set': Kind('a set of four members', lambda n: f'SADD key:{n:07} one two three four'),
+    'integers': Kind('a set of 500 integers', lambda n: f'SADD key:{n:07} {INTEGERS}', 100),
     'zset': Kind('a sorted set of four members', lambda n: f'ZADD key:{n:07} {FOUR_MEMBERS}'),
     'zset100': Kind('a sorted set of 100 members', lambda n: f'ZADD key:{n:07} {MANY_MEMBERS}', 20),
     'element': Kind('an element of a long list', lambda n: f'RPUSH list job:{n:07}'),
@@ -65,11 +67,15 @@ def resident_bytes(server: Server) -> int:
 
 def holding_of(server: Server) -> Holding:
     wait_for(server.is_quiet)
-    real, since = resident_bytes(server), time.monotonic()
-    while time.monotonic() < since + SETTLED_S:
-        time.sleep(0.1)
-        if (now := resident_bytes(server)) < 0.99 * real:
-            real, since = now, time.monotonic()
+    least, since = resident_bytes(server), time.monotonic()
+
+    def has_settled() -> bool:
+        nonlocal least, since
+        if (real := resident_bytes(server)) < 0.99 * least:
+            least, since = real, time.monotonic()
+        return time.monotonic() >= since + SETTLED_S
+
+    wait_for(has_settled)
     return Holding(resident_bytes(server), next(iter(server.infos().values()))['used_memory'])
 
 
