@@ -98,8 +98,10 @@ static const struct bad_config {
     {"null", "the file must be one object: {...}"},
     {"{}", "cluster: is missing; write {'name': ..., 'members': [...]}"},
     {WITH(",'colour':'red'"),
-     "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, election_timeout_ms, heartbeat_ms, "
-     "fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, "
+     "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, priority, zone, "
+     "election_timeout_ms, "
+     "heartbeat_ms, fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, "
+     "snapshot_log_bytes, "
      "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, busy_poll_us, "
      "script_timeout_ms, lua_time_limit_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, tracking_keys, max_request_bytes, "
@@ -160,7 +162,7 @@ static const struct bad_config {
     {WITH_MEMBERS("{'id':-1,'peer':'a:1'}"),
      "cluster.members[0].id: -1 is not right; write a whole number from 1 to 2147483647"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1','port':1}"),
-     "cluster.members[0].port: 1 is not known; the keys here are id, peer, client, admin, sentinel"},
+     "cluster.members[0].port: 1 is not known; the keys here are id, peer, client, admin, sentinel, priority, zone"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1'},{'id':2,'peer':'foo'}"), "cluster.members[1].peer: 'foo' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:0'}"), "cluster.members[0].peer: 'a:0' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:99999'}"), "cluster.members[0].peer: 'a:99999' " ADDRESS_RIGHT},
@@ -327,6 +329,13 @@ static const struct bad_config {
      "'trusted_network': true"},
 
     /* The rest. */
+    {WITH(",'priority':101"), "priority: 101 is not right; write a whole number from 0 to 100"},
+    {WITH(",'priority':-1"), "priority: -1 is not right; write a whole number from 0 to 100"},
+    {WITH(",'priority':'0'"), "priority: '0' is not right; write a whole number from 0 to 100"},
+    {WITH(",'zone':1"),
+     "zone: 1 is no zone; write a text of up to 64 printable ASCII characters without spaces and quotes"},
+    {WITH(",'zone':'a b'"),
+     "zone: 'a b' is no zone; write a text of up to 64 printable ASCII characters without spaces and quotes"},
     {WITH(",'fast_failover':1"), "fast_failover: 1 must be true or false"},
     {WITH(",'trusted_network':'yes'"), "trusted_network: 'yes' must be true or false"},
     {WITH_MEMBERS("{'id':1,'peer':'127.0.0.1:1','client':'192.0.2.1:2'}"),

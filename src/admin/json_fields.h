@@ -93,4 +93,13 @@ static inline struct json_object *item_of(const struct json_object *list, int64_
     return NULL;
 }
 
+/* Adds "priority" and "zone", as far as the placement names them. */
+static inline void add_placement(struct json_object *object, const struct placement *placement)
+{
+    if (placement->has_priority)
+        add_number(object, "priority", placement->priority);
+    if (placement->zone[0] != '\0')
+        add_text(object, "zone", placement->zone);
+}
+
 #endif

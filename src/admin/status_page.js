@@ -11,7 +11,8 @@
  *     free_bytes?: number, command_times: number[], caches?: CacheFigures[]}} Figures
  * @typedef {{at: number, role: string}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
- *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View}} Member
+ *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View, zone?: string,
+ *     priority?: number}} Member
  * @typedef {{term: number, leader: number, at: number}} Election
  * @typedef {{cluster: string, id: number, now: number, gathering: boolean, members: Member[], leader?: number,
  *     summary: {tone: string, headline: string, lines: string[]}, elections: Election[], why: string}} Cluster
@@ -233,11 +234,13 @@ const row = cells => make('tr', '', ...Object.entries(cells).map(([label, conten
 
 /** @type {(cluster: Cluster, member: Member) => HTMLElement} */
 function memberRow(cluster, member) {
-    const {view, role} = member, figures = figuresOf(member), isLeader = member === leaderOf(cluster);
+    const {view, role, zone, priority} = member, figures = figuresOf(member), isLeader = member === leaderOf(cluster);
     const state = view === undefined || (view.state === 'connected' && !member.answers) ? 'unknown' : view.state;
     const tone = TONES[state] ?? 'warn';
+    const placement = [zone && `zone ${zone}`, priority !== undefined && `priority ${priority}`];
+    const remarks = [member.peer ?? '', placement.filter(Boolean).join(', ')].filter(Boolean);
     const cells = {
-        'Node': make('span', '', make('b', '', `Node ${member.id}`), make('small', '', member.peer ?? '')),
+        'Node': make('span', '', make('b', '', `Node ${member.id}`), ...remarks.map(text => make('small', '', text))),
         'Role': make('span', `role ${role}`, role === 'silent' ? 'no answer' : role),
         'State': make('span', `state ${tone}`, state),
         'Term': member.answers ? `${member.term ?? '–'}` : '–',

@@ -303,6 +303,7 @@ static struct json_object *describe(const struct sources *sources, struct inquir
     for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
         struct json_object *member = add_member(list, sources, each->id, inquiry);
         add_flag(member, "voter", !each->learner);
+        add_placement(member, &each->placement);
         if (each->id == status->joining_id || each->id == status->leaving_id)
             add_text(member, "change", each->id == status->joining_id ? "joining" : "leaving");
     }

@@ -31,6 +31,7 @@ static const char *const REASONS[RESIGNATION_LAST + 1] = {
     [RESIGNATION_STALLED] = "it stood still and sent no heartbeats, for an unknown reason",
     [RESIGNATION_LINKS] =
         "too many of its links were stuck or lossy: heartbeats passed, but entries or requests did not",
+    [RESIGNATION_PRIORITY] = "it gave way to a voter with a higher priority",
 };
 
 /* The diary was written between our question and its arrival. We trust the sender's wall clock only if it names a time
@@ -268,6 +269,8 @@ static const char *reason_of(const struct change *change, const struct note *res
     enum resignation resignation = resigned != NULL ? resigned->resignation : RESIGNATION_NONE;
     if (find(change, ANY_NODE, NOTE_LINKS, id) != NULL)
         resignation = RESIGNATION_LINKS;
+    if (find(change, ANY_NODE, NOTE_GAVE_WAY, id) != NULL)
+        resignation = RESIGNATION_PRIORITY;
     const struct note *sync = find(change, id, NOTE_SLOW_SYNC, 0);
     if (resignation == RESIGNATION_DISK && sync != NULL)
         return "its disk was slow: a write did not end within disk_stall_ms";

@@ -44,6 +44,7 @@ struct member_status {
     bool has_answered;       /* we lead, and it has answered a heartbeat ... */
     int64_t round_trip_us;   /* ... this fast ... */
     int64_t silent_us;       /* ... and this long ago */
+    struct placement placement;
 
     channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/repair/links.h) */
     bool is_lossy;                    /* the link from this node to the member (raft/repair/loss.h) */

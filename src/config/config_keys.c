@@ -33,6 +33,8 @@ static const char *const WRONG[] = {
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [KEY_TEXT] = "is not right; write a text of %" PRId64 " to %" PRId64 " bytes",
     [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
+    [KEY_PRIORITY] = WRONG_PRIORITY,
+    [KEY_ZONE] = WRONG_ZONE,
     [KEY_VARIABLE] = "is no name of a variable; write letters, digits and _, without $ and braces",
     [KEY_MODE] = "is not right; write the permissions as an octal text, such as \"770\"",
     [KEY_PATH] = "is no file; write a path, such as \"node{id}.crt\"",
@@ -49,6 +51,8 @@ static const struct config_key MEMBER[] = {
     {"client", KEY_REACHABLE, KEY_IN(struct member, client)},
     {"admin", KEY_REACHABLE, KEY_IN(struct member, admin)},
     {"sentinel", KEY_REACHABLE, KEY_IN(struct member, sentinel)},
+    {"priority", KEY_PRIORITY, KEY_IN(struct member, placement)},
+    {"zone", KEY_ZONE, KEY_IN(struct member, placement)},
     {.name = NULL},
 };
 
@@ -82,7 +86,7 @@ static bool may_be_secret(const char *text)
 __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struct json_object *value,
                                                          struct mailraft_error *err, const char *format, ...)
 {
-    char text[VALUE_SHOWN_MAX + 4], reason[840];
+    char text[VALUE_SHOWN_MAX + 4], reason[940];
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(reason, sizeof reason, format, arguments);
@@ -96,7 +100,7 @@ __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struc
 static bool refuse_unknown(const char *parent, const char *name, struct json_object *value,
                            const struct config_key *table, struct mailraft_error *err)
 {
-    char path[PATH_TEXT_MAX], known[800] = "";
+    char path[PATH_TEXT_MAX], known[900] = "";
     size_t length = (size_t)snprintf(path, sizeof path, "%s%s", parent, parent[0] != '\0' ? "." : "");
     for (size_t i = 0; i < KEY_SHOWN_MAX && name[i] != '\0' && length < sizeof path; i++) {
         unsigned char byte = (unsigned char)name[i];
@@ -228,6 +232,10 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return json_object_is_type(value, json_type_string) && snprintf(field, key->size, "%s", text) <= key->max;
     case KEY_NAME:
         return put_name(text, field);
+    case KEY_PRIORITY:
+        return json_object_is_type(value, json_type_int) && placement_set_priority(field, number);
+    case KEY_ZONE:
+        return json_object_is_type(value, json_type_string) && placement_set_zone(field, text);
     case KEY_VARIABLE:
         return put_variable(text, field);
     case KEY_MODE:

@@ -37,14 +37,16 @@ enum key_kind {
     KEY_CHOICE,       /* one of the words in `choices`; the field gets its position */
     KEY_LEVEL,        /* the name of a log level */
     KEY_NAME,         /* the cluster's name */
-    KEY_TEXT,         /* any text that fits into the field */
-    KEY_OBJECT,       /* an object with a table of its own */
-    KEY_MEMBERS,      /* a list of objects with the keys of a member */
-    KEY_SECRET,       /* a text, {"file": ...} or {"env": ...} */
-    KEY_VARIABLE,     /* the name of an environment variable */
-    KEY_MODE,         /* the permissions of a file, as an octal text */
-    KEY_PATH,         /* a file; node_config_set_paths() completes the path later */
-    KEY_DATA_DIR      /* a folder; node_config_set_paths() stores it later, because it depends on the id */
+    KEY_PRIORITY,     /* these two: the field is a struct placement */
+    KEY_ZONE,
+    KEY_TEXT,     /* any text that fits into the field */
+    KEY_OBJECT,   /* an object with a table of its own */
+    KEY_MEMBERS,  /* a list of objects with the keys of a member */
+    KEY_SECRET,   /* a text, {"file": ...} or {"env": ...} */
+    KEY_VARIABLE, /* the name of an environment variable */
+    KEY_MODE,     /* the permissions of a file, as an octal text */
+    KEY_PATH,     /* a file; node_config_set_paths() completes the path later */
+    KEY_DATA_DIR  /* a folder; node_config_set_paths() stores it later, because it depends on the id */
 };
 
 /* A key that an object in the file may have. To add a setting, add a row to the table of its object. A number's row is:

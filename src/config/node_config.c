@@ -8,6 +8,7 @@
 #include <json-c/json.h>
 
 #include "config/address.h"
+#include "raft/preference.h"
 #include "storage/segment.h"
 
 #define ENTRY_BYTES_USUAL (16 * CONFIG_MIB) /* room for a transaction of 100,000 small commands, and more */
@@ -119,10 +120,13 @@ static int64_t entry_limit(int64_t segment_bytes)
 void node_config_complete(struct node_settings *node, bool reads_by_lease)
 {
     int64_t largest = largest_entry((int64_t)node->segment_bytes);
+    struct member *self = &node->members.list[members_find(&node->members, node->id)];
+    placement_override(&self->placement, &node->placement);
+    node->preference_wait_us = PREFERENCE_WAIT_US;
     if (node->feature_allowed == 0)
         node->feature_allowed = node->feature_highest;
     if (node->listen.port == 0)
-        node->listen = node->members.list[members_find(&node->members, node->id)].peer;
+        node->listen = self->peer;
     if (!reads_by_lease)
         node->lease_us = 0;
     else if (node->lease_us == 0)

@@ -131,6 +131,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .client = self->addresses.client,
         .admin = self->addresses.admin,
         .sentinel = self->addresses.sentinel,
+        .placement = self->addresses.placement,
         .needs_tls = self->port.required,
         .has_secret = secret_is_set(self->secret),
         .secret_count = (uint32_t)secret_count(self->secret),

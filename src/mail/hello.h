@@ -48,6 +48,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t lease_us;         /* the longest lease that the sender allows (raft/requests/lease.h); 0: none */
     uint32_t stance;           /* enum stance */
     struct address peer, client, admin, sentinel; /* the sender's, as its own config has them */
+    struct placement placement;                   /* likewise */
     bool needs_tls;                               /* the sender refuses plain connections */
     bool has_secret;                              /* the sender has a cluster.secret ... */
     uint8_t challenge[CHALLENGE_BYTES];           /* ... and wants a proof for these random bytes (handshake.h) */

@@ -158,7 +158,8 @@ static void read_connection(struct arrival *arrival, const struct hello *hello, 
     struct letter *connected = letter_new(LETTER_CONNECTED);
     connected->hello = hello_introduction(hello);
     connected->member = memory_new(sizeof *connected->member);
-    *connected->member = (struct member){hello->sender, hello->peer, hello->client, hello->admin, hello->sentinel};
+    *connected->member =
+        (struct member){hello->sender, hello->peer, hello->client, hello->admin, hello->sentinel, hello->placement};
     deliver(&reader, connected);
     arrivals_replace(arrival);
     while (read_message(&reader, err))

@@ -166,6 +166,8 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.client = write_address(&said.client, client);
     hello_packet.admin = write_address(&said.admin, admin);
     hello_packet.sentinel = write_address(&said.sentinel, sentinel);
+    hello_packet.priority_plus_one = said.placement.has_priority ? said.placement.priority + 1U : 0;
+    hello_packet.zone = said.placement.zone;
     Mailraft__RaftMessage packet = MAILRAFT__RAFT_MESSAGE__INIT;
     packet.type_of_message = HELLO;
     packet.server_id = said.sender;
@@ -290,6 +292,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         message->resignation = RESIGNATION_UNKNOWN;
     message->stuck_channels %= 1U << CHANNEL_COUNT; /* a later version may have more channels */
     message->still_channels %= 1U << CHANNEL_COUNT;
+    message->proven_channels %= 1U << CHANNEL_COUNT;
     if (packet->data_id.len == DATA_ID_SIZE)
         memcpy(message->data_id.bytes, packet->data_id.data, DATA_ID_SIZE);
     if (packet->cluster_uuid.len == CLUSTER_UUID_SIZE)
@@ -398,6 +401,14 @@ static bool read_address(const char *text, struct address *address, struct mailr
            error_raise(err, &PROTOCOL_ERROR, "a hello names an address that is not host:port");
 }
 
+static bool read_placement(const Mailraft__Hello *said, struct placement *placement, struct mailraft_error *err)
+{
+    if (said->priority_plus_one != 0 && !placement_set_priority(placement, said->priority_plus_one - 1))
+        return error_raise(err, &PROTOCOL_ERROR, "a hello names the priority %" PRIu32, said->priority_plus_one - 1);
+    return placement_set_zone(placement, said->zone) ||
+           error_raise(err, &PROTOCOL_ERROR, "a hello names a zone that is not valid");
+}
+
 bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, struct mailraft_error *err)
 {
     struct arena arena;
@@ -432,5 +443,6 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
     memcpy(hello->cluster_uuid.bytes, said->cluster_uuid.data, CLUSTER_UUID_SIZE);
     memcpy(hello->data_id.bytes, said->data_id.data, DATA_ID_SIZE);
     return read_address(said->peer, &hello->peer, err) && read_address(said->client, &hello->client, err) &&
-           read_address(said->admin, &hello->admin, err) && read_address(said->sentinel, &hello->sentinel, err);
+           read_address(said->admin, &hello->admin, err) && read_address(said->sentinel, &hello->sentinel, err) &&
+           read_placement(said, &hello->placement, err);
 }

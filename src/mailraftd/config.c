@@ -271,6 +271,7 @@ static void complete(struct config *config)
     sessions->first.needs_maxmemory = sessions->first.is_alone && node->memory_bytes_max == 0;
     strcpy(sessions->cluster_name, node->cluster_name);
     sessions->members = node->members;
+    sessions->placement = self->placement;
     sessions->client = self->client.port != 0 ? self->client : clients->listen;
     sessions->sentinel = self->sentinel.port != 0 ? self->sentinel : clients->listen_sentinel;
     sessions->connections_max = clients->connections_max;
@@ -415,6 +416,13 @@ bool config_read(const char *path, raft_id id, struct config *config, struct mai
     bool good = object != NULL && (config_take(object, path, id, config, err) || error_prefix(err, "%s", path));
     json_object_put(object);
     return good;
+}
+
+void config_place(struct config *config, const struct placement *placement)
+{
+    struct members *members = &config->node.members;
+    placement_override(&members->list[members_find(members, config->node.id)].placement, placement);
+    placement_override(&config->service.sessions.placement, placement);
 }
 
 static void hide_secret(struct json_object *parent, const char *key, const char *variable)

@@ -45,6 +45,9 @@ struct config {
  * id: from the command line, overrides the file's; 0: the file's counts. Paths become absolute (config_path.h). */
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err);
 
+/* Replaces those parts of the node's own placement that this one names. */
+void config_place(struct config *config, const struct placement *placement);
+
 /* Does the same for a JSON object. path: of its file; NULL: there is none, and paths start from the current folder. */
 bool config_take(struct json_object *object, const char *path, raft_id id, struct config *config,
                  struct mailraft_error *err);

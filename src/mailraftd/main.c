@@ -425,6 +425,8 @@ static int print_file(const struct program_options *options, struct config *conf
         (object = config_keys_parse_file(options->path, &err)) == NULL)
         return die_of(&err);
     json_object_object_add(object, "id", json_object_new_int(config->node.id));
+    if (options->placement.zone[0] != '\0')
+        json_object_object_add(object, "zone", json_object_new_string(options->placement.zone));
     return print_config(object);
 }
 
@@ -465,6 +467,7 @@ int main(int count, char **arguments)
         return check_budgets(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
                                                                                 : die_of(&err);
     config.node.rejoin_empty = options.rejoin_empty;
+    config_place(&config, &options.placement);
     if (options.restore != NULL || options.force_new_cluster) {
         complete_config(&config);
         bool only_plans = options.force_new_cluster && !options.yes;

@@ -10,7 +10,7 @@
 const char OPTIONS_USAGE[] =
     "usage: mailraftd [REDIS.conf] [-] [--DIRECTIVE VALUE...]...\n"
     "                                                run a lone node in place of redis-server, with the same flags\n"
-    "       mailraftd [--id N] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
+    "       mailraftd [--id N] [--zone NAME] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
     "                                                run a member of a cluster\n"
     "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
     "       mailraftd --print-config ...             print the JSON that a config or flags mean, without secrets\n"
@@ -29,6 +29,7 @@ const char OPTIONS_USAGE[] =
     "       mailraftd --help | --version\n"
     "\n"
     "  --id N              be member N, even if the config names another. So all members can share one file\n"
+    "  --zone NAME         be in this zone, even if the config names another. An empty name changes nothing\n"
     "  --rejoin-empty      let this member rejoin its cluster although its data_dir was lost. It has forgotten its\n"
     "                      promises, so the leader first removes the lost folder from the cluster\n"
     "  --reach ID=ADDRESS  connect to member ID at this address, such as that of a tunnel or relay, and not at its\n"
@@ -93,6 +94,7 @@ static bool parse_redirection(const char *text, struct program_options *options,
 /* Larger than any character. So optopt shows whether a wrong option was short or long. */
 enum {
     OPTION_ID = 256,
+    OPTION_ZONE,
     OPTION_CHECK,
     OPTION_PRINT_CONFIG,
     OPTION_REJOIN_EMPTY,
@@ -173,6 +175,9 @@ static bool parse_option(int option, char **arguments, struct program_options *o
         return parse_positive(optarg, &options->id) ||
                error_raise(err, &CONFIG_ERROR, "--id \"%.40s\" is not right; write a whole number from 1 to 2147483647",
                            optarg);
+    case OPTION_ZONE:
+        return placement_set_zone(&options->placement, optarg) ||
+               error_raise(err, &CONFIG_ERROR, "--zone: the name " WRONG_ZONE);
     case OPTION_CHECK:
         options->check = true;
         return true;
@@ -240,6 +245,7 @@ static bool check_history(const struct program_options *options, bool has_more, 
 
 static const struct option LONG[] = {{"print-config", no_argument, NULL, OPTION_PRINT_CONFIG},
                                      {"id", required_argument, NULL, OPTION_ID},
+                                     {"zone", required_argument, NULL, OPTION_ZONE},
                                      {"check", no_argument, NULL, OPTION_CHECK},
                                      {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
                                      {"reach", required_argument, NULL, OPTION_REACH},
@@ -325,8 +331,9 @@ static bool choose_config(struct program_options *options, const struct leftover
                           struct mailraft_error *err)
 {
     const char *path = options->path = leftovers->words[0];
-    bool needs_json = options->id != 0 || options->rejoin_empty || options->redirection_count > 0 ||
-                      options->restore != NULL || options->force_new_cluster || options->backup.target != NULL;
+    bool needs_json = options->id != 0 || options->placement.zone[0] != '\0' || options->rejoin_empty ||
+                      options->redirection_count > 0 || options->restore != NULL || options->force_new_cluster ||
+                      options->backup.target != NULL;
     if (path == NULL && (needs_json || (options->check && leftovers->flag_count == 0)))
         return error_raise(err, &CONFIG_ERROR, "missing config file; see mailraftd --help");
     options->is_lone = path == NULL || (!needs_json && redis_conf_recognizes(path));

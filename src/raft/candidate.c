@@ -152,6 +152,15 @@ static bool is_false_alarm(const struct server *server)
     return refusal == REFUSAL_LEADING || (refusal == REFUSAL_LEADER_LIVES && server->campaign.round_lost);
 }
 
+/* Returns whether the refusing member may only be late in hearing of the leader's death, and would then stand in spite
+ * of its lower priority. We believe it the second time. */
+static bool must_insist(const struct server *server)
+{
+    int position = server_find(server, server->message->server_id);
+    return server->message->refusal == REFUSAL_LEADER_LIVES && server->campaign.rounds_failed == 0 &&
+           preference_priority(server, position) < preference_priority(server, server->self);
+}
+
 static void handle_pre_vote(struct server *server)
 {
     const struct message *answer = server->message;
@@ -160,6 +169,8 @@ static void handle_pre_vote(struct server *server)
     note_answer(server, "pre-vote");
     if (answer->vote_granted)
         count_pre_votes(server);
+    else if (is_false_alarm(server) && must_insist(server))
+        timer_insist(server);
     else if (is_false_alarm(server))
         timer_false_alarm(server);
     else if (answer->refusal == REFUSAL_PROMISED)

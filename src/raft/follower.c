@@ -95,6 +95,8 @@ static void take_over(struct server *server)
     if (server->message->server_id != server->leader_id || !may_stand(server))
         return;
     server->campaign.transfer = true;
+    if (server->message->is_chosen)
+        server->preference.chosen_term = server->current_term + 1;
     server_transition(server, CANDIDATE, "leader %d hands over", server->leader_id);
 }
 
@@ -142,7 +144,7 @@ static bool await_promise(struct server *server)
  * convert to candidate." */
 static void become_candidate(struct server *server)
 {
-    if (await_promise(server))
+    if (await_promise(server) || timer_give_way(server))
         return;
     if (!may_stand(server)) {
         server->hint.leader_silent = true; /* clients must not wait for this leader */

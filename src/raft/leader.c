@@ -186,6 +186,7 @@ static void meet_deadlines(struct server *server)
     replication_send(server);
     if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);
+        preference_check(server);
         heartbeat_send(server);
     }
 }

@@ -12,6 +12,7 @@ static void begin_incarnation(struct server *server, struct peer *peer, uint64_t
     peer->incarnation = incarnation;
     peer->has_answered = false;
     peer->keeps_up_us = 0;
+    peer->aspirant.fit_term = 0;
     peer->digest = (struct digest){.index = 0};
     peer->install = (struct install){.sending = false}; /* it has lost the parts that had arrived */
     for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
@@ -33,7 +34,8 @@ static void note_connected(struct server *server, struct peer *peer)
     bool another_folder = !data_id_equal(&peer->hello.data_id, &letter->hello.data_id);
     peer->hello = letter->hello;
     if (letter->member != NULL) {
-        server->routing.members_changed |= !address_equal(&peer->said.sentinel, &letter->member->sentinel);
+        server->routing.members_changed |= !address_equal(&peer->said.sentinel, &letter->member->sentinel) ||
+                                           !placement_equal(&peer->said.placement, &letter->member->placement);
         peer->said = *letter->member;
     }
     roster_call(server, (int)(peer - server->peers)); /* the peer runs, so our writers can connect */
@@ -104,4 +106,11 @@ void peers_note(struct server *server)
         break;
     }
     forward_check(server, position);
+}
+
+const struct member *peers_said(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    int in_file = peer->said.id == 0 ? members_find(&server->settings.members, peer->id) : -1;
+    return in_file >= 0 ? &server->settings.members.list[in_file] : &peer->said;
 }

@@ -8,6 +8,7 @@
 #include "raft/machine/install.h"
 #include "raft/repair/links.h"
 #include "raft/repair/loss.h"
+#include "raft/preference.h"
 #include "raft/progress.h"
 
 struct server;
@@ -18,7 +19,7 @@ struct peer {
     int place;                          /* in the members of server->configuration; -1: it is not a member */
     bool was_member;                    /* in the CONFIG entry before that one */
     bool called;                        /* the mailbox keeps connections to it */
-    struct member said;                 /* the addresses in its last hello; id 0: it has named none */
+    struct member said;                 /* the addresses and the placement in its last hello; id 0: it has named none */
     uint64_t incarnation;               /* its present process; 0: it has never connected to us */
     uint64_t connection[CHANNEL_COUNT]; /* number of the newest connection that this process opened to us ... */
     bool connected[CHANNEL_COUNT];      /* ... and whether it is still open */
@@ -35,6 +36,7 @@ struct peer {
 
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;
+    struct aspirant aspirant;
 
     int64_t namesake_until_us; /* until then, a node with its id is known to be in another cluster (namesakes.h) */
 
@@ -74,5 +76,8 @@ struct peer {
 /* Notes that a connection has opened or closed: LETTER_CONNECTED, LETTER_DISCONNECTED, LETTER_REACHED or
  * LETTER_LOST. */
 void peers_note(struct server *server);
+
+/* Returns what a peer has said of itself, or else what our config says of it. */
+const struct member *peers_said(const struct server *server, int position);
 
 #endif

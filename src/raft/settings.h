@@ -20,8 +20,9 @@ enum birth { /* whose votes the very first leader of a cluster needs */
 struct node_settings {
     raft_id id;
     char cluster_name[CLUSTER_NAME_MAX];
-    struct members members; /* who founds the cluster, and where to look for it; this node included */
-    struct address listen;  /* where this node binds for its peers */
+    struct members members;     /* who founds the cluster, and where to look for it; this node included */
+    struct placement placement; /* from the top of the config; node_config_complete() puts it into `members` */
+    struct address listen;      /* where this node binds for its peers */
     /* Other addresses at which this node reaches members, by position in `members`. Port 0: the member's peer address
      * counts. NULL: all peer addresses count. Borrowed until node_free(). */
     const struct address *reach;
@@ -32,9 +33,10 @@ struct node_settings {
     int64_t election_timeout_min_us;
     int64_t election_timeout_max_us; /* each timeout is drawn from [min, max) */
     int64_t heartbeat_us;
-    int64_t disk_stall_us; /* a leader steps down if its disk has not answered for this long */
-    bool fast_failover;    /* stand before the timeout if the leader's connection closes */
-    uint32_t lease_us;     /* the longest lease that this node allows (lease.h); 0: none */
+    int64_t disk_stall_us;      /* a leader steps down if its disk has not answered for this long */
+    bool fast_failover;         /* stand before the timeout if the leader's connection closes */
+    int64_t preference_wait_us; /* how long a voter with a higher priority must be fit before it leads (preference.h) */
+    uint32_t lease_us;          /* the longest lease that this node allows (lease.h); 0: none */
 
     uint64_t segment_bytes; /* largest size of a log file */
     size_t log_cache_bytes; /* newest entries that stay in memory */

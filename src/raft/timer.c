@@ -30,6 +30,7 @@ void timer_begin(struct server *server, int64_t promise_left_us)
 
 void timer_restart(struct server *server)
 {
+    server->hint.has_given_way = false;
     set_deadline(server, draw_timeout(server));
 }
 
@@ -108,6 +109,26 @@ void timer_yield(struct server *server)
     int64_t wait_us = server->hint.span_us + random_between(0, server->hint.span_us);
     if (server->now_us + wait_us > server->election_deadline_us)
         set_deadline(server, wait_us);
+}
+
+bool timer_give_way(struct server *server)
+{
+    if (server->hint.has_given_way || !preference_has_superior(server))
+        return false;
+    int64_t span_us = server->hint.span_us;
+    if (span_us == 0)
+        span_us = server->settings.election_timeout_max_us - server->settings.election_timeout_min_us;
+    server->hint.has_given_way = true;
+    diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "waits %.1f ms for a voter with a higher priority",
+              (double)span_us / 1000);
+    set_deadline(server, span_us);
+    return true;
+}
+
+void timer_insist(struct server *server)
+{
+    if (server->hint.span_us > 0)
+        set_deadline(server, server->hint.span_us / 2);
 }
 
 void timer_false_alarm(struct server *server)

@@ -16,6 +16,7 @@ struct server;
 
 struct hint {
     bool leader_silent;    /* the leader's connection closed or its time ran out, and it has not spoken since */
+    bool has_given_way;    /* the present wait has been made longer for a higher priority */
     int64_t span_us;       /* early standing is drawn from 0 to this; 0: no hint */
     int64_t round_trip_us; /* slowest round trip to a follower, as the last heartbeat said */
 };
@@ -51,6 +52,13 @@ void timer_await_promise(struct server *server, int64_t left_us);
 /* Lets a candidate ask again when a voter's promise ends. The voter has refused the pre-vote because of it. A round
  * that can still be won keeps an earlier deadline. */
 void timer_voter_promised(struct server *server, int64_t left_ms);
+
+/* Waits one more span, and returns true, if a voter with a higher priority should stand first (preference.h). Without a
+ * hint, the span is that of the election timeout. Does so once in each timeout. */
+bool timer_give_way(struct server *server);
+
+/* Lets a candidate with a hint ask again before a voter that gives way can stand. */
+void timer_insist(struct server *server);
 
 /* Ends the hint, because a refused pre-vote has shown that the leader lives. */
 void timer_false_alarm(struct server *server);

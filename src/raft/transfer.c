@@ -12,7 +12,7 @@ bool transfer_may_take_over(const struct server *server, int position)
 
 /* A member with wrong data would not stand (digest.h), nor would one that loads a snapshot. A damaged one may have a
  * debt, and then would not stand either (healing.h). A member whose disk has less room could not lead for long. */
-static bool is_better(const struct peer *peer, const struct peer *best)
+static bool is_better(const struct server *server, const struct peer *peer, const struct peer *best)
 {
     if (peer->parted != best->parted)
         return best->parted;
@@ -22,6 +22,8 @@ static bool is_better(const struct peer *peer, const struct peer *best)
         return best->is_damaged;
     if (peer->room != best->room)
         return peer->room < best->room;
+    if (preference_outranks(server, peer, best) || preference_outranks(server, best, peer))
+        return preference_outranks(server, peer, best);
     if (peer->progress.match_index != best->progress.match_index)
         return peer->progress.match_index > best->progress.match_index;
     if (peer->answered_round != best->answered_round)
@@ -34,7 +36,7 @@ static const struct peer *find_best(const struct server *server, bool (*passes)(
 {
     const struct peer *best = NULL;
     for (int i = 0; i < server->peer_count; i++)
-        if (passes(server, i) && (best == NULL || is_better(&server->peers[i], best)))
+        if (passes(server, i) && (best == NULL || is_better(server, &server->peers[i], best)))
             best = &server->peers[i];
     return best;
 }
@@ -43,6 +45,7 @@ void transfer_tell_to_stand(struct server *server, raft_id id)
 {
     log_info(server->log, "Handing over to %d", id);
     struct message request = {.type_of_message = TIMEOUT_NOW, .curr_term = server->current_term};
+    request.is_chosen = id == server->handover.successor_id && server->handover.reason == RESIGNATION_TRANSFER;
     evidence_resign(server, true);
     evidence_tell(server, &request);
     server_send(server, id, &request);
@@ -64,9 +67,10 @@ raft_id transfer_best(const struct server *server)
     return best != NULL ? best->id : 0;
 }
 
-void transfer_plan(struct server *server, raft_id successor_id)
+void transfer_plan(struct server *server, raft_id successor_id, enum resignation reason)
 {
     server->handover.successor_id = successor_id;
+    server->handover.reason = reason;
     server->handover.due_us = server->now_us + server->settings.election_timeout_max_us;
     server->heartbeats.due_us = server->now_us; /* even in an idle cluster, an answer then lets us go on */
 }
@@ -90,12 +94,18 @@ static void go_on_as_planned(struct server *server)
     server_transition(server, FOLLOWER, "planned hand-over to %d", next->id);
 }
 
+static bool may_take_over_now(const struct server *server, int position)
+{
+    return transfer_may_take_over(server, position) &&
+           server->peers[position].progress.match_index == raft_log_last_index(&server->raft_log);
+}
+
 bool transfer_check(struct server *server)
 {
     if (server->handover.successor_id == 0 || server->stop_phase != RUNNING || server->now_us < server->handover.due_us)
         return true;
-    const struct peer *other = find_best(server, transfer_may_take_over);
-    if (other != NULL && other->progress.match_index == raft_log_last_index(&server->raft_log))
+    const struct peer *other = find_best(server, may_take_over_now);
+    if (other != NULL)
         transfer_tell_to_stand(server, other->id);
     server_transition(server, FOLLOWER, "%d was not ready to take over in time", server->handover.successor_id);
     return false;
@@ -142,7 +152,7 @@ void transfer_go_on(struct server *server)
 {
     if (server->stop_phase == RUNNING && server->handover.successor_id == 0 && must_leave(server) &&
         transfer_best(server) != 0)
-        transfer_plan(server, transfer_best(server));
+        transfer_plan(server, transfer_best(server), RESIGNATION_REMOVED);
     if (server->stop_phase == RUNNING && server->handover.successor_id != 0)
         go_on_as_planned(server);
     else

@@ -3,10 +3,10 @@
  *
  * Forced:    the leader stops, its data is wrong, its disk has less room than a follower's, or its links lose
  *            packets (repair/loss.h).
- * Planned:   an operator wants another leader, or the leader is to be removed, or several of its links are stuck. The
- *            leader takes no more requests, and first commits those that it has taken. So no client gets an error. The
- *            leader steps down even if the successor fails, because a member that it has refused sends no more
- *            requests in this term (route.h). */
+ * Planned:   an operator wants another leader, a voter has a higher priority (preference.h), the leader is to be
+ *            removed, or several of its links are stuck. The leader takes no more requests, and first commits those
+ *            that it has taken. So no client gets an error. The leader steps down even if the successor fails, because
+ *            a member that it has refused sends no more requests in this term (route.h). */
 #ifndef RAFT_TRANSFER_H
 #define RAFT_TRANSFER_H
 
@@ -17,7 +17,8 @@ struct server;
 /* A planned hand-over. */
 struct handover {
     raft_id successor_id; /* 0: none is planned */
-    int64_t due_us;       /* when we stop waiting for it */
+    enum resignation reason;
+    int64_t due_us; /* when we stop waiting for it */
 };
 
 /* Returns whether a follower is connected, counts, has no stuck link with us, and has answered within the minimum
@@ -41,7 +42,7 @@ bool transfer_is_fit(const struct server *server, int position);
 raft_id transfer_best(const struct server *server);
 
 /* Begins a planned hand-over to a follower that is fit. */
-void transfer_plan(struct server *server, raft_id successor_id);
+void transfer_plan(struct server *server, raft_id successor_id, enum resignation reason);
 
 /* Steps down, and returns false, if a planned hand-over has taken longer than an election timeout. */
 bool transfer_check(struct server *server);

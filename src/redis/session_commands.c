@@ -193,7 +193,8 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     }
     if (count > 1)
         session->protocol = arguments[1].bytes[0] - '0';
-    reply_put_map(reply, session->is_sentinel ? 6 : 7, session_is_resp3(session));
+    const char *zone = session->sessions->settings.placement.zone;
+    reply_put_map(reply, 6U + !session->is_sentinel + (zone[0] != '\0'), session_is_resp3(session));
     reply_put_pair(reply, "server", "redis");
     reply_put_pair(reply, "version", REDIS_VERSION);
     put_number(reply, "proto", session->protocol);
@@ -203,6 +204,8 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
         reply_put_pair(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");
     reply_put_array(reply, 0);
+    if (zone[0] != '\0')
+        reply_put_pair(reply, "availability_zone", zone);
 }
 
 /* ---- DEBUG ---- */

@@ -202,7 +202,8 @@ static bool prepare(struct tool *tool, struct change *change, bool *is_done)
     }
     if (!change->may_have_begun)
         change->old_leader_id = leader_id;
-    *is_done = change->kind == TRANSFER && is_complete(change, roster);
+    /* A node that leads already is told, too, because it then keeps the lead in spite of priorities. */
+    *is_done = change->kind == TRANSFER && change->may_have_begun && is_complete(change, roster);
     json_object_put(roster);
     return leader_id != 0;
 }

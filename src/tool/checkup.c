@@ -145,6 +145,32 @@ static void check_machines(struct checkup *checkup)
     }
 }
 
+static int count_voters_in(const struct checkup *checkup, const char *zone)
+{
+    int count = 0;
+    JSON_FOR_EACH (member, members_of(checkup))
+        count += flag_at(member, "voter") && strcmp(text_at(member, "zone"), zone) == 0;
+    return count;
+}
+
+/* Half of the voters are too many, too, because the other half is no majority. */
+static void check_zones(struct checkup *checkup)
+{
+    int voters = count_voters(checkup);
+    if (voters == 1 || count_voters_in(checkup, "") == voters)
+        return;
+    JSON_FOR_EACH (member, members_of(checkup)) {
+        const char *zone = text_at(member, "zone");
+        int together = count_voters_in(checkup, zone);
+        if (flag_at(member, "voter") && zone[0] == '\0')
+            miss(checkup, number_at(member, "id"));
+        else if (flag_at(member, "voter") && voters - together <= voters / 2)
+            find(checkup, number_at(member, "id"),
+                 "Spread the voters over three zones: start a node in another one, and use `mailraft replace OLD NEW`.",
+                 "The zone %s holds %d of the %d voters. If it fails, the cluster stops.", zone, together, voters);
+    }
+}
+
 /* ---- Timeouts ---- */
 
 static int64_t slowest_sync_us(const struct checkup *checkup)
@@ -316,6 +342,7 @@ const struct check_rule CHECK_RULES[] = {
     {"health", "The cluster has a leader, and no member needs attention.", check_health, NULL},
     {"voters", "The number of voters is odd, and at least three.", check_voters, NULL},
     {"machines", "No two voters share a machine.", check_machines, NULL},
+    {"zones", "No zone that the configs name holds a majority of the voters.", check_zones, NULL},
     {"timeouts", "The timeouts are longer than a round trip and a slow sync.", check_round_trip, check_timeouts},
     {"ports", "Peers and clients on other machines need TLS and a login, or reach no port.", NULL, check_ports},
     {"certificates", "No certificate expires within 30 days.", NULL, check_certificate},

@@ -59,6 +59,8 @@ static struct json_object *piece_together(const struct json_object *roster, stru
         copy_field(member, line, "peer");
         copy_field(member, line, "client");
         copy_field(member, line, "change");
+        copy_field(member, line, "priority");
+        copy_field(member, line, "zone");
         add_flag(member, "voter", strcmp(text_at(line, "role"), "learner") != 0);
         add_flag(member, "answers", strcmp(text_at(line, "state"), "down") != 0);
         add_number(member, "term", answer_info_count(info, "raft_term"));

@@ -9,9 +9,10 @@ static const char *const MEMBERS[] = {"RAFT", "MEMBERS", NULL};
 
 static void add_field(struct json_object *member, const char *key, const char *value)
 {
-    if (strcmp(value, "-") == 0)
+    bool is_name = strcmp(key, "zone") == 0; /* some clouds number their zones */
+    if (strcmp(value, "-") == 0 && !is_name)
         return;
-    if (value[0] == '\0' || value[strspn(value, "0123456789.")] != '\0')
+    if (is_name || value[0] == '\0' || value[strspn(value, "0123456789.")] != '\0')
         add_text(member, key, value);
     else if (strchr(value, '.') != NULL)
         json_object_object_add(member, key, json_object_new_double_s(strtod(value, NULL), value));

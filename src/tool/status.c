@@ -1,13 +1,15 @@
 /* status.c - mailraft status: shows the members, and what needs attention. */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "admin/attention.h"
 #include "base/clock.h"
 #include "tool/examine.h"
 
-#define CELL_MAX     32
-#define WAIT_STEP_MS 250
+#define CELL_MAX            32
+#define PLACEMENT_CELLS_MAX (ZONE_MAX + CELL_MAX)
+#define WAIT_STEP_MS        250
 
 /* Copies a field under the name that scripts know. The survey's own format may change. */
 static void keep(struct json_object *to, const char *name, const struct json_object *from, const char *key)
@@ -32,6 +34,9 @@ static void add_member(struct json_object *list, const struct json_object *membe
     keep(row, "version", field_at(figures, "setup"), "version");
     keep(row, "peer", member, "peer");
     keep(row, "client", member, "client");
+    keep(row, "zone", member, "zone");
+    add_number(row, "priority",
+               field_at(member, "priority") != NULL ? (uint64_t)number_at(member, "priority") : PRIORITY_USUAL);
 }
 
 static void add_unseen(struct json_object *list, const struct json_object *survey)
@@ -85,19 +90,36 @@ static const char *size_cell(const struct json_object *row, const char *key, cha
     return field_at(row, key) != NULL ? size_text((uint64_t)number_at(row, key), text) : "-";
 }
 
+/* Writes the cells for zone and priority. They are left out if no member has either. */
+static const char *placement_cells(const struct json_object *rows, const char *zone, const char *priority,
+                                   char text[PLACEMENT_CELLS_MAX])
+{
+    size_t width = strlen("ZONE");
+    bool is_placed = false;
+    JSON_FOR_EACH (row, rows) {
+        is_placed |= field_at(row, "zone") != NULL || number_at(row, "priority") != PRIORITY_USUAL;
+        width = MAX(width, strnlen(text_at(row, "zone"), ZONE_MAX));
+    }
+    snprintf(text, PLACEMENT_CELLS_MAX, "%-*.*s %8s  ", (int)width, (int)width, zone, priority);
+    return is_placed ? text : "";
+}
+
 static void print_members(struct tool *tool)
 {
-#define ROW "%-5s %-10s %-14s %8s %11s %10s %10s  %-8s %s%s%s"
-    tool_say(tool, "\n" ROW, "NODE", "ROLE", "STATE", "LAG", "ROUND TRIP", "MEMORY", "DISK FREE", "VERSION", "ADDRESS",
-             "", "");
-    JSON_FOR_EACH (row, field_at(tool->result, "members")) {
+#define ROW "%-5s %-10s %-14s %8s %11s %10s %10s  %-8s %s%s%s%s"
+    const struct json_object *rows = field_at(tool->result, "members");
+    char placement[PLACEMENT_CELLS_MAX];
+    tool_say(tool, "\n" ROW, "NODE", "ROLE", "STATE", "LAG", "ROUND TRIP", "MEMORY", "DISK FREE", "VERSION",
+             placement_cells(rows, "ZONE", "PRIORITY", placement), "ADDRESS", "", "");
+    JSON_FOR_EACH (row, rows) {
         char round_trip[CELL_MAX] = "-", memory[SIZE_TEXT_MAX], disk[SIZE_TEXT_MAX];
         if (field_at(row, "round_trip_us") != NULL)
             snprintf(round_trip, sizeof round_trip, "%.2f ms", (double)number_at(row, "round_trip_us") / 1000);
         tool_say(tool, ROW, plain_cell(row, "id"), plain_cell(row, "role"), plain_cell(row, "state"),
                  plain_cell(row, "lag"), round_trip, size_cell(row, "memory_bytes", memory),
-                 size_cell(row, "free_disk_bytes", disk), plain_cell(row, "version"), plain_cell(row, "client"),
-                 field_at(row, "change") != NULL ? ", " : "", text_at(row, "change"));
+                 size_cell(row, "free_disk_bytes", disk), plain_cell(row, "version"),
+                 placement_cells(rows, plain_cell(row, "zone"), plain_cell(row, "priority"), placement),
+                 plain_cell(row, "client"), field_at(row, "change") != NULL ? ", " : "", text_at(row, "change"));
     }
 #undef ROW
 }

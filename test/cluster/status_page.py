@@ -107,6 +107,10 @@ def linger(seconds):
     time.sleep(seconds if PICTURES else 0)
 
 
+def zone_of(id):
+    return f"eu-1{'abc'[id - 1]}" if PICTURES else f"<i>{id}"
+
+
 def hold_port(stack):
     """Reserves a port as port_hold() of cluster.h does."""
     holder = stack.enter_context(socket.socket())
@@ -121,7 +125,7 @@ class Cluster:
                         for id in (1, 2, 3)}
         for id in self.members:
             with open(f"{folder}/node{id}.json", "w") as file:
-                json.dump({"id": id, "data_dir": "data{id}", "heartbeat_ms": 100,
+                json.dump({"id": id, "data_dir": "data{id}", "heartbeat_ms": 100, "zone": zone_of(id),
                            "election_timeout_ms": {"min": 2000, "max": 3000},
                            "cluster": {"name": "example", "members": list(self.members.values())}}, file)
         self.output = f"{folder}/output"
@@ -167,6 +171,7 @@ def open_at_a_follower(browser, cluster):
     assert leader != home
     browser.expect(f"#members tr:nth-child({home}) td",
                    r"\|follower\|ok\|\d+\|\d+\|[\d.,]+ ms\|[\d.]+ .?i?B\|[\d.,]+ .iB$")
+    browser.expect("#members td small", r"\|.*".join(f"zone {zone_of(id)}" for id in cluster.members))
     browser.expect("#tiles b", r"^[1-9][\d,]*\|[\d.,]+ m?s\|[\d.,]+ .iB\|[\d.,]+ .iB$")
     return home, leader
 

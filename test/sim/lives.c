@@ -146,6 +146,7 @@ void sim_configure(struct node_settings *settings, raft_id id, int count)
         .heartbeat_us = 50000,
         .disk_stall_us = 1000000,
         .machine_stall_us = 10000000,
+        .preference_wait_us = PREFERENCE_WAIT_US,
         .feature_highest = FEATURE_HIGHEST,
         .feature_allowed = FEATURE_HIGHEST,
         .lease_level = FEATURE_TYPES,

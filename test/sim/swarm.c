@@ -38,6 +38,8 @@
 
 #define FORGETTING_US 11000000 /* how long the store remembers a blocking call that has ended, by the slowest clock */
 
+#define PROVING_US 10000000 /* how long a preferred voter may take to catch up and to prove its links */
+
 #define END_US 5000000 /* how long a node may take to stop */
 
 static int64_t least(int64_t left, int64_t right)
@@ -295,6 +297,44 @@ static bool all_have_room(struct sim *sim, void *context)
     return true;
 }
 
+static int priority_of(const struct machine *machine)
+{
+    return placement_priority(
+        &machine->settings.members.list[members_find(&machine->settings.members, machine->id)].placement);
+}
+
+/* Returns whether a voter that is left out, or one that is not, has a higher priority than the leader. */
+static bool is_leader_outranked(const struct swarm *swarm, bool by_left_out)
+{
+    struct sim *sim = swarm->sim;
+
+    for (int i = 0; i < swarm->count; i++)
+        if (swarm->left_out[i] == by_left_out && ids_have(sim->lineup.voters, sim->machines[i]->id) &&
+            priority_of(sim->machines[i]) > priority_of(sim_machine(sim, sim_leader(sim))))
+            return true;
+    return false;
+}
+
+static bool all_follow_the_best(struct sim *sim, void *context)
+{
+    return all_follow(sim, context) && !is_leader_outranked(context, false);
+}
+
+/* Each hand-over must raise the leader's priority, so there are fewer of them than nodes. */
+static void check_best_leads(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    uint64_t elections = sim->elections;
+    int64_t longest_us = (SWARM_PREFERENCE_TIMEOUTS * swarm->timeout_us << PREFERENCE_FAILURES_MAX) + PROVING_US;
+
+    if (!swarm->has.priorities || !narrows_can_be_found(sim)) /* older programs cannot prove their links */
+        return;
+    if (!sim_run_until(sim, longest_us, all_follow_the_best, swarm))
+        sim_fail("without a fault, the voter with the highest priority does not lead");
+    if (sim->elections - elections >= (uint64_t)swarm->count)
+        sim_fail("without a fault, the lead went round before the highest priority got it");
+}
+
 static void check_leader_comes(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -306,6 +346,7 @@ static void check_leader_comes(struct swarm *swarm)
     sim_run_us(sim, SETTLING_US + 3 * swarm->timeout_us);
     if (!sim_run_until(sim, 20 * swarm->timeout_us, all_follow, swarm))
         sim_fail("20 timeouts after the last fault, there is no leader whom all nodes follow");
+    check_best_leads(swarm);
     sim_trace(sim, "all follow node %d", sim_leader(sim));
 }
 
@@ -360,7 +401,7 @@ static void check_return(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     uint64_t elections = sim->elections;
-    bool disturbs = is_higher_term_out(swarm);
+    bool disturbs = is_higher_term_out(swarm) || is_leader_outranked(swarm, true);
 
     sim_trace(sim, "the nodes left out come back");
     sim_heal(sim);

@@ -100,11 +100,11 @@ void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
     sim_ask_barrier(sim, sim->machines[sim_draw(sim, 0, swarm->count)]->id);
 }
 
-/* Four traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
- * same, because 2, 5, 7 and 13 have no common divisor. */
+/* Five traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
+ * same, because 2, 5, 7, 11 and 13 have no common divisor. */
 static struct traits draw_traits(struct sim *sim)
 {
-    struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2};
+    struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2, .priorities = sim->seed % 11 < 2};
 
     has.changes = sim_chance(sim, 0.4);
     has.packed = sim_chance(sim, 0.23);
@@ -133,6 +133,16 @@ static struct traits draw_traits(struct sim *sim)
     has.little_memory |= has.evictions;
     has.restorer &= !has.evictions; /* it knows what its keys hold */
     return has;
+}
+
+/* Some nodes share a priority. The wait is short, so that the lead also moves during the faults. */
+static void draw_priority(struct swarm *swarm, struct node_settings *settings)
+{
+    static const int PRIORITIES[] = {0, 0, 20, PRIORITY_USUAL, 80, PRIORITY_MAX};
+
+    placement_set_priority(&settings->members.list[settings->id - 1].placement,
+                           PRIORITIES[sim_draw(swarm->sim, 0, LENGTH(PRIORITIES))]);
+    settings->preference_wait_us = SWARM_PREFERENCE_TIMEOUTS * swarm->timeout_us;
 }
 
 static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool fast_failover)
@@ -168,6 +178,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->history_bytes = (uint64_t)id * 4 * settings->segment_bytes;
         settings->scrub_interval_us = swarm->has.scrub ? id * timeouts->min_us : 0;
         settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : oldest;
+        if (swarm->has.priorities)
+            draw_priority(swarm, settings);
         sim_add_node(swarm->sim, settings);
     }
     free(settings);
@@ -235,11 +247,11 @@ static void trace_traits(struct sim *sim, const struct traits *has)
     sim_trace(sim,
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
-              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d",
+              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
               has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
-              has->tenants, has->locked, has->evictions);
+              has->tenants, has->locked, has->evictions, has->priorities);
 }
 
 static void trace_swarm(const struct swarm *swarm)

@@ -60,6 +60,10 @@ static void put_member(struct mailraft_buffer *buffer, const struct status *stat
                           member->id == status->joining_id ? " change=joining" : "",
                           member->id == status->leaving_id ? " change=leaving" : "");
     mailraft_buffer_put(buffer, line, (size_t)length);
+    if (known->placement.has_priority)
+        buffer_print(buffer, " priority=%d", known->placement.priority);
+    if (known->placement.zone[0] != '\0')
+        buffer_print(buffer, " zone=%s", known->placement.zone);
     put_channels(buffer, " stuck_to=", known->stuck_to);
     put_channels(buffer, " stuck_from=", known->stuck_from);
     put_channels(buffer, " lossy_to=", known->is_lossy ? channels_of(CHANNEL_BULK) : 0);

@@ -3,6 +3,7 @@
 #define BASE_MEMBER_H
 
 #include "base/cargo/message.h"
+#include "base/cargo/placement.h"
 
 #define CLUSTER_NAME_MAX 65  /* bytes, with the final zero */
 #define ADDRESS_HOST_MAX 256 /* bytes, with the final zero */
@@ -21,10 +22,13 @@ struct addresses {
 
 struct member {
     raft_id id;
-    struct address peer;     /* for the other members */
-    struct address client;   /* for clients; may be none */
-    struct address admin;    /* reserved; may be none */
-    struct address sentinel; /* for clients of Redis Sentinel; may be none. Hellos carry it, but the log does not */
+    struct address peer;   /* for the other members */
+    struct address client; /* for clients; may be none */
+    struct address admin;  /* reserved; may be none */
+
+    /* Hellos carry these, but the log does not. */
+    struct address sentinel; /* for clients of Redis Sentinel; may be none */
+    struct placement placement;
 };
 
 struct members {

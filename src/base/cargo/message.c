@@ -161,6 +161,13 @@ const char *message_describe(const struct message *message, char *text, size_t s
     case REQUEST_DIARY:
         break;
     }
+    if (message->proven_channels != 0)
+        add(&description, " proven_channels=%" PRIu32, message->proven_channels);
+    if (message->wants_proof || message->declines_lead || message->proven_members != 0)
+        add(&description, " wants_proof=%d declines_lead=%d proven_members=%" PRIu32, message->wants_proof,
+            message->declines_lead, message->proven_members);
+    if (message->is_chosen)
+        add(&description, " is_chosen=1");
     if (message->about_clients)
         add(&description, " about_clients=1");
     if (message->with_figures)

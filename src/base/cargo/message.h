@@ -105,7 +105,8 @@ enum resignation {
     RESIGNATION_STALLED = 11,    /* ... or for another reason */
     RESIGNATION_UNANSWERED = 12, /* it sent them in time, but no majority answered */
     RESIGNATION_LINKS = 13,      /* too many of its links were stuck or lossy; see NOTE_LINKS (diary.h) */
-    RESIGNATION_LAST = RESIGNATION_LINKS
+    RESIGNATION_PRIORITY = 14,   /* another voter has a higher one; see NOTE_GAVE_WAY (diary.h) */
+    RESIGNATION_LAST = RESIGNATION_PRIORITY
 };
 
 /* A checksum of the state machine's state, after the entry at this index (raft/repair/digest.h). Index 0: there is
@@ -138,6 +139,7 @@ struct message {
 
     /* TIMEOUT_NOW, RESPONSE_PRE_VOTE: why the sender gave up the lead of the term prev_term. */
     enum resignation resignation;
+    bool is_chosen; /* TIMEOUT_NOW: an operator wants the receiver to lead */
 
     /* In heartbeats: the newest digest that a majority shares. In RESPONSE_APPEND_ENTRIES: the sender's newest. */
     struct digest digest;
@@ -179,10 +181,12 @@ struct message {
     struct cluster_uuid cluster_uuid;
 
     /* LINK_PROBE. The sets are about the links from the receiver to the sender. */
-    channel_set stuck_channels, still_channels;
-    bool wants_padding;          /* the receiver shall pad its own probes */
-    bool is_padded;              /* PROBE_PADDING_BYTES without a meaning follow the message */
-    bool wants_survey, is_sound; /* see raft/repair/loss.h */
+    channel_set stuck_channels, still_channels, proven_channels;
+    bool wants_padding;              /* the receiver shall pad its own probes */
+    bool is_padded;                  /* PROBE_PADDING_BYTES without a meaning follow the message */
+    bool wants_survey, is_sound;     /* see raft/repair/loss.h */
+    bool wants_proof, declines_lead; /* these three: see raft/preference.h */
+    uint32_t proven_members;
 
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, link.h). If
      * the receiver has restarted or reconnected since it sent the request, it ignores the answer.

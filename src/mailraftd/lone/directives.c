@@ -57,6 +57,7 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("supervised", TEXT, "no", NULL),
     TRANSLATED("pidfile", TEXT, "", NULL),
     TRANSLATED("logfile", TEXT, "", NULL),
+    TRANSLATED("availability-zone", TEXT, "", "zone"),
     TRANSLATED("loglevel", TEXT, "notice", NULL),
     TRANSLATED("slowlog-log-slower-than commandlog-execution-slower-than", NUMBER, NULL, "slowlog.slower_than_us"),
     TRANSLATED("slowlog-max-len commandlog-slow-execution-max-len", NUMBER, NULL, "slowlog.max_len"),
@@ -69,7 +70,7 @@ static const struct directive DIRECTIVES[] = {
     WARNED("locale-collate", TEXT, "", "texts are compared by their bytes"),
     HARMLESS(WORDS, "ignore-warnings latency-tracking-info-percentiles oom-score-adj-values shutdown-on-sigint "
                     "shutdown-on-sigterm"),
-    HARMLESS(TEXT, "always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist availability-zone bgsave-cpulist "
+    HARMLESS(TEXT, "always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist "
                    "bgsave_cpulist bio-cpulist bio_cpulist commandlog-large-reply-max-len "
                    "commandlog-large-request-max-len commandlog-reply-larger-than commandlog-request-larger-than "
                    "crash-log-enabled crash-memcheck-enabled disable-thp dynamic-hz events-per-io-thread "

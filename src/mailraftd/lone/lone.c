@@ -193,6 +193,16 @@ static void translate_files(struct translation *work)
     }
 }
 
+/* Valkey takes any text, and no zone is worth a refused start. */
+static void translate_zone(struct translation *work)
+{
+    struct placement placement = {.has_priority = false};
+    if (!placement_set_zone(&placement, value_of(work, "availability-zone")))
+        warn(work, "availability-zone", "is ignored, because it " WRONG_ZONE);
+    else if (placement.zone[0] != '\0')
+        put(work, "zone", json_object_new_string(placement.zone));
+}
+
 static bool translate_process(struct translation *work)
 {
     static const char *const SUPERVISORS[] = {"no", "auto", "systemd", NULL};
@@ -202,6 +212,7 @@ static bool translate_process(struct translation *work)
     int level = choose(work, "loglevel", REDIS_LEVELS);
     if (level < 0 || choose(work, "supervised", SUPERVISORS) < 0)
         return false;
+    translate_zone(work);
     put(work, "log.level", json_object_new_string(LEVELS[level]));
     /* The end of a container's first process would end the container. */
     bool is_supervised = (!is(work, "supervised", "no") && supervisor_exists()) || getpid() == 1;

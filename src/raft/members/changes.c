@@ -246,9 +246,10 @@ static void transfer(struct server *server, struct inquiry *inquiry)
     if (admin->id == 0)
         admin->id = transfer_best(server);
     if (admin->id == server->settings.id) {
+        server->preference.chosen_term = server->current_term;
         admin->stage = ADMIN_DONE;
     } else if (server->handover.successor_id == 0 && check_successor(server, inquiry) && pass(inquiry)) {
-        transfer_plan(server, admin->id);
+        transfer_plan(server, admin->id, RESIGNATION_TRANSFER);
         admin->stage = ADMIN_BEGUN;
     }
 }

@@ -4,6 +4,7 @@
 
 #define STILL_US     (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
 #define PAD_EVERY_US 1000000
+#define PROVEN_US    (2 * PAD_EVERY_US)
 #define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
 
 /* A look counts at most this many new rounds. It finds two if one came just too late for the look before. More than two
@@ -25,6 +26,22 @@ bool links_are_stuck(const struct server *server, int position)
 {
     const struct links *links = &server->peers[position].links;
     return (links->stuck_from | links->stuck_to) != 0;
+}
+
+static channel_set proven_from(const struct server *server, const struct links *links)
+{
+    channel_set proven = 0;
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (server->now_us < links->from[channel].proven_until_us)
+            proven |= channels_of(channel);
+    return proven;
+}
+
+bool links_are_proven(const struct server *server, int position)
+{
+    const struct links *links = &server->peers[position].links;
+    channel_set large = channels_of(CHANNEL_BULK) | channels_of(CHANNEL_CLIENTS);
+    return (proven_from(server, links) & links->proven_to & large) == large;
 }
 
 /* Sets which links from one node to another are stuck, and logs each change. */
@@ -63,6 +80,8 @@ void links_take(struct server *server)
     links->from[channel].missed_rounds = 0;
     if (probe->round > links->from[channel].round)
         links->from[channel].round = probe->round;
+    if (probe->is_padded)
+        links->from[channel].proven_until_us = server->now_us + PROVEN_US;
     if (probe->is_padded || channel == CHANNEL_URGENT)
         set_stuck(server, &links->stuck_from, links->stuck_from & ~channels_of(channel), peer->id, server->settings.id);
     if (probe->round <= links->heard_round)
@@ -73,7 +92,9 @@ void links_take(struct server *server)
         if (other != channel && links->from[other].missed_rounds < ROUNDS_PER_LOOK_MAX)
             links->from[other].missed_rounds++;
     links->still_to = probe->still_channels;
+    links->proven_to = probe->proven_channels;
     links->wants_padding = probe->wants_padding;
+    preference_take(server, peer);
     loss_take(server, server_find(server, peer->id));
     set_stuck(server, &links->stuck_to, probe->stuck_channels, server->settings.id, peer->id);
 }
@@ -84,7 +105,7 @@ void links_forget(struct server *server, int position)
     if (links_are_stuck(server, position))
         log_info(server->log, "Stuck links are forgotten, because their peer is silent or has restarted peer=%d",
                  server->peers[position].id);
-    links->stuck_from = links->stuck_to = links->still_to = 0;
+    links->stuck_from = links->stuck_to = links->still_to = links->proven_to = 0;
     links->wants_padding = false;
     links->heard_round = 0;
     server->peers[position].loss = (struct link_loss){.is_lossy = false};
@@ -145,7 +166,7 @@ static bool look_at_all(struct server *server)
         has_doubt |= ((still_from(links) & ~links->stuck_from) | (links->still_to & ~links->stuck_to)) != 0;
     }
     loss_look(server);
-    server->probing.has_doubt = has_doubt;
+    server->probing.has_doubt = has_doubt || preference_wants_padding(server);
     server->probing.has_stuck = has_stuck;
     if (!has_stuck && !loss_has_lossy(server) && server->now_us >= server->link_survey.wary_until_us)
         server->probing.resignations = 0;
@@ -167,9 +188,11 @@ static void send_probe(struct server *server, const struct peer *peer, enum chan
                             .round = peer->links.sent_round,
                             .stuck_channels = peer->links.stuck_from,
                             .still_channels = still_from(&peer->links),
+                            .proven_channels = proven_from(server, &peer->links),
                             .wants_padding = server->probing.has_doubt,
                             .is_padded = pads && channel != CHANNEL_URGENT};
     loss_describe(server, &probe);
+    preference_describe(server, peer, &probe);
     server_send_over(server, peer->id, channel, &probe, NULL);
 }
 
@@ -296,7 +319,7 @@ static void try_another_leader(struct server *server)
         successor_id == 0)
         return;
     note_resignation(server);
-    transfer_plan(server, successor_id);
+    transfer_plan(server, successor_id, RESIGNATION_LINKS);
 }
 
 /* Hands over if lossy links stall our commits. The successor cannot get our whole log first. */

@@ -12,7 +12,8 @@
  *            than a packet. The urgent channel carries only small messages, so its probes are never padded.
  * Doubt:     a link that carries only small messages hides its fault. So each connection begins with a padded probe.
  *            And a node with a still link that is not stuck yet has a *doubt*: the probes on all its links are
- *            padded, once a second.
+ *            padded, once a second. So has a node that is about to get the lead (preference.h).
+ * Proven:    a link is *proven* for a short while after a padded probe has passed. Its receiver says so in its probes.
  * Following: a follower with a stuck link to or from its leader has no route (route.h). It cannot take over, either.
  * Leading:   a node *yields* if it has no majority without the voters with whom it has a stuck link. As a leader, it
  *            steps down. Its log is probably the longest, so it then stands back, or it would win again. It stands
@@ -35,8 +36,8 @@ struct server;
 /* The links between this node and one peer. */
 struct links {
     channel_set stuck_from; /* as we have found */
-    channel_set stuck_to;   /* these three: as its newest probe says */
-    channel_set still_to;
+    channel_set stuck_to;   /* these four: as its newest probe says */
+    channel_set still_to, proven_to;
     bool wants_padding;
 
     uint64_t heard_round; /* its newest probe, over any channel ... */
@@ -45,7 +46,8 @@ struct links {
         uint64_t round;             /* of the newest probe that came over this channel */
         uint64_t connection, bytes; /* as in struct intake (mail/mailbox.h), at the last look at which it lagged */
         int64_t still_us;           /* for how long it has been still */
-        int missed_rounds;          /* new rounds over other channels, since our last look and its own last probe */
+        int64_t proven_until_us;
+        int missed_rounds; /* new rounds over other channels, since our last look and its own last probe */
     } from[CHANNEL_COUNT];
 
     uint64_t sent_round; /* our newest probe */
@@ -71,10 +73,11 @@ struct probing {
  * due next. */
 int64_t links_go_on(struct server *server);
 
-void links_take(struct server *server);                          /* the present message is a LINK_PROBE */
-void links_reached(struct server *server, int position);         /* the present letter is a LETTER_REACHED */
-void links_forget(struct server *server, int position);          /* the peer has a new process */
-bool links_are_stuck(const struct server *server, int position); /* any of the six with this peer */
+void links_take(struct server *server);                           /* the present message is a LINK_PROBE */
+void links_reached(struct server *server, int position);          /* the present letter is a LETTER_REACHED */
+void links_forget(struct server *server, int position);           /* the peer has a new process */
+bool links_are_stuck(const struct server *server, int position);  /* any of the six with this peer */
+bool links_are_proven(const struct server *server, int position); /* all that carry large messages */
 
 int64_t links_patience_us(const struct server *server); /* how long a link takes to be stuck */
 

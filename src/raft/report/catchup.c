@@ -45,14 +45,23 @@ static void note_own_goal(struct server *server)
         (struct catchup_goal){server->current_term, server->commit_index, heartbeat_quorum_us(server), true};
 }
 
+static int64_t patience_us(const struct server *server)
+{
+    return PATIENCE_US + PATIENCE_TIMEOUTS * server->settings.election_timeout_max_us;
+}
+
+int64_t catchup_lag_us(const struct server *server)
+{
+    return server->now_us - (server->catchup.until_us - patience_us(server));
+}
+
 void catchup_go_on(struct server *server)
 {
     struct catchup *catchup = &server->catchup;
     note_own_goal(server);
     if (!has_reached_goal(server))
         return;
-    int64_t patience_us = PATIENCE_US + PATIENCE_TIMEOUTS * server->settings.election_timeout_max_us;
-    if (server->now_us < catchup->until_us || server->now_us - catchup->goal.noted_us < patience_us / 4)
-        catchup->until_us = MAX(catchup->until_us, catchup->goal.noted_us + patience_us);
+    if (server->now_us < catchup->until_us || server->now_us - catchup->goal.noted_us < patience_us(server) / 4)
+        catchup->until_us = MAX(catchup->until_us, catchup->goal.noted_us + patience_us(server));
     catchup->goal.term = 0;
 }

@@ -32,4 +32,7 @@ void catchup_heard(struct server *server); /* the message is a REQUEST_APPEND_EN
 /* Keeps server->catchup.until_us up to date. Called between any two letters. */
 void catchup_go_on(struct server *server);
 
+/* Returns how long ago the node noted the last goal that it has reached in time. */
+int64_t catchup_lag_us(const struct server *server);
+
 #endif

@@ -175,13 +175,16 @@ static void note_resignation(struct server *server, raft_id id, raft_term term, 
 {
     struct note note = server_note(server, NOTE_RESIGNED, id, server->settings.election_timeout_min_us);
     note.term = term;
-    note.resignation = resignation == RESIGNATION_LINKS ? RESIGNATION_UNKNOWN : resignation;
+    note.resignation = resignation >= RESIGNATION_LINKS ? RESIGNATION_UNKNOWN : resignation;
     bool is_own = id == server->settings.id;
     if (!is_own && (term > server->current_term || diary_find(&server->diary, NOTE_RESIGNED, term, id) != NULL))
         return;
     if (resignation == RESIGNATION_LINKS)
         links_note(server, is_own ? 0 : id, (struct note){NOTE_LINKS, .peer = id, .term = term, .at_us = note.at_us},
                    &server->diary);
+    if (resignation == RESIGNATION_PRIORITY)
+        diary_add(&server->diary, (struct note){NOTE_GAVE_WAY, .peer = id, .term = term, .at_us = note.at_us},
+                  "finds that node %d is outranked by another voter's priority", id);
     if (is_own)
         diary_add(&server->diary, note, "gives up the lead");
     else
@@ -238,7 +241,7 @@ static enum resignation own_reason(const struct server *server, bool hands_over)
     if (server->probing.resigned_term == server->current_term)
         return RESIGNATION_LINKS;
     if (server->handover.successor_id != 0 && (hands_over || server->now_us >= server->handover.due_us))
-        return leaves ? RESIGNATION_REMOVED : RESIGNATION_TRANSFER;
+        return leaves ? RESIGNATION_REMOVED : server->handover.reason;
     if (hands_over)
         return server->digests.parted ? RESIGNATION_WRONG_DATA : RESIGNATION_DISK_FULL;
     if (server->waiting || stalled) /* a higher term has deposed us, or our other threads may have stood still, too */
@@ -327,5 +330,7 @@ void evidence_tell(const struct server *server, struct message *message)
     if (note == NULL)
         return;
     message->resignation = server->probing.resigned_term == note->term ? RESIGNATION_LINKS : note->resignation;
+    if (find(server, NOTE_GAVE_WAY, server->settings.id) != NULL)
+        message->resignation = RESIGNATION_PRIORITY;
     message->prev_term = note->term;
 }

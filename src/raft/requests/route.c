@@ -83,6 +83,7 @@ static void describe_member(const struct server *server, int position, struct me
     member->connected = position == server->self ||
                         (peer->connected[CHANNEL_URGENT] && (!we_lead || server_is_answered(server, position)));
     member->learner = !quorum_is_voter(server, position);
+    member->placement = peers_said(server, position)->placement;
     member->state = state_of(server, position, member->connected);
     member->stuck_to = peer->links.stuck_to;
     member->stuck_from = peer->links.stuck_from;
@@ -105,14 +106,6 @@ static int64_t answered_us(const struct server *server)
     if (server->handover.successor_id != 0)
         return server->now_us;
     return server->led_us > server->heard_us ? server->led_us : server->heard_us;
-}
-
-/* Returns a member's address as a Sentinel: what it has said, or else what our config says. */
-static struct address sentinel_of(const struct server *server, raft_id id)
-{
-    const struct member *said = &server->peers[server_find(server, id)].said;
-    int in_file = members_find(&server->settings.members, id);
-    return said->id == 0 && in_file >= 0 ? server->settings.members.list[in_file].sentinel : said->sentinel;
 }
 
 struct status *route_status(const struct server *server)
@@ -149,7 +142,7 @@ struct status *route_status(const struct server *server)
     if (server->configuration.index > 0)
         status->configured = *members;
     for (int i = 0; i < status->configured.count; i++)
-        status->configured.list[i].sentinel = sentinel_of(server, members->list[i].id);
+        status->configured.list[i].sentinel = peers_said(server, server_find(server, members->list[i].id))->sentinel;
     for (int i = 0; i < members->count; i++)
         describe_member(server, server_find(server, members->list[i].id), &status->members[i]);
     return status;

@@ -79,6 +79,8 @@ static void put_server(struct info_report *report)
     put(report, "uptime_in_seconds:%" PRId64, up_s);
     put(report, "uptime_in_days:%" PRId64, up_s / (24 * 60 * 60));
     put_zeros(report, "io_threads_active");
+    if (settings->placement.zone[0] != '\0')
+        put(report, "availability_zone:%s", settings->placement.zone);
     if (settings->certificate_expiry_s == NULL)
         return;
     int64_t expiry_s = *settings->certificate_expiry_s;
@@ -452,6 +454,8 @@ static void put_raft(struct info_report *report)
         report->sessions->outage.lasts ? NO_ONE : status->leader_id; /* a candidate knows the last one */
     char text[ADDRESS_TEXT_MAX];
     put(report, "raft_node_id:%" PRId32, settings->id);
+    if (settings->placement.has_priority)
+        put(report, "raft_priority:%d", settings->placement.priority);
     put(report, "raft_cluster_name:%s", settings->cluster_name);
     if (!cluster_uuid_is_none(&status->vitals.cluster_uuid))
         put(report, "raft_cluster_uuid:%s", id_format(status->vitals.cluster_uuid.bytes, (char[ID_TEXT_MAX]){0}));

@@ -42,11 +42,12 @@ struct first_settings {
 struct sessions_settings {
     raft_id id; /* of this node */
     char cluster_name[CLUSTER_NAME_MAX];
-    struct members members;  /* clients are told their addresses; each status brings the present members */
-    struct address client;   /* where this node serves clients */
-    struct address sentinel; /* where it is only a Sentinel; may be none */
-    const char *bound;       /* the addresses that are bound for them; read at the first status; NULL: not known */
-    const char *unix_path;   /* of the Unix socket; NULL or empty: there is none */
+    struct placement placement; /* of this node */
+    struct members members;     /* clients are told their addresses; each status brings the present members */
+    struct address client;      /* where this node serves clients */
+    struct address sentinel;    /* where it is only a Sentinel; may be none */
+    const char *bound;          /* the addresses that are bound for them; read at the first status; NULL: not known */
+    const char *unix_path;      /* of the Unix socket; NULL or empty: there is none */
     unsigned unix_mode;
     enum presentation present_as;
     enum start_kind start;

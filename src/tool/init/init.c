@@ -31,6 +31,8 @@ static const struct tool_option OPTIONS[] = {
     {"data-dir", "PATH", "where new nodes keep their data. Default: data, beside the config"},
     {"alias", "HOST", "a further name or address for the certificates, such as a load balancer's; may be repeated"},
     {"sentinel", NULL, "the nodes are also Sentinels, at 26379 or PORT + 20000. With --add: as the other nodes"},
+    {"priorities", "N,...", "for each host, 0 to 100: the fit voter with the highest leads. Default: 50"},
+    {"zones", "NAME,...", "for each host, the zone that it is in"},
     {"days", "N", "how long the certificates are valid. Default: 365"},
     {.name = NULL},
 };
@@ -49,6 +51,8 @@ static bool take_mode(struct init *init)
     init->mode = grows ? MODE_GROW : adds ? MODE_ADD : renews ? MODE_RENEW : MODE_FOUND;
     if (renews && (tool->count > 0 || tool_flag(tool, "data-dir")))
         return refuse(tool, "--renew takes neither hosts nor --data-dir");
+    if (renews && (tool_flag(tool, "priorities") || tool_flag(tool, "zones")))
+        return refuse(tool, "--renew changes no config, so it takes neither --priorities nor --zones");
     if ((renews || adds) && tool_flag(tool, "sentinel"))
         return refuse(tool,
                       "only a new cluster takes --sentinel; further nodes are Sentinels if the others' configs say so");
@@ -133,6 +137,38 @@ static bool check_data_dirs(struct init *init)
     return true;
 }
 
+static bool set_priority(struct tool *tool, struct placement *placement, const char *text)
+{
+    int64_t priority;
+    return tool_number(tool, "--priorities", text, 0, PRIORITY_MAX, &priority) &&
+           placement_set_priority(placement, priority);
+}
+
+static bool set_zone(struct tool *tool, struct placement *placement, const char *text)
+{
+    return placement_set_zone(placement, text) ||
+           error_raise(&tool->err, &CONFIG_ERROR, "--zones: \"%.80s\" " WRONG_ZONE, text);
+}
+
+/* Gives each new node its value from an option's list. An empty value leaves the node without one. */
+static bool take_list(struct init *init, const char *name,
+                      bool (*set)(struct tool *tool, struct placement *placement, const char *text))
+{
+    struct tool *tool = init->tool;
+    struct layout *layout = &init->setup.layout;
+    char *rest = tool_option(tool, name);
+    int position = layout->first_new;
+    if (rest == NULL)
+        return true;
+    for (; rest != NULL && position < layout->count; position++) {
+        const char *text = strsep(&rest, ",");
+        if (text[0] != '\0' && !set(tool, &layout->sites[position].member.placement, text))
+            return false;
+    }
+    return (rest == NULL && position == layout->count) ||
+           error_raise(&tool->err, &CONFIG_ERROR, "--%s needs one value for each host, with commas between them", name);
+}
+
 static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
 {
     struct tool *tool = init->tool;
@@ -148,6 +184,7 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
     if (init->mode != MODE_FOUND)
         add_text(json_object_object_get(setup->config, "cluster"), "birth", "never");
     return layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err) && check_data_dirs(init) &&
+           take_list(init, "priorities", set_priority) && take_list(init, "zones", set_zone) &&
            setup_write(setup, &tool->err);
 }
 

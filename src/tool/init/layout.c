@@ -171,6 +171,7 @@ static struct json_object *list_members(const struct layout *layout)
         add_address(member, "admin", &site->member.admin);
         if (site->member.sentinel.port != 0)
             add_address(member, "sentinel", &site->member.sentinel);
+        add_placement(member, &site->member.placement);
         json_object_array_add(list, member);
     }
     return list;
@@ -192,6 +193,8 @@ bool layout_configure(const struct layout *layout, int position, struct json_obj
     if (site->member.sentinel.port != 0)
         add_listen(listen, "sentinel", host, site->member.sentinel);
     add_number(config, "id", (uint64_t)site->member.id);
+    json_object_object_del(config, "priority"); /* the config may be a copy of another node's */
+    json_object_object_del(config, "zone");
     json_object_object_add(json_object_object_get(config, "cluster"), "members", list_members(layout));
     return is_known;
 }

@@ -63,6 +63,11 @@ static struct message full_message(enum message_type type)
         .wants_snapshot = true,
         .about_clients = true,
         .with_figures = true,
+        .is_chosen = true,
+        .proven_channels = 6,
+        .wants_proof = true,
+        .declines_lead = true,
+        .proven_members = 30,
     };
 }
 
@@ -80,6 +85,7 @@ static struct hello full_hello(void)
         .rejoin_empty = true,
         .lease_us = 100000,
         .memory_bytes_max = 1ull << 51,
+        .placement = {.has_priority = true, .priority = 0, .zone = "eu-1a"},
     };
     memset(hello.cluster_name, 'c', CLUSTER_NAME_MAX - 1);
     memset(hello.cluster_uuid.bytes, 0xaa, CLUSTER_UUID_SIZE);
@@ -229,7 +235,21 @@ Test(wire, every_field_of_a_hello_comes_back_as_it_was_written)
     cr_assert_eq(read.members_checksum, written.members_checksum);
     cr_assert(read.rejoin_empty);
     cr_assert_eq(read.lease_us, 100000);
+    cr_assert(placement_equal(&read.placement, &written.placement));
     frame_free(frame);
+}
+
+Test(wire, a_hello_with_a_wrong_priority_or_zone_is_refused)
+{
+    static const struct placement WRONG[] = {{true, PRIORITY_MAX + 1, ""}, {false, 0, "a\r\nb"}};
+    for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++) {
+        struct hello hello = full_hello();
+        hello.placement = WRONG[i];
+        struct frame *frame = wire_write_hello(&hello);
+        cr_assert_not(wire_read_hello(frame->bytes + WIRE_HEAD_BYTES, frame->size - WIRE_HEAD_BYTES, &hello, &err));
+        cr_assert(strstr(err.message, i == 0 ? "priority 101" : "zone") != NULL, "%s", err.message);
+        frame_free(frame);
+    }
 }
 
 Test(wire, a_frame_begins_with_its_lengths_and_whether_it_may_be_dropped)

@@ -1,0 +1,39 @@
+/* placement.h - where a member runs, and how much it is wanted as the leader (raft/preference.h).
+ *
+ * Both come from the member's config, and travel in its hellos. No entry and no file has them. */
+#ifndef BASE_PLACEMENT_H
+#define BASE_PLACEMENT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define PRIORITY_USUAL 50
+#define PRIORITY_MAX   100
+#define ZONE_MAX       65 /* bytes, with the final zero */
+
+struct placement { /* all zeros: the member names neither */
+    bool has_priority;
+    uint8_t priority; /* 0 to PRIORITY_MAX, if it has one */
+    char zone[ZONE_MAX];
+};
+
+static inline int placement_priority(const struct placement *placement)
+{
+    return placement->has_priority ? placement->priority : PRIORITY_USUAL;
+}
+
+/* These two return false, and change nothing, if the value is not valid. A zone is printable ASCII without spaces and
+ * quotes. An empty text means no zone. */
+bool placement_set_priority(struct placement *placement, int64_t priority);
+bool placement_set_zone(struct placement *placement, const char *zone);
+
+/* Replaces the values that `stronger` names, too. */
+void placement_override(struct placement *placement, const struct placement *stronger);
+
+bool placement_equal(const struct placement *left, const struct placement *right);
+
+/* Errors continue like this after a wrong value. */
+#define WRONG_PRIORITY "is not right; write a whole number from 0 to 100"
+#define WRONG_ZONE     "is no zone; write a text of up to 64 printable ASCII characters without spaces and quotes"
+
+#endif

@@ -1,0 +1,13 @@
+/* Tests of priorities and zones. test/cluster/zones.py has a function for each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(zones, .timeout = 300);
+
+#define SCRIPTED(Name) TEST_DOES(zones, Name, isolated_run("test/cluster/zones.py", #Name))
+
+SCRIPTED(the_cluster_of_the_manual_is_led_by_its_first_node)
+SCRIPTED(a_hand_over_costs_no_client_an_error)
+SCRIPTED(the_doctor_names_a_zone_with_a_majority)
+SCRIPTED(init_refuses_wrong_values_and_gives_new_nodes_their_own)
+SCRIPTED(a_lone_node_takes_the_zone_of_valkey)
