@@ -37,6 +37,9 @@ podAnnotations: {}
 jobs: {podLabels: {}, podAnnotations: {}} # replace single ones of these for the pods of jobs
 
 spreadOver: [kubernetes.io/hostname] # labels of machines. Add topology.kubernetes.io/zone if you have zones.
+priorities: [] # of pod 1, 2, ..., from 0 to 100: the fit pod with the highest leads. See conf/manual/zones.md.
+zones: [] # of pod 1, 2, ... This only names the zones, and moves no pod.
+zoneLabel: "" # takes each pod's zone from this label of the pod, such as topology.kubernetes.io/zone
 nodeSelector: {}
 tolerations: []
 affinity: {} # of the nodes, and not of jobs

@@ -93,7 +93,10 @@ storageClassName: {{ ternary "" . (eq . "-") | quote }} {{- /* Other charts writ
 {{- define "mailraft.node" -}}
 {{- $name := include "mailraft.fullname" . }}
 {{- $labels := include "mailraft.labels" . | fromJson }}
-{{- $annotations := dict "checksum/settings" (include "mailraft.settings" . | sha256sum | trunc 16) -}}
+{{- $annotations := dict "checksum/settings" (include "mailraft.settings" . | sha256sum | trunc 16) }}
+{{- if or .Values.priorities .Values.zones }}
+{{- $_ := set $annotations "checksum/placement" (pick .Values "priorities" "zones" | toJson | sha256sum | trunc 16) }}
+{{- end -}}
 metadata:
   labels: {{ include "mailraft.overridden" (list $labels .Values.podLabels) }}
   annotations: {{ include "mailraft.overridden" (list .Values.podAnnotations $annotations) }}
@@ -111,8 +114,12 @@ spec:
     {{- end }}
   containers:
     - name: mailraft
-      args: [--id, $(ID), $(OPTION)]
+      args: [--id, $(ID), {{ if .Values.zoneLabel }}--zone=$(ZONE), {{ end }}$(OPTION)]
       env:
+        {{- with .Values.zoneLabel }}
+        - name: ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}
+        {{- end }}
         - name: ID
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
         - name: OPTION

@@ -43,6 +43,11 @@
 {{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
 {{- fail "enabled=false works only for a dependency that has this value as its condition in Chart.yaml." }}
 {{- end }}
+{{- range $key, $list := pick .Values "priorities" "zones" }}
+{{- if gt (len ($list | default list)) $replicas }}
+{{- fail (printf "%s has %d values, but there are only %d replicas." $key (len $list) $replicas) }}
+{{- end }}
+{{- end }}
 {{- range list .Values.commonLabels .Values.podLabels (.Values.jobs).podLabels }}
 {{- if hasKey (. | default dict) "app" }}
 {{- fail "The label \"app\" cannot be set, because the Services and the StatefulSet select by it." }}

@@ -9,6 +9,12 @@
 {{- if ($.Values.sentinel).enabled }}
 {{- $_ := set (last $members) "sentinel" (print $host $domain ":26379") }}
 {{- end }}
+{{- if le $id (len ($.Values.priorities | default list)) }}
+{{- $_ := set (last $members) "priority" (index $.Values.priorities (sub $id 1) | int) }}
+{{- end }}
+{{- if le $id (len ($.Values.zones | default list)) }}
+{{- $_ := set (last $members) "zone" (index $.Values.zones (sub $id 1) | toString) }}
+{{- end }}
 {{- end }}
 {{- $config := include "mailraft.settings" . | fromJson }}
 {{- $_ := set $config.cluster "members" $members -}}
