@@ -184,7 +184,8 @@ struct setup *setup_new(const struct mailraft_options *options, struct mailraft_
     node->rejoin_empty = options->rejoin_empty;
     node->awaits_threads = true;
     node->pid = getpid();
-    snprintf(node->about, sizeof node->about, "version=%s pid=%d", MAILRAFT_VERSION, node->pid);
+    snprintf(setup->about, sizeof setup->about, "version=%s pid=%d", MAILRAFT_VERSION, node->pid);
+    node->about = setup->about;
     if (!check_machine(node->machine, err) || !read_config(setup, options, err) || !load_credentials(setup, err) ||
         !join_process(setup, err)) {
         discard(setup);

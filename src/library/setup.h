@@ -13,6 +13,7 @@
 struct setup {
     struct node_settings node; /* without watcher and board; owns its secret and its certificate */
     enum log_level log_level;
+    char about[64]; /* node.about points here */
 
     /* These only serve to make `node`. */
     int64_t busy_poll_us;

@@ -283,7 +283,9 @@ static void complete_config(struct config *config)
     static struct memory_limit memory; /* static, because it is large */
     memory_limit_find("", &memory);
     fit_memory(config, &memory);
-    snprintf(config->node.about, sizeof config->node.about,
+    static char about[2 * DISK_PATH_MAX + 256];
+    config->node.about = about;
+    snprintf(about, sizeof about,
              "version=%s pid=%d max_memory_bytes=%zu memory_bytes=%" PRIu64 " limited_by=\"%s\" config=\"%s\"",
              MAILRAFT_VERSION, getpid(), config->node.memory_bytes_max, memory.bytes,
              line_escape(memory.source, source, sizeof source),

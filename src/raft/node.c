@@ -228,8 +228,8 @@ static void log_start(struct node *node, const struct storage_opened *opened)
 {
     char address[ADDRESS_TEXT_MAX], data_id[ID_TEXT_MAX];
     log_set_state(node->log, opened->ballot.term, ROLE_NAMES[FOLLOWER]);
-    log_info(node->log, "Started %s data_dir=\"%s\" peer=%s", node->settings.about, node->settings.data_dir,
-             address_format(&node->settings.listen, address, sizeof address));
+    log_info(node->log, "Started %s data_dir=\"%s\" peer=%s", node->settings.about != NULL ? node->settings.about : "",
+             node->settings.data_dir, address_format(&node->settings.listen, address, sizeof address));
     for (size_t i = 0; i < sizeof node->settings.warnings / sizeof *node->settings.warnings; i++)
         if (node->settings.warnings[i] != NULL)
             log_warn(node->log, "%s", node->settings.warnings[i]);

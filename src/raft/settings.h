@@ -69,9 +69,9 @@ struct node_settings {
     struct shortcut *shortcut; /* node_new() sets this, if there is a state machine */
     struct board *board;       /* outlives the node; NULL: none */
 
-    int32_t pid;                         /* named to another process that finds the data folder locked */
-    char about[2 * DISK_PATH_MAX + 256]; /* key=value facts for the first line of the state log */
-    const char *warnings[4];             /* the next lines of the state log; NULL: none */
+    int32_t pid;             /* named to another process that finds the data folder locked */
+    const char *about;       /* key=value facts for the first line of the state log; borrowed */
+    const char *warnings[4]; /* the next lines of the state log; NULL: none */
 };
 
 #endif
