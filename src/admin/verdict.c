@@ -271,6 +271,9 @@ static const char *reason_of(const struct change *change, const struct note *res
         resignation = RESIGNATION_LINKS;
     if (find(change, ANY_NODE, NOTE_GAVE_WAY, id) != NULL)
         resignation = RESIGNATION_PRIORITY;
+    const struct note *gave_way = find(change, id, NOTE_GAVE_WAY, id);
+    if (gave_way != NULL && change->next != NULL && change->next->peer != gave_way->value_us)
+        return "a hand-over to a voter with a higher priority failed";
     const struct note *sync = find(change, id, NOTE_SLOW_SYNC, 0);
     if (resignation == RESIGNATION_DISK && sync != NULL)
         return "its disk was slow: a write did not end within disk_stall_ms";

@@ -1,12 +1,16 @@
 #include "raft/preference.h"
 
+#include <sys/param.h>
+
 #include "raft/members/joining.h"
 #include "raft/server.h"
 
-#define TRIAL_WAITS  6  /* a minute */
-#define GRACE_SHARE  10 /* of a wait: a better voter that is due this much later is worth waiting for */
-#define LAG_TIMEOUTS 2  /* a voter declines while its state machine is this many election timeouts behind */
-#define PROVE_ROUNDS 4  /* of probes: how long a leader's request for a proof lasts */
+#define TRIAL_WAITS     6  /* a minute */
+#define GRACE_SHARE     10 /* of a wait: a better voter that is due this much later is worth waiting for */
+#define LAG_TIMEOUTS    2  /* a voter declines while its state machine is this many election timeouts behind */
+#define PROOF_PATIENCES 2  /* how long a leader waits for a proof, in times that a link takes to be stuck */
+#define RETRY_PATIENCES 10 /* how long it then turns to other voters */
+#define PROVE_ROUNDS    4  /* of probes: how long a leader's request for a proof lasts */
 
 int preference_priority(const struct server *server, int position)
 {
@@ -61,6 +65,11 @@ static void pass_trial(struct server *server, struct aspirant *leader)
     if (leader->failures > 0)
         leader->failures--;
     server->preference.trial_began_us = server->heard_us;
+}
+
+void preference_note_successor(struct server *server, raft_id id)
+{
+    server->peers[server_find(server, id)].aspirant.is_on_trial = true;
 }
 
 void preference_watch(struct server *server)
@@ -123,12 +132,13 @@ void preference_take(struct server *server, struct peer *sender)
 
 /* ---- Leading ---- */
 
-/* A voter whose disk is short of room would give the lead back (room.h). */
+/* A voter whose disk is short of room would give the lead back (room.h). One that answers too late could not win, but
+ * keeps up with an idle log. */
 static bool is_fit(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
-    return is_superior(server, position) && transfer_is_fit(server, position) && peer->room == MAILRAFT_ROOM_ENOUGH &&
-           !peer->aspirant.declines && !peer->loss.is_lossy;
+    return is_superior(server, position) && transfer_is_fit(server, position) && server_is_answered(server, position) &&
+           peer->room == MAILRAFT_ROOM_ENOUGH && !peer->aspirant.declines && !peer->loss.is_lossy;
 }
 
 static int64_t wait_us(const struct server *server, const struct aspirant *aspirant)
@@ -153,7 +163,7 @@ static int64_t review(struct server *server, int position)
                  server->peers[position].id, preference_priority(server, position), aspirant->failures,
                  wait_us(server, aspirant) / 1000);
     aspirant->fit_term = aspirant->logged_term = server->current_term;
-    return aspirant->fit_since_us + wait_us(server, aspirant);
+    return MAX(aspirant->fit_since_us + wait_us(server, aspirant), aspirant->retry_us);
 }
 
 /* Returns the position of the best voter that is due or nearly so, and sets *due_us. Returns -1 if there is none. */
@@ -171,33 +181,63 @@ static int find_successor(struct server *server, int64_t *due_us)
     return best;
 }
 
+static bool is_reached_member(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    return position != server->self && peer->place >= 0 && peer->connected[CHANNEL_URGENT] &&
+           server_is_answered(server, position) && !links_are_stuck(server, position);
+}
+
 static bool has_proven(const struct server *server, int successor)
 {
-    uint32_t answering = 0;
+    uint32_t reached = 0;
     for (int i = 0; i < server->peer_count; i++)
-        answering += i != server->self && server->peers[i].place >= 0 && server->peers[i].connected[CHANNEL_URGENT] &&
-                     server_is_answered(server, i) && !links_are_stuck(server, i);
-    return links_are_proven(server, successor) && server->peers[successor].aspirant.proven_members >= answering;
+        reached += is_reached_member(server, i);
+    return links_are_proven(server, successor) && server->peers[successor].aspirant.proven_members >= reached;
 }
 
 static bool may_hand_over(const struct server *server)
 {
+    for (int i = 0; i < server->peer_count; i++)
+        if (is_reached_member(server, i) && !message_type_is_known(LINK_PROBE, server->peers[i].hello.version_highest))
+            return false; /* the successor would try its links in vain, for ever */
     return joining_may_change(server) && server->configuration.joining_id == 0 && server->configuration.leaving_id == 0;
+}
+
+/* Asks a voter for its proof, and returns whether that has come. Puts the voter off if this takes too long. */
+static bool await_proof(struct server *server, int position, int64_t due_us)
+{
+    struct preference *preference = &server->preference;
+    struct peer *peer = &server->peers[position];
+    if (preference->asked_id != peer->id)
+        preference->asked_us = MAX(server->now_us, due_us);
+    preference->asked_id = peer->id;
+    if (has_proven(server, position))
+        return true;
+    if (server->now_us - preference->asked_us < PROOF_PATIENCES * links_patience_us(server))
+        return false;
+    if (peer->aspirant.warned_term != server->current_term)
+        log_warn(server->log,
+                 "A voter with a higher priority does not reach all members that we reach peer=%d reached=%" PRIu32,
+                 peer->id, peer->aspirant.proven_members);
+    peer->aspirant.warned_term = server->current_term;
+    peer->aspirant.retry_us = server->now_us + RETRY_PATIENCES * links_patience_us(server);
+    return false;
 }
 
 void preference_check(struct server *server)
 {
     int64_t due_us = CLOCK_NEVER;
     int position = server->preference.chosen_term != server->current_term ? find_successor(server, &due_us) : -1;
-    server->preference.asked_id = 0;
-    if (position < 0 || !may_hand_over(server))
+    if (position < 0 || !may_hand_over(server)) {
+        server->preference.asked_id = 0;
         return;
-    struct peer *successor = &server->peers[position];
-    server->preference.asked_id = successor->id;
-    if (server->now_us < due_us || !has_proven(server, position))
+    }
+    if (!await_proof(server, position, due_us) || server->now_us < due_us)
         return;
-    log_info(server->log, "Giving way to a higher priority peer=%d priority=%d own_priority=%d", successor->id,
+    raft_id id = server->peers[position].id;
+    log_info(server->log, "Giving way to a higher priority peer=%d priority=%d own_priority=%d", id,
              preference_priority(server, position), preference_priority(server, server->self));
-    successor->aspirant.is_on_trial = true;
-    transfer_plan(server, successor->id, RESIGNATION_PRIORITY);
+    preference_note_successor(server, id);
+    transfer_plan(server, id, RESIGNATION_PRIORITY);
 }

@@ -5,6 +5,7 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
+#include "store/feature.h"
 
 #define WAIT_US  ((int64_t)PREFERENCE_WAIT_US)
 #define PROOF_US (INT64_C(2) * SECOND) /* enough to catch up, and to try all links */
@@ -234,6 +235,7 @@ Test(priorities, a_successor_that_dies_during_the_hand_over_has_failed)
     assert_answers(sim, 3, "SET k v", "OK");
     served_settle(sim);
     cr_assert_eq(sim_server(sim, 2)->peers[0].aspirant.failures, 1);
+    assert_answers(sim, 3, "RAFT WHY", "because a hand-over to a voter with a higher priority failed.");
     sim_free(sim);
 }
 
@@ -288,6 +290,53 @@ Test(priorities, a_voter_that_is_cut_off_from_another_member_gets_no_lead)
     sim_cut(sim, 1, 3);
     sim_cut(sim, 3, 1);
     assert_leader_stays(sim, TRIAL_US);
+    cr_assert_eq(sim_log_count(sim, 2, "does not reach all members that we reach peer=1 reached=1"), 1);
+    sim_heal(sim);
+    cr_assert(comes_to_lead(sim, 1, 2 * WAIT_US));
+    sim_free(sim);
+}
+
+Test(priorities, the_next_voter_leads_if_the_best_one_cannot_prove_its_links)
+{
+    struct sim *sim = sim_new(1);
+    sim_serve(sim, SECOND);
+    for (raft_id id = 3; id <= 5; id++)
+        add_node(sim, id, 5, id == 3 ? 1 : 0);
+    cr_assert(comes_to_lead(sim, 3, PROOF_US));
+    add_node(sim, 1, 5, 100);
+    add_node(sim, 2, 5, 50);
+    sim_cut(sim, 1, 5);
+    sim_cut(sim, 5, 1);
+    cr_assert(comes_to_lead(sim, 2, 2 * WAIT_US));
+    assert_leader_stays(sim, TRIAL_US);
+    sim_free(sim);
+}
+
+Test(priorities, a_voter_that_answers_too_late_gets_no_lead_in_an_idle_cluster)
+{
+    struct sim *sim = open_scene(1, 100, 50, 50);
+    restart_preferred(sim);
+    raft_id leader = sim_leader(sim);
+    sim_run_us(sim, SECOND);
+    sim_throttle(sim, 1, leader, CHANNEL_URGENT, 1000);
+    assert_leader_stays(sim, TRIAL_US);
+    sim_free(sim);
+}
+
+Test(priorities, no_proof_is_tried_while_a_member_takes_no_probes)
+{
+    struct sim *sim = sim_new(1);
+    struct node_settings settings;
+    sim_serve(sim, SECOND);
+    sim_configure(&settings, 3, 3);
+    settings.feature_highest = settings.feature_allowed = FEATURE_ANSWERS;
+    settings.election_timeout_max_us = INT64_C(60) * SECOND;
+    sim_add_node(sim, &settings);
+    add_node(sim, 2, 3, 0);
+    cr_assert(comes_to_lead(sim, 2, WAIT_US));
+    add_node(sim, 1, 3, 100);
+    assert_leader_stays(sim, 2 * WAIT_US);
+    cr_assert_not(sim_server(sim, 1)->probing.has_doubt);
     sim_kill(sim, 3);
     cr_assert(comes_to_lead(sim, 1, PROOF_US));
     sim_free(sim);

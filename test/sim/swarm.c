@@ -317,7 +317,11 @@ static bool is_leader_outranked(const struct swarm *swarm, bool by_left_out)
 
 static bool all_follow_the_best(struct sim *sim, void *context)
 {
-    return all_follow(sim, context) && !is_leader_outranked(context, false);
+    if (!all_follow(sim, context))
+        return false;
+    const struct server *leader = sim_server(sim, sim_leader(sim));
+
+    return !is_leader_outranked(context, false) || leader->preference.chosen_term == leader->current_term;
 }
 
 /* Each hand-over must raise the leader's priority, so there are fewer of them than nodes. */
@@ -327,7 +331,7 @@ static void check_best_leads(struct swarm *swarm)
     uint64_t elections = sim->elections;
     int64_t longest_us = (SWARM_PREFERENCE_TIMEOUTS * swarm->timeout_us << PREFERENCE_FAILURES_MAX) + PROVING_US;
 
-    if (!swarm->has.priorities || !narrows_can_be_found(sim)) /* older programs cannot prove their links */
+    if (!swarm->has.priorities)
         return;
     if (!sim_run_until(sim, longest_us, all_follow_the_best, swarm))
         sim_fail("without a fault, the voter with the highest priority does not lead");

@@ -6,7 +6,8 @@
  * - All faults end. In half of the runs, some leaders are then deposed with entries that only they have (deposal.h).
  * - Nodes with rotten disks must heal (rot.h). Then, in half of the runs, a minority is killed or cut off.
  *   Within 20 election timeouts, all nodes of the majority must follow one leader, which must then stay.
- *   In runs with priorities, no voter of that majority may have a higher one than this leader.
+ *   In runs with priorities, no voter of that majority may have a higher one than this leader, unless an operator
+ *   has chosen it.
  * - Within 20 more timeouts after the last call, all their logs must be equal and applied, and all clients must have an
  *   answer. Then new calls must succeed.
  * - The other nodes come back. They must not depose the leader, and the same conditions must hold for all nodes.

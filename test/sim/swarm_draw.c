@@ -113,10 +113,12 @@ static struct traits draw_traits(struct sim *sim)
     has.small_cache = sim_chance(sim, 0.25);
     has.old_programs = sim_chance(sim, has.serves || has.leases ? 0.15 : 1); /* a counter needs no level otherwise */
     has.recovery = !has.serves && sim_chance(sim, 0.1);                      /* its checks need the counter */
+    has.old_programs &= !has.priorities;                                     /* they know none */
     if (!has.serves)
         return has;
     has.tenants = sim->seed % 5 == 0;
-    has.old_programs |= has.tenants && sim_chance(sim, 0.2); /* the level rises while there are users */
+    has.old_programs |=
+        has.tenants && !has.priorities && sim_chance(sim, 0.2); /* the level rises while there are users */
     has.locked = has.tenants && sim_chance(sim, 0.4);
     if (has.locked)
         return has;

@@ -20,8 +20,8 @@
 
 #define SWARM_PREFERENCE_TIMEOUTS 3 /* in a run with priorities, preference_wait_us is this many timeouts */
 
-/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked` and `evictions`
- * exclude others. */
+/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked`, `evictions` and
+ * `priorities` exclude others. */
 struct traits {
     bool serves;       /* the state machine is the key-value service; otherwise a counter */
     bool leases;       /* each life of a node allows a lease */

@@ -183,7 +183,9 @@ static void note_resignation(struct server *server, raft_id id, raft_term term, 
         links_note(server, is_own ? 0 : id, (struct note){NOTE_LINKS, .peer = id, .term = term, .at_us = note.at_us},
                    &server->diary);
     if (resignation == RESIGNATION_PRIORITY)
-        diary_add(&server->diary, (struct note){NOTE_GAVE_WAY, .peer = id, .term = term, .at_us = note.at_us},
+        diary_add(&server->diary,
+                  (struct note){NOTE_GAVE_WAY, .peer = id, .term = term, .at_us = note.at_us,
+                                .value_us = is_own ? server->handover.successor_id : 0},
                   "finds that node %d is outranked by another voter's priority", id);
     if (is_own)
         diary_add(&server->diary, note, "gives up the lead");
