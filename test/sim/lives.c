@@ -462,7 +462,10 @@ static void check_server(const struct life *life)
     check_members_step(life->machine, server);
     check_answers_step(life->machine, server);
     check_lease_step(life->machine, server);
-    if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max)
+    size_t ahead_bytes = server->handing.applying_bytes; /* these have a limit of their own */
+    if (ahead_bytes > COMMIT_AHEAD_BYTES)
+        ahead_bytes = COMMIT_AHEAD_BYTES;
+    if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max + ahead_bytes)
         sim_fail("node %d uses %zu bytes of memory", life->machine->id, life->bytes);
 }
 
