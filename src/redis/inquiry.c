@@ -93,8 +93,7 @@ bool inquiry_allows(struct session *session, const struct command *command, cons
         login_put_off(session);
         return false;
     }
-    if (session->inquiry == INQUIRY_NONE || demand <= DEMAND_ATTEMPT ||
-        (demand == DEMAND_ANY_LEADER && !session->sessions->status.open))
+    if (session->inquiry == INQUIRY_NONE || demand <= DEMAND_ATTEMPT || goes_without(session->sessions, demand))
         return true;
     reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed",
                     session->sessions->accounts->is_known ? "no leader has confirmed this connection's rights"
