@@ -337,6 +337,8 @@ static void check_best_leads(struct swarm *swarm)
         sim_fail("without a fault, the voter with the highest priority does not lead");
     if (sim->elections - elections >= (uint64_t)swarm->count)
         sim_fail("without a fault, the lead went round before the highest priority got it");
+    if (sim->elections != elections) /* a leader knows no successor until its first heartbeats are answered */
+        sim_run_us(sim, swarm->timeout_us);
 }
 
 static void check_leader_comes(struct swarm *swarm)
