@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/bytes.h"
 #include "base/memory.h"
@@ -462,9 +463,9 @@ static void check_server(const struct life *life)
     check_members_step(life->machine, server);
     check_answers_step(life->machine, server);
     check_lease_step(life->machine, server);
-    size_t ahead_bytes = server->handing.applying_bytes; /* these have a limit of their own */
-    if (ahead_bytes > COMMIT_AHEAD_BYTES)
-        ahead_bytes = COMMIT_AHEAD_BYTES;
+    /* Entries that wait for the disk or for the applier have limits of their own. The scribe copies the former. */
+    size_t ahead_bytes = 2 * MIN(server->raft_log.window_bytes, PROGRESS_WINDOW_BYTES) +
+                         MIN(server->handing.applying_bytes, COMMIT_AHEAD_BYTES);
     if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max + ahead_bytes)
         sim_fail("node %d uses %zu bytes of memory", life->machine->id, life->bytes);
 }

@@ -324,7 +324,8 @@ static bool all_follow_the_best(struct sim *sim, void *context)
     return !is_leader_outranked(context, false) || leader->preference.chosen_term == leader->current_term;
 }
 
-/* Each hand-over must raise the leader's priority, so there are fewer of them than nodes. */
+/* Each hand-over must raise the leader's priority, so there are fewer of them than nodes. Only if messages take
+ * nearly a timeout may one fail. */
 static void check_best_leads(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -335,7 +336,8 @@ static void check_best_leads(struct swarm *swarm)
         return;
     if (!sim_run_until(sim, longest_us, all_follow_the_best, swarm))
         sim_fail("without a fault, the voter with the highest priority does not lead");
-    if (sim->elections - elections >= (uint64_t)swarm->count)
+    if (sim->elections - elections >= (uint64_t)swarm->count &&
+        HAND_OVER_DELAYS * swarm->delay_mended_us < swarm->timeout_us)
         sim_fail("without a fault, the lead went round before the highest priority got it");
     if (sim->elections != elections) /* a leader knows no successor until its first heartbeats are answered */
         sim_run_us(sim, swarm->timeout_us);
