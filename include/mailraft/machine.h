@@ -42,6 +42,8 @@
  *
  *     static bool prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
  *     {
+ *         if (proposal->room != MAILRAFT_ROOM_ENOUGH)
+ *             return false;
  *         mailraft_buffer_put(command, proposal->request, proposal->size);
  *         return true;
  *     }
@@ -79,17 +81,6 @@
 
 #include "mailraft/buffer.h"
 #include "mailraft/error.h"
-
-/* A function of the wrong type is an error in every file that includes this header. Older compilers only warn, so a
- * machine that was written for an earlier form of struct mailraft_machine would be called with the wrong arguments.
- * src/embedding.md says how to upgrade such a machine. */
-#if defined(__cplusplus)
-/* C++ refuses such a function anyway. */
-#elif defined(__clang__)
-#pragma clang diagnostic error "-Wincompatible-function-pointer-types"
-#elif defined(__GNUC__)
-#pragma GCC diagnostic error "-Wincompatible-pointer-types"
-#endif
 
 #ifdef __cplusplus
 extern "C++" {
@@ -146,7 +137,8 @@ struct mailraft_standing {
      * other entry comes by then, the leader logs one without a command. A deadline that has passed already means that
      * apply has left a part of its work for the next entry. The leader logs that entry some milliseconds later. While
      * there is a deadline, it logs at least one entry in each second, so that a restart sets the time back by a second
-     * at most. MAILRAFT_NO_DEADLINE: the state does not change by itself. */
+     * at most. MAILRAFT_NO_DEADLINE: the state does not change by itself. 0 means the same, and causes a warning in the
+     * log, until the machine has once reported another value. */
     int64_t deadline_us;
     size_t memory_bytes; /* how much memory the state takes; 0 if prepare does not ask for it */
 

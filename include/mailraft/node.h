@@ -3,7 +3,7 @@
  * Build:     cc program.c $(pkg-config --cflags --libs mailraft). The headers are C11 and C++11.
  * Threads:   any thread may call any function, also at the same time as others. The exceptions are named at
  *            mailraft_node_close() and on_change. The functions of the machine must call none of this header.
- *            A node has threads of its own, with stacks of 256 KiB, which call the machine and on_change. No C++
+ *            A node's own threads call the machine and the callbacks, with the stack of an ordinary thread. No C++
  *            exception may leave these calls. A process may have several nodes. A child of fork() must use none of
  *            its parent's. Cancel no thread during a call. Close all nodes before the process calls exit().
  * Ownership: a function borrows its arguments until it returns. Only the options' machine and context are kept.

@@ -60,20 +60,21 @@ static int add_thread_locals(struct dl_phdr_info *object, size_t size, void *sum
 }
 
 /* glibc takes the room for thread-local variables out of the stack, and a user's program may have large ones. */
-static size_t stack_bytes(void)
+static size_t stack_bytes(size_t bytes)
 {
-    size_t bytes = (size_t)STACK_BYTES;
     dl_iterate_phdr(add_thread_locals, &bytes);
     return bytes;
 }
 
 /* Returns 0, or the errno of what failed. */
-static int create_thread(struct thread *thread, struct thread_call *call)
+static int create_thread(struct thread *thread, struct thread_call *call, bool is_roomy)
 {
     pthread_attr_t attributes;
     pthread_attr_init(&attributes);
-    if (STACK_BYTES > 0)
-        pthread_attr_setstacksize(&attributes, stack_bytes());
+    size_t bytes = (size_t)STACK_BYTES;
+    if (is_roomy || bytes == 0)
+        pthread_attr_getstacksize(&attributes, &bytes);
+    pthread_attr_setstacksize(&attributes, stack_bytes(bytes));
     /* A new thread inherits the blocked signals. So they are blocked here, and not by the new thread, which could get a
      * signal before. */
     sigset_t blocked, before;
@@ -85,14 +86,14 @@ static int create_thread(struct thread *thread, struct thread_call *call)
     return result;
 }
 
-bool thread_start(struct thread *thread, const char *name, void (*main)(void *context), void *context,
+static bool start(struct thread *thread, const char *name, void (*main)(void *context), void *context, bool is_roomy,
                   struct mailraft_error *err)
 {
     struct thread_call *call = memory_new(sizeof *call);
     call->main = main;
     call->context = context;
     snprintf(call->name, sizeof call->name, "%s", name);
-    errno = create_thread(thread, call);
+    errno = create_thread(thread, call, is_roomy);
     if (errno == 0)
         return true;
     error_raise_os(err, &SERVER_ERROR, "Couldn't start the thread %s", name);
@@ -104,6 +105,18 @@ bool thread_start(struct thread *thread, const char *name, void (*main)(void *co
 static void must(int result)
 {
     assert(result == 0);
+}
+
+bool thread_start(struct thread *thread, const char *name, void (*main)(void *context), void *context,
+                  struct mailraft_error *err)
+{
+    return start(thread, name, main, context, false, err);
+}
+
+bool thread_start_roomy(struct thread *thread, const char *name, void (*main)(void *context), void *context,
+                        struct mailraft_error *err)
+{
+    return start(thread, name, main, context, true, err);
 }
 
 void thread_join(struct thread *thread)

@@ -41,6 +41,9 @@ struct wake { /* a condition variable */
  * except those that report a crash. Every thread must be joined or abandoned. SERVER_ERROR if the system refuses. */
 bool thread_start(struct thread *thread, const char *name, void (*main)(void *context), void *context,
                   struct mailraft_error *err);
+/* Does the same with the system's usual stack, in place of 256 KiB, because the thread runs a user's code. */
+bool thread_start_roomy(struct thread *thread, const char *name, void (*main)(void *context), void *context,
+                        struct mailraft_error *err);
 void thread_join(struct thread *thread);    /* waits until the thread has ended */
 void thread_abandon(struct thread *thread); /* for a thread that is stuck in a system call: nobody waits for its end */
 

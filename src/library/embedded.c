@@ -219,7 +219,7 @@ static bool start_threads(struct mailraft_node *node, struct mailraft_error *err
 {
     if (!thread_start(&node->watcher, "watcher", watch, node, err))
         return false;
-    if (thread_start(&node->server, "server", serve, node, err))
+    if (thread_start_roomy(&node->server, "server", serve, node, err))
         return true;
     pile_close(node->pile);
     thread_join(&node->watcher);
@@ -248,7 +248,7 @@ struct mailraft_node *mailraft_node_open(const struct mailraft_options *options,
         return NULL;
     }
     if (await_start(node)) {
-        node->has_herald = copy.on_change != NULL && thread_start(&node->herald, "herald", announce, node, err);
+        node->has_herald = copy.on_change != NULL && thread_start_roomy(&node->herald, "herald", announce, node, err);
         if (node->has_herald || copy.on_change == NULL)
             return node;
     }

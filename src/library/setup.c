@@ -53,6 +53,37 @@ static bool check_settings(const struct setup *setup, struct mailraft_error *err
            (setup->trusted_network || node_config_check_exposure(node, &setup->cluster_secret, err));
 }
 
+/* Adds a setting to the warning if it was given, and has no effect. */
+static void note_idle(struct setup *setup, bool is_idle, const char *key, const char *reason)
+{
+    size_t used = strlen(setup->idle_keys);
+    if (!is_idle)
+        return;
+    snprintf(setup->idle_keys + used, sizeof setup->idle_keys - used, "%s %s (%s)",
+             used == 0 ? "These settings have no effect in the library:" : ",", key, reason);
+    setup->node.warnings[2] = setup->idle_keys;
+}
+
+static void note_idle_keys(struct setup *setup, struct json_object *object)
+{
+    const struct node_settings *node = &setup->node;
+    const struct member *self = &node->members.list[members_find(&node->members, node->id)];
+    bool lacks_snapshots = !applier_has_snapshots(node->machine);
+    const struct {
+        const char *key, *reason;
+        bool is_idle;
+    } rows[] = {{"history_ms", "only mailraftd can go back in time", node->history_us > 0},
+                {"history_bytes", "only mailraftd can go back in time", true},
+                {"snapshot_log_bytes", "the machine writes no snapshots", lacks_snapshots},
+                {"log_keep_bytes", "the machine writes no snapshots", lacks_snapshots},
+                {"lease_ms", "reads is not lease", !setup->reads_by_lease}};
+    note_idle(setup, self->admin.port != 0, "cluster.members[].admin", "it is not served");
+    note_idle(setup, self->sentinel.port != 0, "cluster.members[].sentinel", "it is not served");
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        note_idle(setup, rows[i].is_idle && json_object_object_get_ex(object, rows[i].key, NULL), rows[i].key,
+                  rows[i].reason);
+}
+
 static bool read_settings(struct setup *setup, struct json_object *object, const struct mailraft_options *options,
                           struct mailraft_error *err)
 {
@@ -72,6 +103,7 @@ static bool read_settings(struct setup *setup, struct json_object *object, const
         return false;
     node->feature_highest = options->feature_level > 0 ? options->feature_level : 1;
     node_config_complete(node, setup->reads_by_lease);
+    note_idle_keys(setup, object);
     return check_settings(setup, err);
 }
 
@@ -182,7 +214,7 @@ struct setup *setup_new(const struct mailraft_options *options, struct mailraft_
     node->secret = secret_new();
     node->format_allowed = FORMAT_HIGHEST;
     node->rejoin_empty = options->rejoin_empty;
-    node->awaits_threads = true;
+    node->awaits_threads = node->is_embedded = true;
     node->pid = getpid();
     snprintf(setup->about, sizeof setup->about, "version=%s pid=%d", MAILRAFT_VERSION, node->pid);
     node->about = setup->about;

@@ -13,7 +13,8 @@
 struct setup {
     struct node_settings node; /* without watcher and board; owns its secret and its certificate */
     enum log_level log_level;
-    char about[64]; /* node.about points here */
+    char idle_keys[400]; /* the warning about settings without an effect; empty: there is none */
+    char about[64];      /* node.about points here */
 
     /* These only serve to make `node`. */
     int64_t busy_poll_us;

@@ -58,6 +58,7 @@ struct node_settings {
 
     enum birth birth;
     bool is_lone;        /* no peer can reach this node, so the folder of a larger cluster's member is refused */
+    bool is_embedded;    /* the node runs in a user's program, with that program's state machine */
     bool rejoin_empty;   /* the cluster may take this node back although its data folder is new */
     bool awaits_threads; /* node_run() leaves no thread behind, however long the disk or the machine hangs */
 

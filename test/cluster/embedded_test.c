@@ -431,6 +431,80 @@ Test(embedded, format_max_holds_the_format_of_an_older_library_until_it_is_remov
     finish();
 }
 
+/* Opens a lone node with this machine, which logs to a file. */
+static struct mailraft_node *open_logging(const struct mailraft_machine *machine, const char *settings,
+                                          char log[CLUSTER_PATH_MAX])
+{
+    char config[CLUSTER_PATH_MAX];
+    cluster = cluster_new(1, settings);
+    cluster_path(cluster, "node1.json", config);
+    cluster_path(cluster, "state.log", log);
+    int log_fd = open(log, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    const struct mailraft_options options = {
+        .size = sizeof options, .config_path = config, .machine = machine, .log_fd = log_fd};
+    struct mailraft_node *node = mailraft_node_open(&options, &err);
+    cr_assert_not_null(node, "%s", err.message);
+    close(log_fd);
+    return node;
+}
+
+static void use_stack(void)
+{
+    volatile uint8_t large[2 * 1024 * 1024];
+    for (size_t i = sizeof large; i > 0; i -= 1024)
+        large[i - 1] = 1;
+}
+
+static bool prepare_deeply(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
+{
+    use_stack();
+    return prepare(context, proposal, command);
+}
+
+/* Counts all entries, and leaves the standing zero. */
+static bool apply_carelessly(void *context, const struct mailraft_entry *const *entries, size_t count,
+                             struct mailraft_standing *standing, struct mailraft_error *failure)
+{
+    (void)entries, (void)failure;
+    use_stack();
+    *(atomic_size_t *)context += count;
+    *standing = (struct mailraft_standing){0};
+    return true;
+}
+
+Test(embedded, a_machine_may_use_much_stack_and_leave_its_standing_zero)
+{
+    static atomic_size_t entries;
+    char log[CLUSTER_PATH_MAX];
+    const struct mailraft_machine machine = {.size = sizeof machine,
+                                             .context = &entries,
+                                             .prepare = prepare_deeply,
+                                             .apply = apply_carelessly,
+                                             .read = read_sum};
+    struct mailraft_node *node = open_logging(&machine, NULL, log);
+    assert_done(mailraft_node_propose(node, "add", 3, WAIT_MS, NULL, &err));
+    size_t before = entries;
+    for (int64_t until_ms = process_now_ms() + 300; process_now_ms() < until_ms;) /* 30 entries would be due */
+        assert_done(mailraft_node_read(node, NULL, 0, WAIT_MS, NULL, &err));
+    cr_assert_leq(entries, before + 1);
+    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
+    cr_assert(has_text(log, "leaves standing.deadline_us at 0"));
+    finish();
+}
+
+Test(embedded, settings_without_an_effect_are_named)
+{
+    char log[CLUSTER_PATH_MAX];
+    const struct mailraft_machine machine = {
+        .size = sizeof machine, .context = &hosts[1], .prepare = prepare, .apply = apply, .read = read_sum};
+    struct mailraft_node *node = open_logging(&machine, "\"history_ms\":1000,\"log_keep_bytes\":0", log);
+    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
+    cr_assert(has_text(log, "These settings have no effect in the library:"));
+    cr_assert(has_text(log, " history_ms (only mailraftd can go back in time), log_keep_bytes (the machine writes no "
+                            "snapshots) level=warn"));
+    finish();
+}
+
 Test(embedded, a_log_that_hangs_never_writes_to_the_next_file_with_its_number, .timeout = 120)
 {
     char path[CLUSTER_PATH_MAX], bytes[4096] = "";
@@ -504,6 +578,7 @@ Test(embedded, opening_returns_what_is_wrong)
     assert_refused((struct mailraft_options){.config_text = good}, "options.size");
     assert_refused(OPTIONS(.id = 1), "exactly one of");
     assert_refused(OPTIONS(.config_text = good, .machine = &empty), "needs prepare");
+    assert_refused(OPTIONS(.config_text = good, .machine = &(struct mailraft_machine){.apply = apply}), "set its size");
     assert_refused(OPTIONS(.config_text = good, .log_fd = -1), "log_fd");
     assert_refused(OPTIONS(.config_text = "[]"), "config_text: the file must be one object");
     assert_refused(OPTIONS(.config_text = good, .id = 2), "id: 2 (from options.id) is no member");

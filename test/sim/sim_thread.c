@@ -210,6 +210,12 @@ bool thread_start(struct thread *thread, const char *name, void (*main)(void *co
     return true;
 }
 
+bool thread_start_roomy(struct thread *thread, const char *name, void (*main)(void *context), void *context,
+                        struct mailraft_error *err)
+{
+    return thread_start(thread, name, main, context, err);
+}
+
 void thread_join(struct thread *thread)
 {
     struct sim_thread *other = thread->simulated;

@@ -23,6 +23,8 @@
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
+#define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
+
 /* A state machine that was built with an earlier machine.h ends before the later functions. */
 #define MACHINE_HAS(machine, function)                                                                                 \
     ((machine)->size > offsetof(struct mailraft_machine, function) && (machine)->function != NULL)
@@ -49,6 +51,8 @@ struct applier {
     uint32_t feature_level; /* as the newest CONFIG entry says */
     int64_t noted_second;   /* of the cluster's time; at its first entry, the digest was noted */
     struct digest digest;   /* that note */
+    bool knows_deadlines;   /* the state machine has reported one that is not 0 ... */
+    bool has_warned;        /* ... or the log says that it has not */
     bool ends;              /* it was told to end */
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
     struct snapshotter *snapshotter;
@@ -275,6 +279,17 @@ static void fail(struct applier *applier, struct mailraft_error *err)
     pile_put(applier->answers, LANE_CONTROL, letter);
 }
 
+/* A machine that leaves its deadline at 0 does not mean 1970. It would get entries without a command for ever. */
+static void check_deadline(struct applier *applier)
+{
+    int64_t deadline_us = applier->standing.deadline_us;
+    applier->knows_deadlines |= deadline_us != 0 && deadline_us != DEADLINE_UNSET;
+    if (applier->knows_deadlines || deadline_us != 0 || applier->has_warned)
+        return;
+    applier->has_warned = true;
+    log_warn(applier->log, "The state machine leaves standing.deadline_us at 0: set it to MAILRAFT_NO_DEADLINE");
+}
+
 /* Applies a run of the batch. False: the state machine does not know one of the entries. */
 static bool run(struct applier *applier, size_t from, size_t to)
 {
@@ -285,7 +300,9 @@ static bool run(struct applier *applier, size_t from, size_t to)
     applier->calls++;
     bool applied = machine->apply(machine->context, applier->entry_list + from, to - from, &applier->standing, &err);
     applier->calls++;
-    if (!applied)
+    if (applied)
+        check_deadline(applier);
+    else
         fail(applier, &err);
     return applied;
 }
@@ -541,7 +558,7 @@ static void say_applied(struct applier *applier, size_t entry_bytes)
     struct letter *letter = letter_new(LETTER_APPLIED);
     letter->applied.index = applier->applied_index;
     letter->applied.entry_bytes = entry_bytes;
-    letter->applied.deadline_us = applier->standing.deadline_us;
+    letter->applied.deadline_us = applier->knows_deadlines ? applier->standing.deadline_us : MAILRAFT_NO_DEADLINE;
     letter->applied.memory_bytes = applier->standing.memory_bytes;
     letter->applied.digest = applier->digest;
     letter->applied.loads = applier->loads;
@@ -709,9 +726,10 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->shortcut = settings->shortcut;
     applier->held_bytes = settings->held_bytes;
     applier->log = log;
-    applier->standing.deadline_us = MAILRAFT_NO_DEADLINE;
+    applier->standing.deadline_us = DEADLINE_UNSET;
     applier->noted_second = -1;
-    if (thread_start(&applier->thread, "applier", applier_main, applier, err))
+    if ((settings->is_embedded ? thread_start_roomy : thread_start)(&applier->thread, "applier", applier_main, applier,
+                                                                    err))
         return applier;
     applier_free(applier);
     return NULL;

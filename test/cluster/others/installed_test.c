@@ -77,6 +77,12 @@ Test(installed, the_library_needs_nothing_of_the_store_and_has_no_means_to_catch
                   "nm -u \"$1/lib/libmailraft.a\" | grep -wE 'signal|sigaction|stdout|printf|puts|exit'");
 }
 
+Test(installed, the_headers_leave_the_warnings_of_a_program_as_they_are)
+{
+    assert_silent("printf '#include <mailraft/node.h>\\nint *number = (long *)0;' | cc -I \"$1/include\" "
+                  "-Wno-error=incompatible-pointer-types -fsyntax-only -x c - 2>/dev/null || echo it is an error");
+}
+
 /* Returns the next sum that a counter prints. */
 static uint64_t next_sum(int node, int *leader_id)
 {

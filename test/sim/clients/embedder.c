@@ -29,7 +29,7 @@ struct setup *setup_new(const struct mailraft_options *options, struct mailraft_
 
     (void)options, (void)err;
     setup->node = the_sim->life->machine->settings;
-    setup->node.awaits_threads = true;
+    setup->node.awaits_threads = setup->node.is_embedded = true;
     return setup;
 }
 

@@ -1,4 +1,4 @@
-/* Tests of include/mailraft/machine.h: which state machines are refused, even if warnings are not errors. */
+/* Tests of include/mailraft/machine.h: which state machines the compiler warns of, and which a node refuses. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -27,7 +27,7 @@
 
 static bool compiles(const char *source)
 {
-    FILE *compiler = popen(COMPILER " -Iinclude -fsyntax-only -x c - 2>/dev/null", "w");
+    FILE *compiler = popen(COMPILER " -Werror -Iinclude -fsyntax-only -x c - 2>/dev/null", "w");
     cr_assert_not_null(compiler);
     fputs(source, compiler);
     int status = pclose(compiler);
@@ -42,7 +42,7 @@ Test(machine, a_machine_of_the_present_form_compiles)
     cr_assert(compiles(PRESENT ASSIGNED));
 }
 
-Test(machine, a_machine_of_the_form_without_a_size_does_not_compile)
+Test(machine, a_machine_of_the_form_without_a_size_gets_a_warning)
 {
     cr_assert_not(compiles(EARLIER "struct mailraft_machine m = {&sum, prepare, apply, answer};"));
     cr_assert_not(compiles(EARLIER "struct mailraft_machine m = {0, prepare, apply, answer};"));
