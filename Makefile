@@ -107,7 +107,7 @@ $(LIBRARY):
 # library are both made from it. Its parts are the same objects as mailraftd's, so they are position-independent. The
 # names that begin with mailraft__ are those of protobuf-c.
 SONAME      := libmailraft.so.0
-PUBLIC_O    := $(call objects,$(wildcard src/library/*.c src/config/*.c))
+PUBLIC_O    := $(call objects,$(wildcard src/library/*.c src/config/*.c) src/admin/verdict.c)
 PUBLIC_LIBS := -ljson-c $(RAFT_LIBS)
 $(PUBLIC_O) $(call objects,$(RAFT_C)) $(PROTO_O): private override CFLAGS += $(PIC)
 

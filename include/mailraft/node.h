@@ -52,10 +52,17 @@ enum mailraft_role {
  * you do as the leader, and let the receiver refuse a term below the highest that it has seen. */
 struct mailraft_state {
     enum mailraft_role role;
-    int32_t id;           /* of this node */
-    int32_t leader_id;    /* 0: this node can reach no leader */
-    uint64_t term;        /* never falls */
-    uint64_t reserved[5]; /* zeros; room for later fields */
+    int32_t id;        /* of this node */
+    int32_t leader_id; /* 0: this node can reach no leader */
+    uint64_t term;     /* never falls */
+
+    uint64_t applied_index; /* the last entry that this node's machine has applied; 0: none yet */
+
+    /* This node leads, and its machine has applied all that earlier leaders have committed. A node may be elected long
+     * before that, above all after a restart. So wait for this before you act on your own state. */
+    bool has_caught_up;
+
+    uint64_t reserved[3]; /* zeros; room for later fields */
 };
 
 /* Returns the present state. Never waits for the cluster. */
@@ -87,6 +94,8 @@ struct mailraft_options { /* set all to zero first */
      * here but mailraft_node_close(). May be NULL. */
     void (*on_change)(void *context, struct mailraft_node *node, const struct mailraft_state *state);
     void *context;
+
+    bool tells_caught_up; /* on_change is also called when has_caught_up changes */
 };
 
 /* Opens or makes the data folder, binds the address for peers, and starts the node. Does not wait for other members,
@@ -116,8 +125,9 @@ enum mailraft_outcome {
 };
 
 /* Lets the leader prepare and log a request. DONE: the command is on the disks of a majority, and *answer holds what
- * apply has answered. This node's own machine may not have applied it yet. REFUSED: *answer holds what prepare has
- * answered. It is empty if the request is too large for max_entry_bytes, or if there is no machine.
+ * apply has answered. This node's own machine may not have applied it yet: see mailraft_node_barrier(). REFUSED:
+ * *answer holds what prepare has answered. It is empty if the request is too large for max_entry_bytes, or if there is
+ * no machine.
  *
  * The death of the leader alone makes no proposal UNCERTAIN, because this node finds the outcome in its own log. A
  * proposal on its way becomes UNCERTAIN if the time is over, or if this node stops, is removed, finds its state wrong,
@@ -133,6 +143,12 @@ enum mailraft_outcome mailraft_node_propose(struct mailraft_node *node, const vo
 enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void *query, size_t size, int timeout_ms,
                                          struct mailraft_buffer *answer, struct mailraft_error *err);
 
+/* Waits until this node's own machine has applied all that was committed before the call, at any node. The program may
+ * then read its state directly, and the read is linearizable. It needs a lock of its own for that, because apply goes
+ * on. Writes nothing to the log. Never UNCERTAIN. REFUSED only at a follower whose leader has a library before 0.4, or
+ * a format_max below 4. */
+enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int timeout_ms, struct mailraft_error *err);
+
 /* ---- Members ---- */
 
 #define MAILRAFT_MEMBERS_MAX 31
@@ -145,6 +161,38 @@ struct mailraft_member {
 
 /* Writes the members by this node's own log, sorted by id, and returns how many there are. */
 size_t mailraft_node_members(struct mailraft_node *node, struct mailraft_member members[MAILRAFT_MEMBERS_MAX]);
+
+#define MAILRAFT_ADDRESS_MAX 272 /* bytes, with the final zero; likewise the next one */
+#define MAILRAFT_ZONE_MAX    72
+
+/* A member, as this node sees it. The leader knows most. */
+struct mailraft_member_info {
+    int32_t id;
+    int32_t priority;
+    bool is_voter;
+    bool is_connected; /* to this node. At the leader, it also answers in time. True for this node itself */
+
+    /* A constant word. The leader says "ok", "behind", "snapshot", "down", "stuck", "disk-full", "damaged",
+     * "wrong-data", "lost-folder" or "other-cluster". Other nodes mostly say "connected" or "down". */
+    const char *state;
+    int64_t lag;           /* how many of the leader's entries it lacks; -1: not known here */
+    int64_t round_trip_us; /* of its last heartbeat; -1: not known here */
+
+    char peer[MAILRAFT_ADDRESS_MAX];   /* "host:port" */
+    char client[MAILRAFT_ADDRESS_MAX]; /* as its own config has it, for your program's clients; empty: none */
+    char zone[MAILRAFT_ZONE_MAX];      /* empty: none */
+    uint64_t reserved[16];             /* zeros; room for later fields */
+};
+
+/* Describes a member, or returns false if this node knows none with that id. Never waits for the cluster. The figures
+ * may be half a heartbeat old. */
+bool mailraft_node_member(struct mailraft_node *node, int32_t id, struct mailraft_member_info *info);
+
+/* Explains the last change of leader, from the notes of all members that answer within a second. Works without a
+ * leader, too. The first line names the cause, and the steps follow. The text replaces the buffer's bytes, and has a
+ * zero behind it. It is meant for people, so its words may change. Fails with TIMEOUT_ERROR or STOPPED_ERROR. */
+bool mailraft_node_why(struct mailraft_node *node, int timeout_ms, struct mailraft_buffer *text,
+                       struct mailraft_error *err);
 
 /* The cluster makes one change at a time. An UNCERTAIN one may still be under way, or be complete. */
 

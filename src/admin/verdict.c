@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/wording.h"
 
 #define ANY_NODE NO_ONE
 
@@ -20,7 +21,7 @@ struct change {
 /* The reasons for which a leader's own word is enough. */
 static const char *const REASONS[RESIGNATION_LAST + 1] = {
     [RESIGNATION_STOP] = "it was told to stop, and handed over",
-    [RESIGNATION_TRANSFER] = "an operator asked for it with RAFT TRANSFER",
+    [RESIGNATION_TRANSFER] = "an operator asked for it with ",
     [RESIGNATION_REMOVED] = "it was being removed from the cluster",
     [RESIGNATION_WRONG_DATA] = "its data differed from that of the majority",
     [RESIGNATION_DISK_FULL] = "its disk ran out of room",
@@ -325,7 +326,8 @@ static void put_cause(struct mailraft_buffer *lines, const struct change *change
     int size = (int)missed.fates.size;
     const char *fates = (const char *)missed.fates.bytes;
     if (reason != NULL)
-        buffer_print(lines, " because %s.\n", reason);
+        buffer_print(lines, " because %s%s.\n", reason,
+                     reason == REASONS[RESIGNATION_TRANSFER] ? wording_get()->transfer : "");
     else if (missed.count > 0 && missed.explained == missed.count)
         buffer_print(lines, " because it lost its majority: %.*s.\n", size, fates);
     else if (missed.seen > 0)

@@ -111,8 +111,9 @@ enum letter_kind {
     LETTER_CHECK,        /* read the whole newest snapshot, and check it */
 
     /* To the applier, in the inner lane. */
-    LETTER_APPLY,         /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */
-    LETTER_QUERY,         /* answer a query [number, request, proposer, client, time_us, awaited_us] */
+    LETTER_APPLY, /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */
+    LETTER_QUERY, /* answer a query [number, request, proposer, client, time_us, awaited_us] */
+    /* LETTER_BARRIER: answer it, because the entries before it are applied */
     LETTER_QUERIES_END,   /* refuse the queries that wait for an entry */
     LETTER_TRY,           /* run commands in a trial (raft/machine/trials.h) [trial: given, untried; entries] */
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */

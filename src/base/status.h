@@ -82,13 +82,14 @@ struct status {
     raft_id leader_id;   /* NO_ONE: not known */
     int64_t answered_us; /* when a leader last answered; out of date while this node leads */
     raft_index commit_index, applied_index, last_index;
-    size_t memory_bytes;       /* how much memory the state machine's state takes ... */
-    uint64_t memory_bytes_max; /* ... and may take; UINT64_MAX: no limit */
-    bool parted;               /* this node's data is wrong: its clients must be disconnected (raft/repair/digest.h) */
-    uint32_t feature_level;    /* in force; 0: the cluster is not born */
-    uint32_t lease_us;         /* the length of leases; 0: there are none */
-    bool has_lease;            /* this node leads, and reads without a round trip */
-    struct digest digest;      /* this node's newest */
+    raft_index term_begin_index; /* if this node leads: the first entry of its term */
+    size_t memory_bytes;         /* how much memory the state machine's state takes ... */
+    uint64_t memory_bytes_max;   /* ... and may take; UINT64_MAX: no limit */
+    bool parted;            /* this node's data is wrong: its clients must be disconnected (raft/repair/digest.h) */
+    uint32_t feature_level; /* in force; 0: the cluster is not born */
+    uint32_t lease_us;      /* the length of leases; 0: there are none */
+    bool has_lease;         /* this node leads, and reads without a round trip */
+    struct digest digest;   /* this node's newest */
     struct snapshot_status snapshot;
     struct history_status history;
     struct vitals vitals; /* but for the uuid and log_bytes, only in a status on the board (board.h) */

@@ -6,6 +6,7 @@ static const struct wording GENERAL = {
     .add_in_shell = "add member",
     .members = "the list of members",
     .cancel = "a request to cancel it",
+    .transfer = "a request to move the lead",
     .recovery = "found a new cluster from a survivor",
     .trial = "command",
     .old_log = "only the older program can read it",

@@ -11,6 +11,7 @@ struct wording {              /* no field is NULL; each comment shows a place wh
     const char *add_in_shell; /* "to add it: ... 4" */
     const char *members;      /* "node 3 is not ready to lead: see ..." */
     const char *cancel;       /* "wait or send ..." */
+    const char *transfer;     /* "an operator asked for it with ..." */
     const char *recovery;     /* "if they are gone for good, ..." */
     const char *trial;        /* "Gave up a large ...": a command that runs in a trial (raft/machine/trials.h) */
     const char *old_log;      /* "...knows only the versions 2 and 3; ...": for a log of an older format */

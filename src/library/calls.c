@@ -1,39 +1,22 @@
-/* calls.c - the requests of a user's threads: proposals, queries and changes of the members.
+/* calls.c - the requests of a user's threads: proposals, queries, barriers and changes of the members.
  *
  * Each thread sends its own request, and waits for the reply. The request names the view that it was sent in, so the
  * server forwards it, and finds its outcome in the log if the leader's answer is lost (raft/requests/tags.h). A request
  * is sent again only after a reply has said that it was not executed, or if repeating it is harmless. */
+#include "library/calls.h"
+
 #include <limits.h>
 
 #include "base/cargo/admin.h"
 #include "base/clock.h"
-#include "library/embedded.h"
 #include "raft/node.h"
 
-#define AGAIN_US         5000 /* the pause before a request is sent again in the same view */
 #define PATIENCE_MIN_US  5000000
 #define FLIGHT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* above this, calls wait before they send */
 
 const struct mailraft_error_class MAILRAFT_TIMEOUT_ERROR = {"TIMEOUT_ERROR", &MAILRAFT_ERROR};
 const struct mailraft_error_class MAILRAFT_STOPPED_ERROR = {"STOPPED_ERROR", &MAILRAFT_ERROR};
 const struct mailraft_error_class MAILRAFT_REQUEST_ERROR = {"REQUEST_ERROR", &MAILRAFT_ERROR};
-
-/* A call of the user, on the stack of its thread. The thread holds the node's mutex from call_begin() to call_end(),
- * except while it waits or sends. */
-struct call {
-    struct mailraft_node *node;
-    int64_t deadline_us;
-    uint64_t view; /* in which the request was last sent */
-    struct wake replied;
-    bool has_reply; /* the next two are valid */
-    enum outcome outcome;
-    struct mailraft_buffer bytes;
-};
-
-struct flight {
-    struct call *call; /* NULL: it has given up */
-    size_t bytes;
-};
 
 /* ---- For the watcher ---- */
 
@@ -62,6 +45,7 @@ void calls_take_reply(struct mailraft_node *node, struct letter *reply)
     call->has_reply = true;
     if (!may_be_wrong(node, reply->reply.outcome)) { /* otherwise the outcome stays OUTCOME_UNCERTAIN */
         call->outcome = reply->reply.outcome;
+        call->index = reply->reply.index;
         call->bytes = reply->reply.bytes;
         reply->reply.bytes = (struct mailraft_buffer){0};
     }
@@ -76,38 +60,10 @@ void calls_end(struct mailraft_node *node)
             wake_one(&flight->call->replied);
 }
 
-/* ---- One call ---- */
+/* ---- Outcomes ---- */
 
-static void call_begin(struct call *call, struct mailraft_node *node, int timeout_ms)
+enum mailraft_outcome calls_give_up(const struct mailraft_node *node, bool is_uncertain, struct mailraft_error *err)
 {
-    int64_t timeout_us = (int64_t)(timeout_ms < 0 ? INT_MAX : timeout_ms) * 1000;
-    *call = (struct call){.node = node, .deadline_us = timeout_ms < 0 ? CLOCK_NEVER : clock_now_us() + timeout_us};
-    wake_init(&call->replied);
-    mutex_lock(&node->mutex);
-    node->call_count++;
-    if (timeout_us > node->patience_us) /* the server has one patience for all, so none may shorten another's */
-        node->patience_us = timeout_us;
-}
-
-/* Ends a call. The node may be freed at once. */
-static void call_end(struct call *call)
-{
-    struct mailraft_node *node = call->node;
-    if (--node->call_count == 0 && node->has_ended)
-        wake_all(&node->changed);
-    mutex_unlock(&node->mutex);
-    wake_fini(&call->replied);
-}
-
-static bool is_over(const struct call *call)
-{
-    return call->node->is_stopping || call->node->has_ended || clock_now_us() >= call->deadline_us;
-}
-
-/* Raises the reason why a call is over, and returns the outcome. */
-static enum mailraft_outcome give_up(const struct call *call, bool is_uncertain, struct mailraft_error *err)
-{
-    const struct mailraft_node *node = call->node;
     const char *effect = is_uncertain ? "the request may or may not be executed" : "not executed";
     if (node->has_ended && node->failure.class != NULL)
         error_raise(err, &MAILRAFT_STOPPED_ERROR, "This node has failed (%s); %s", node->failure.message, effect);
@@ -130,61 +86,19 @@ static enum mailraft_outcome refuse(const char *reason, struct mailraft_error *e
     return MAILRAFT_OUTCOME_REFUSED;
 }
 
-/* Waits for a change of the node, but at most AGAIN_US. */
-static void pause_call(struct call *call)
+enum mailraft_outcome calls_admit(const struct mailraft_node *node, enum letter_kind kind, size_t size,
+                                  struct mailraft_error *err)
 {
-    wake_wait_until(&call->node->changed, &call->node->mutex,
-                    clock_earlier(call->deadline_us, clock_now_us() + AGAIN_US));
+    if (kind == LETTER_PROPOSE && node->options.machine == NULL)
+        return refuse("This node has no state machine", err);
+    if (size > node->setup->node.entry_bytes_max - ENTRY_HEAD_BYTES)
+        return refuse("The request is too large for max_entry_bytes", err);
+    return MAILRAFT_OUTCOME_DONE;
 }
 
-static bool may_send(const struct mailraft_node *node)
+enum mailraft_outcome calls_conclude(const struct mailraft_node *node, enum outcome outcome, struct mailraft_error *err)
 {
-    return node->status.open && node->flight_bytes < FLIGHT_BYTES_MAX;
-}
-
-/* Sends a request once, and waits for its reply. The outcome is OUTCOME_UNCERTAIN if none comes in time. */
-static void exchange(struct call *call, enum letter_kind kind, const void *request, size_t size)
-{
-    struct mailraft_node *node = call->node;
-    const struct flight flight = {call, sizeof(struct letter) + size};
-    uint64_t number = slots_add(&node->flights, &flight);
-    int64_t patience_us = node->patience_us;
-    node->flight_bytes += flight.bytes;
-    call->view = node->status.view;
-    call->has_reply = false;
-    call->outcome = OUTCOME_UNCERTAIN;
-    buffer_fini(&call->bytes);
-    mutex_unlock(&node->mutex);
-
-    struct letter_list letters = {NULL, NULL};
-    struct letter *letter = letter_new(kind);
-    mailraft_buffer_put(&letter->request, request, size);
-    letter->proposer = (struct proposer){.pile = node->pile, .number = number};
-    letter->view = call->view;
-    letter->patience_us = patience_us;
-    letter_list_add(&letters, letter);
-    node_ask(node->node, &letters);
-
-    mutex_lock(&node->mutex);
-    while (!call->has_reply && !node->has_ended && wake_wait_until(&call->replied, &node->mutex, call->deadline_us))
-        continue;
-    if (!call->has_reply)
-        ((struct flight *)slots_find(&node->flights, number))->call = NULL;
-}
-
-/* ---- Proposals and queries ---- */
-
-/* Returns whether a request that was just sent certainly had no effect, and may succeed if it is sent again. */
-static bool may_repeat(const struct call *call, enum letter_kind kind)
-{
-    if (kind == LETTER_READ)
-        return call->outcome != OUTCOME_READ && call->outcome != OUTCOME_TOO_LARGE;
-    return call->outcome == OUTCOME_NOT_EXECUTED;
-}
-
-static enum mailraft_outcome conclude(const struct call *call, struct mailraft_error *err)
-{
-    switch (call->outcome) {
+    switch (outcome) {
     case OUTCOME_APPLIED:
     case OUTCOME_READ:
         return MAILRAFT_OUTCOME_DONE;
@@ -198,28 +112,131 @@ static enum mailraft_outcome conclude(const struct call *call, struct mailraft_e
         error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "The request has waited too long for a trial; not executed");
         return MAILRAFT_OUTCOME_NOT_EXECUTED;
     default:
-        return give_up(call, true, err);
+        return calls_give_up(node, true, err);
     }
+}
+
+/* ---- Sending ---- */
+
+int64_t calls_deadline_us(struct mailraft_node *node, int timeout_ms)
+{
+    int64_t timeout_us = (int64_t)(timeout_ms < 0 ? INT_MAX : timeout_ms) * 1000;
+    if (timeout_us > node->patience_us) /* the server has one patience for all, so none may shorten another's */
+        node->patience_us = timeout_us;
+    return timeout_ms < 0 ? CLOCK_NEVER : clock_now_us() + timeout_us;
+}
+
+bool calls_may_send(const struct mailraft_node *node)
+{
+    return node->status.open && node->flight_bytes < FLIGHT_BYTES_MAX;
+}
+
+struct letter *calls_launch(struct mailraft_node *node, struct flight flight, enum letter_kind kind,
+                            const void *request, size_t size)
+{
+    struct letter *letter = letter_new(kind);
+    flight.bytes = sizeof *letter + size;
+    node->flight_bytes += flight.bytes;
+    mailraft_buffer_put(&letter->request, request, size);
+    letter->proposer = (struct proposer){
+        .pile = node->pile, .number = slots_add(&node->flights, &flight), .is_patient = kind == LETTER_BARRIER};
+    letter->view = node->status.view;
+    letter->patience_us = node->patience_us;
+    return letter;
+}
+
+/* ---- One call ---- */
+
+void call_begin(struct call *call, struct mailraft_node *node, int timeout_ms)
+{
+    *call = (struct call){.node = node};
+    wake_init(&call->replied);
+    mutex_lock(&node->mutex);
+    node->call_count++;
+    call->deadline_us = calls_deadline_us(node, timeout_ms);
+}
+
+void call_end(struct call *call)
+{
+    struct mailraft_node *node = call->node;
+    if (--node->call_count == 0 && node->has_ended)
+        wake_all(&node->changed);
+    mutex_unlock(&node->mutex);
+    wake_fini(&call->replied);
+}
+
+bool call_is_over(const struct call *call)
+{
+    return call->node->is_stopping || call->node->has_ended || clock_now_us() >= call->deadline_us;
+}
+
+void call_pause(struct call *call)
+{
+    wake_wait_until(&call->node->changed, &call->node->mutex,
+                    clock_earlier(call->deadline_us, clock_now_us() + AGAIN_US));
+}
+
+void call_send(struct call *call, struct letter *letter)
+{
+    struct letter_list letters = {NULL, NULL};
+    letter_list_add(&letters, letter);
+    mutex_unlock(&call->node->mutex);
+    node_ask(call->node->node, &letters);
+    mutex_lock(&call->node->mutex);
+}
+
+/* Sends a request once, and waits for its reply. The outcome is OUTCOME_UNCERTAIN if none comes in time. */
+static void exchange(struct call *call, enum letter_kind kind, const void *request, size_t size)
+{
+    struct mailraft_node *node = call->node;
+    struct letter *letter = calls_launch(node, (struct flight){.call = call}, kind, request, size);
+    uint64_t number = letter->proposer.number;
+    call->view = node->status.view;
+    call->has_reply = false;
+    call->outcome = OUTCOME_UNCERTAIN;
+    buffer_fini(&call->bytes);
+    call_send(call, letter);
+    while (!call->has_reply && !node->has_ended && wake_wait_until(&call->replied, &node->mutex, call->deadline_us))
+        continue;
+    if (!call->has_reply)
+        ((struct flight *)slots_find(&node->flights, number))->call = NULL;
+}
+
+/* ---- Proposals, queries and barriers ---- */
+
+/* Returns whether a request that was just sent certainly had no effect, and may succeed if it is sent again. */
+static bool may_repeat(const struct call *call, enum letter_kind kind)
+{
+    if (kind == LETTER_PROPOSE)
+        return call->outcome == OUTCOME_NOT_EXECUTED;
+    return call->outcome != OUTCOME_READ && call->outcome != OUTCOME_TOO_LARGE && call->outcome != OUTCOME_REFUSED;
 }
 
 static enum mailraft_outcome persist(struct call *call, enum letter_kind kind, const void *request, size_t size,
                                      struct mailraft_error *err)
 {
     const struct mailraft_node *node = call->node;
-    if (kind == LETTER_PROPOSE && node->options.machine == NULL)
-        return refuse("This node has no state machine", err);
-    if (size > node->setup->node.entry_bytes_max - ENTRY_HEAD_BYTES)
-        return refuse("The request is too large for max_entry_bytes", err);
-    while (!is_over(call)) {
-        if (may_send(node)) {
+    if (calls_admit(node, kind, size, err) != MAILRAFT_OUTCOME_DONE)
+        return MAILRAFT_OUTCOME_REFUSED;
+    while (!call_is_over(call)) {
+        if (calls_may_send(node)) {
             exchange(call, kind, request, size);
             if (!may_repeat(call, kind))
-                return conclude(call, err);
+                return calls_conclude(node, call->outcome, err);
         }
-        if (!may_send(node) || call->view == node->status.view)
-            pause_call(call);
+        if (!calls_may_send(node) || call->view == node->status.view)
+            call_pause(call);
     }
-    return give_up(call, false, err);
+    return calls_give_up(node, false, err);
+}
+
+enum mailraft_outcome call_barrier(struct call *call, struct mailraft_error *err)
+{
+    enum mailraft_outcome outcome = persist(call, LETTER_BARRIER, NULL, 0, err);
+    buffer_fini(&call->bytes);
+    if (outcome == MAILRAFT_OUTCOME_REFUSED)
+        refuse("The leader has a library before 0.4, or a format_max below 4, so call this at the leader", err);
+    return outcome;
 }
 
 static enum mailraft_outcome ask(struct mailraft_node *node, enum letter_kind kind, const void *request, size_t size,
@@ -250,6 +267,15 @@ enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void 
     return ask(node, LETTER_READ, query, size, timeout_ms, answer, err);
 }
 
+enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int timeout_ms, struct mailraft_error *err)
+{
+    struct call call;
+    call_begin(&call, node, timeout_ms);
+    enum mailraft_outcome outcome = call_barrier(&call, err);
+    call_end(&call);
+    return outcome;
+}
+
 /* ---- Changes of the members ---- */
 
 /* Asks the leader once. Returns whether it has answered. Then *admin has the stage that the request has reached. */
@@ -270,7 +296,7 @@ static enum mailraft_outcome conclude_outside(const struct call *call, const str
         return refuse("This node is not a member", err);
     if (admin->verb == ADMIN_CHANGE && admin->leaving_id == call->node->setup->node.id)
         return MAILRAFT_OUTCOME_DONE;
-    return give_up(call, true, err);
+    return calls_give_up(call->node, true, err);
 }
 
 /* Asks the leader again and again, until the change is complete or refused (base/cargo/admin.h). An obstacle may last
@@ -279,11 +305,11 @@ static enum mailraft_outcome pursue(struct call *call, struct admin admin, struc
 {
     const struct mailraft_node *node = call->node;
     int64_t obstacle_until_us = CLOCK_NEVER;
-    while (!is_over(call)) {
+    while (!call_is_over(call)) {
         enum admin_stage before = admin.stage;
         if (node->status.excluded)
             return conclude_outside(call, &admin, err);
-        if (may_send(node) && inquire(call, &admin)) {
+        if (calls_may_send(node) && inquire(call, &admin)) {
             int text_size = (int)(call->bytes.size - ADMIN_BYTES);
             int64_t until_us = clock_now_us() + 2 * node->setup->node.election_timeout_max_us;
             obstacle_until_us = text_size == 0 ? CLOCK_NEVER : clock_earlier(obstacle_until_us, until_us);
@@ -295,9 +321,9 @@ static enum mailraft_outcome pursue(struct call *call, struct admin admin, struc
             }
         }
         if (admin.stage <= before)
-            pause_call(call);
+            call_pause(call);
     }
-    return give_up(call, admin.stage != ADMIN_NEW, err);
+    return calls_give_up(call->node, admin.stage != ADMIN_NEW, err);
 }
 
 static enum mailraft_outcome change(struct mailraft_node *node, struct admin admin, int timeout_ms,

@@ -8,71 +8,10 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "library/calls.h"
 #include "raft/node.h"
 
 #define OPTIONS_BYTES_MAX 4096 /* a larger size was never set */
-
-_Static_assert(MAILRAFT_MEMBERS_MAX == MEMBERS_MAX, "the public limit is the real one");
-
-/* ---- The state. The caller of a static function holds the mutex ---- */
-
-static bool claims_to_lead(const struct status *status)
-{
-    return status->open && status->leader_id != NO_ONE && strcmp(status->role, "LEADER") == 0;
-}
-
-/* Returns whether a majority has answered this leader lately. The server steps down by itself if none has. But it
- * cannot say so while it hangs in the machine's prepare, or waits for its disk to save a later term. */
-static bool is_trusted(struct mailraft_node *node)
-{
-    struct status *newest = atomic_exchange(&node->board.status, NULL);
-    if (newest != NULL && newest->term == node->status.term && claims_to_lead(newest))
-        node->trusted_until_us = newest->vitals.trusted_until_us;
-    memory_free(newest);
-    return clock_now_us() < node->trusted_until_us;
-}
-
-static bool is_learner(const struct status *status, raft_id id)
-{
-    int position = members_find(&status->configured, id);
-    return position >= 0 && status->members[position].learner;
-}
-
-static struct mailraft_state state_of(struct mailraft_node *node)
-{
-    const struct status *status = &node->status;
-    struct mailraft_state state = {.role = MAILRAFT_ROLE_FOLLOWER, .id = node->setup->node.id, .term = status->term};
-    if (node->has_ended)
-        state.role = MAILRAFT_ROLE_STOPPED;
-    else if (status->excluded)
-        state.role = MAILRAFT_ROLE_OUTSIDER;
-    else if (claims_to_lead(status) && !node->is_stopping && is_trusted(node))
-        state.role = MAILRAFT_ROLE_LEADER;
-    else if (is_learner(status, state.id))
-        state.role = MAILRAFT_ROLE_LEARNER;
-    if (state.role == MAILRAFT_ROLE_LEADER || (status->open && !node->has_ended && status->leader_id != state.id))
-        state.leader_id = status->leader_id;
-    return state;
-}
-
-struct mailraft_state mailraft_node_state(struct mailraft_node *node)
-{
-    mutex_lock(&node->mutex);
-    struct mailraft_state state = state_of(node);
-    mutex_unlock(&node->mutex);
-    return state;
-}
-
-size_t mailraft_node_members(struct mailraft_node *node, struct mailraft_member members[MAILRAFT_MEMBERS_MAX])
-{
-    mutex_lock(&node->mutex);
-    size_t count = (size_t)node->status.configured.count;
-    for (size_t i = 0; i < count; i++)
-        members[i] =
-            (struct mailraft_member){.id = node->status.members[i].id, .is_voter = !node->status.members[i].learner};
-    mutex_unlock(&node->mutex);
-    return count;
-}
 
 /* ---- The threads ---- */
 
@@ -85,14 +24,6 @@ static void serve(void *context)
     pile_close(node->pile);
 }
 
-static void take_status(struct mailraft_node *node, const struct letter *letter)
-{
-    if (letter->status->term != node->status.term || !claims_to_lead(&node->status)) /* it may just have been elected */
-        node->trusted_until_us = letter->put_us + node->setup->node.election_timeout_max_us;
-    node->status = *letter->status;
-    wake_all(&node->changed);
-}
-
 static void watch(void *context)
 {
     struct mailraft_node *node = context;
@@ -101,7 +32,9 @@ static void watch(void *context)
     while ((letter = pile_take(node->pile, LANE_CLIENTS, CLOCK_NEVER, &now_us)) != NULL) {
         mutex_lock(&node->mutex);
         if (letter->kind == LETTER_STATUS)
-            take_status(node, letter);
+            state_take_status(node, letter);
+        else if (letter->kind == LETTER_MESSAGE)
+            state_take_diary(node, letter);
         else if (letter->kind == LETTER_REPLY)
             calls_take_reply(node, letter);
         mutex_unlock(&node->mutex);
@@ -114,30 +47,14 @@ static void watch(void *context)
     mutex_unlock(&node->mutex);
 }
 
-/* Waits until the state differs from one that was told. */
-static struct mailraft_state await_change(struct mailraft_node *node, const struct mailraft_state *told)
-{
-    mutex_lock(&node->mutex);
-    struct mailraft_state state = state_of(node);
-    while (state.role == told->role && state.term == told->term && state.leader_id == told->leader_id) {
-        int64_t until_us = CLOCK_NEVER;
-        if (state.role == MAILRAFT_ROLE_LEADER)
-            until_us = node->trusted_until_us;
-        else if (claims_to_lead(&node->status)) /* the trust may return without a letter */
-            until_us = clock_now_us() + node->board.period_us;
-        wake_wait_until(&node->changed, &node->mutex, until_us);
-        state = state_of(node);
-    }
-    mutex_unlock(&node->mutex);
-    return state;
-}
-
 static void announce(void *context)
 {
     struct mailraft_node *node = context;
     struct mailraft_state state = {.leader_id = -1}; /* unlike every true state */
     while (state.role != MAILRAFT_ROLE_STOPPED) {
-        state = await_change(node, &state);
+        mutex_lock(&node->mutex);
+        state = state_await_change(node, &state);
+        mutex_unlock(&node->mutex);
         node->options.on_change(node->options.context, node, &state);
     }
 }
@@ -195,6 +112,7 @@ static struct mailraft_node *embedded_new(const struct mailraft_options *options
     node->pile = setup->node.watcher = pile_new();
     node->board.period_us = setup->node.heartbeat_us / 2;
     setup->node.board = &node->board;
+    setup->node.applied_index = &node->applied_index;
     node->node = node_new(&setup->node, log);
     mutex_init(&node->mutex);
     wake_init(&node->changed);
@@ -209,6 +127,7 @@ static void embedded_free(struct mailraft_node *node)
     mutex_fini(&node->mutex);
     node_free(node->node);
     memory_free(node->board.status);
+    memory_free(node->published);
     pile_free(node->pile);
     log_close(node->log);
     setup_free(node->setup);

@@ -1,4 +1,5 @@
-/* embedded.h - a node inside a user's program. embedded.c opens, watches and closes it, and calls.c makes its requests.
+/* embedded.h - a node inside a user's program. embedded.c opens, watches and closes it. The other files of this
+ * folder have the rest of mailraft/node.h.
  *
  * Threads:   the server's thread runs the node. The watcher takes the node's statuses and replies, and wakes the user's
  *            threads that wait for them. The herald calls on_change, so that a slow on_change delays no reply. */
@@ -21,23 +22,27 @@ struct mailraft_node {
 
     struct mailraft_error failure; /* no class: none. The server's thread writes it before it closes the pile */
     struct board board;
+    _Atomic raft_index applied_index; /* the applier writes this */
 
     struct mutex mutex;       /* guards the rest */
     struct wake changed;      /* the status is new, the node stops or has ended, or the last call has returned */
     struct status status;     /* the newest; view 0: the node is still starting */
+    struct status *published; /* the newest from the board, which has fresher figures; NULL: none yet */
+    struct hearing *hearings; /* the calls that wait for diaries (state.c) */
     int64_t trusted_until_us; /* if the status says that we lead: when that becomes doubtful */
     bool is_stopping;
     bool has_ended; /* no more replies come */
 
     size_t call_count;    /* of the user's threads for which closing must wait */
-    struct slots flights; /* the requests that have no reply yet, even if their callers have given up (calls.c) */
+    struct slots flights; /* the requests that have no reply yet, even if their callers have given up (calls.h) */
     size_t flight_bytes;  /* how much memory they take */
     int64_t patience_us;  /* the longest timeout so far */
 };
 
-/* These are for a thread that holds the mutex. */
-void calls_init(struct mailraft_node *node);
-void calls_take_reply(struct mailraft_node *node, struct letter *reply); /* takes the reply's bytes */
-void calls_end(struct mailraft_node *node);                              /* wakes all that wait for a reply */
+/* These are for a thread that holds the mutex (state.c). */
+void state_take_status(struct mailraft_node *node, const struct letter *letter);
+void state_take_diary(struct mailraft_node *node, const struct letter *letter);
+const struct status *state_newest(struct mailraft_node *node); /* valid until the mutex is released, or the next call */
+struct mailraft_state state_await_change(struct mailraft_node *node, const struct mailraft_state *told);
 
 #endif

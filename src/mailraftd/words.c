@@ -6,6 +6,7 @@ const struct wording MAILRAFTD_WORDING = {
     .add_in_shell = "redis-cli RAFT ADD",
     .members = "RAFT MEMBERS",
     .cancel = "RAFT CANCEL",
+    .transfer = "RAFT TRANSFER",
     .recovery = "see \"Two of three machines lost\" in the manual",
     .trial = "script",
     .old_log = "copy the data out of the old program with mailraft-move, see upgrading.md in the manual",

@@ -67,8 +67,9 @@ struct node_settings {
                            * nobody watches */
     /* The memory that the machine's thread holds for it. NULL: what it frees is not given back (base/scavenger.h). */
     const _Atomic uint64_t *held_bytes;
-    struct shortcut *shortcut; /* node_new() sets this, if there is a state machine */
-    struct board *board;       /* outlives the node; NULL: none */
+    _Atomic raft_index *applied_index; /* the applier keeps this up to date, before it answers; NULL: none */
+    struct shortcut *shortcut;         /* node_new() sets this, if there is a state machine */
+    struct board *board;               /* outlives the node; NULL: none */
 
     int32_t pid;             /* named to another process that finds the data folder locked */
     const char *about;       /* key=value facts for the first line of the state log; borrowed */

@@ -21,8 +21,10 @@
 static struct host {
     struct mailraft_node *node;
     struct mailraft_machine machine;
-    uint64_t sum;
-    atomic_int role;        /* as on_change was told */
+    _Atomic uint64_t sum;
+    atomic_int leads_told;     /* calls of on_change as the leader */
+    atomic_bool has_caught_up; /* these two: as on_change was told */
+    atomic_int role;
     atomic_bool lags;       /* apply waits */
     atomic_bool is_wrong;   /* apply adds 2 */
     _Atomic int64_t second; /* of the last command */
@@ -32,6 +34,7 @@ static struct cluster *cluster;
 static struct mailraft_error err;
 static atomic_bool holds_prepare, holds_apply, holds_read, is_held, is_reading;
 static atomic_int answered;
+static bool tells_caught_up;
 
 /* ---- A counter. Any request but "no" adds 1 ---- */
 
@@ -66,8 +69,9 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
         wait_while(&host->lags);
         host->sum += host->is_wrong ? 2 : 1;
         host->second = entries[i]->time_us / 1000000;
+        uint64_t sum = host->sum;
         if (entries[i]->reply != NULL)
-            mailraft_buffer_put(entries[i]->reply, &host->sum, sizeof host->sum);
+            mailraft_buffer_put(entries[i]->reply, &sum, sizeof sum);
     }
     *standing = (struct mailraft_standing){.deadline_us = MAILRAFT_NO_DEADLINE, .digest = host->sum};
     return true;
@@ -78,7 +82,8 @@ static void read_sum(void *context, const void *query, size_t size, int64_t time
     (void)query, (void)size, (void)time_us;
     is_reading = holds_read;
     wait_while(&holds_read);
-    mailraft_buffer_put(reply, &((struct host *)context)->sum, sizeof(uint64_t));
+    uint64_t sum = ((struct host *)context)->sum;
+    mailraft_buffer_put(reply, &sum, sizeof sum);
 }
 
 /* ---- Nodes ---- */
@@ -86,7 +91,10 @@ static void read_sum(void *context, const void *query, size_t size, int64_t time
 static void on_change(void *context, struct mailraft_node *node, const struct mailraft_state *state)
 {
     mailraft_node_state(node); /* would never return if the library held its lock */
-    ((struct host *)context)->role = (int)state->role;
+    struct host *host = context;
+    host->leads_told += state->role == MAILRAFT_ROLE_LEADER;
+    host->has_caught_up = state->has_caught_up;
+    host->role = (int)state->role;
 }
 
 static struct mailraft_node *try_open(int id, bool has_machine)
@@ -102,7 +110,8 @@ static struct mailraft_node *try_open(int id, bool has_machine)
                                              .config_path = path,
                                              .machine = has_machine ? &host->machine : NULL,
                                              .on_change = on_change,
-                                             .context = host};
+                                             .context = host,
+                                             .tells_caught_up = tells_caught_up};
     return host->node = mailraft_node_open(&options, &err);
 }
 
@@ -324,6 +333,99 @@ static void release_apply(void *context)
     (void)context;
     usleep(1200000); /* mailraftd would leave its machine behind after 650 ms */
     holds_apply = false;
+}
+
+Test(embedded, behind_a_barrier_the_own_machine_has_every_acknowledged_write)
+{
+    cluster = cluster_new(3, STEADY);
+    int leader = open_all(3), follower = leader % 3 + 1;
+    for (int i = 1; i <= 300; i++) {
+        assert_done(mailraft_node_propose(hosts[i % 3 + 1].node, "add", 3, WAIT_MS, NULL, &err));
+        struct host *reader = &hosts[i / 3 % 3 + 1];
+        assert_done(mailraft_node_barrier(reader->node, WAIT_MS, &err));
+        cr_assert_eq(reader->sum, (uint64_t)i);
+        cr_assert_gt(mailraft_node_state(reader->node).applied_index, (uint64_t)i);
+    }
+    for (int id = leader; id != 0; id = id == leader ? follower : 0) {
+        hosts[id].lags = true;
+        assert_done(mailraft_node_propose(hosts[id % 3 + 1].node, "add", 3, WAIT_MS, NULL, &err));
+        cr_assert_eq(mailraft_node_barrier(hosts[id].node, 200, &err), MAILRAFT_OUTCOME_NOT_EXECUTED);
+        assert_error(&MAILRAFT_TIMEOUT_ERROR, "No answer came in time");
+        hosts[id].lags = false;
+        assert_done(mailraft_node_barrier(hosts[id].node, WAIT_MS, &err));
+        cr_assert_eq(hosts[id].sum, sum_at(id));
+    }
+    finish();
+}
+
+Test(embedded, a_barrier_at_a_follower_is_refused_if_the_leader_is_held_back)
+{
+    cluster = cluster_new(2, STEADY ",\"format_max\":3");
+    int leader = open_all(2);
+    assert_done(mailraft_node_barrier(hosts[leader].node, WAIT_MS, &err));
+    cr_assert_eq(mailraft_node_barrier(hosts[3 - leader].node, WAIT_MS, &err), MAILRAFT_OUTCOME_REFUSED);
+    assert_error(&MAILRAFT_REQUEST_ERROR, "format_max below 4");
+    finish();
+}
+
+Test(embedded, a_leader_says_when_it_has_caught_up_but_calls_back_only_if_asked)
+{
+    cluster = cluster_new(1, STEADY);
+    open_all(1);
+    assert_done(mailraft_node_propose(hosts[1].node, "add", 3, WAIT_MS, NULL, &err));
+    for (int asks = 0; asks <= 1; asks++) {
+        close_node(1);
+        tells_caught_up = asks;
+        hosts[1].leads_told = 0;
+        hosts[1].lags = true;
+        open_node(1);
+        await_leader();
+        cr_assert_not(hosts[1].has_caught_up || mailraft_node_state(hosts[1].node).has_caught_up);
+        hosts[1].lags = false;
+        AWAIT(asks ? hosts[1].has_caught_up : mailraft_node_state(hosts[1].node).has_caught_up);
+        cr_assert_eq(hosts[1].sum, 1);
+        cr_assert_eq(sum_at(1), 1);
+        cr_assert_eq(hosts[1].leads_told, 1 + asks);
+    }
+    finish();
+}
+
+static bool has_state(int at, int id, const char *state)
+{
+    struct mailraft_member_info info;
+    return mailraft_node_member(hosts[at].node, id, &info) && strcmp(info.state, state) == 0;
+}
+
+Test(embedded, a_program_sees_the_members_and_why_the_leader_has_changed)
+{
+    cluster = cluster_new(3, STEADY ",\"zone\":\"here\"");
+    int old = open_all(3), follower = old % 3 + 1;
+    struct mailraft_member_info info;
+    struct mailraft_buffer text = {0};
+    char expected[100];
+    AWAIT(has_state(old, follower, "ok"));
+    cr_assert(mailraft_node_member(hosts[old].node, follower, &info));
+    cr_assert(info.id == follower && info.is_voter && info.is_connected && info.priority == 50);
+    cr_assert(info.lag >= 0 && info.round_trip_us > 0);
+    cr_assert_str_eq(info.zone, "here");
+    cr_assert_eq(strncmp(info.peer, "127.0.0.1:", strlen("127.0.0.1:")), 0, "%s", info.peer);
+    cr_assert(mailraft_node_member(hosts[follower].node, old, &info) && info.lag == -1);
+    cr_assert_not(mailraft_node_member(hosts[old].node, 4, &info));
+
+    close_node(old);
+    int leader = await_leader();
+    AWAIT(has_state(leader, old, "down"));
+    cr_assert(mailraft_node_why(hosts[leader].node, WAIT_MS, &text, &err), "%s", err.message);
+    snprintf(expected, sizeof expected, "Node %d was replaced by node %d in term ", old, leader);
+    const char *lines = (const char *)text.bytes;
+    cr_assert(strstr(lines, expected) == lines && strstr(lines, "because it was told to stop") != NULL, "%s", lines);
+    cr_assert(strstr(lines, "No answer from node") != NULL && strlen(lines) == text.size, "%s", lines);
+    mailraft_node_stop(hosts[leader].node);
+    AWAIT(hosts[leader].role == MAILRAFT_ROLE_STOPPED);
+    cr_assert_not(mailraft_node_why(hosts[leader].node, WAIT_MS, &text, &err));
+    assert_error(&MAILRAFT_STOPPED_ERROR, "stopped");
+    mailraft_buffer_free(&text);
+    finish();
 }
 
 Test(embedded, closing_waits_for_the_machine_and_for_a_call)

@@ -389,6 +389,7 @@ struct sim {
     uint64_t barriers;         /* how many of sim_ask_barrier() have ended with an index */
     raft_index embedded_index; /* the newest entry that a call of the library has seen */
     uint64_t embedded_reads;   /* how many of its reads were answered */
+    uint64_t embedded_barriers;
     bool embedding;            /* new lives run their node through the library */
     bool counting;             /* new lives have a counter machine and a client */
     bool serving;              /* new lives have the key-value service */

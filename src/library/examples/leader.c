@@ -36,8 +36,10 @@ static const char *write_fenced(const char *path, uint64_t term, int32_t id)
 static void on_change(void *context, struct mailraft_node *node, const struct mailraft_state *state)
 {
     (void)context, (void)node;
-    if (state->role == MAILRAFT_ROLE_LEADER)
+    if (state->has_caught_up)
         printf("leading in term %" PRIu64 "\n", state->term);
+    else if (state->role == MAILRAFT_ROLE_LEADER)
+        printf("elected in term %" PRIu64 ", and catching up\n", state->term);
     else if (state->leader_id != 0)
         printf("following node %" PRId32 " in term %" PRIu64 "\n", state->leader_id, state->term);
     else
@@ -63,6 +65,7 @@ int main(int argc, char **argv)
     options.size = sizeof options;
     options.config_path = argv[1];
     options.on_change = on_change;
+    options.tells_caught_up = true;
     struct mailraft_node *node = mailraft_node_open(&options, &err);
 
     const struct timespec period = {0, 100000000};
@@ -70,7 +73,7 @@ int main(int argc, char **argv)
         struct mailraft_state state = mailraft_node_state(node);
         if (state.role == MAILRAFT_ROLE_STOPPED)
             break;
-        if (state.role == MAILRAFT_ROLE_LEADER)
+        if (state.has_caught_up) /* it leads, and a machine would show all that earlier leaders have done */
             printf("job in term %" PRIu64 ": %s\n", state.term, write_fenced(argv[2], state.term, state.id));
     }
     if (node != NULL && mailraft_node_close(node, &err))

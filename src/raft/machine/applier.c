@@ -36,6 +36,7 @@ struct applier {
     struct pile *watcher; /* NULL: none */
     struct shortcut *shortcut;
     const _Atomic uint64_t *held_bytes; /* NULL: not known */
+    _Atomic raft_index *shown_index;    /* settings.applied_index */
     struct log *log;
     struct thread thread;
 
@@ -290,6 +291,12 @@ static void check_deadline(struct applier *applier)
     log_warn(applier->log, "The state machine leaves standing.deadline_us at 0: set it to MAILRAFT_NO_DEADLINE");
 }
 
+static void show_applied(const struct applier *applier, raft_index index)
+{
+    if (applier->shown_index != NULL)
+        *applier->shown_index = index;
+}
+
 /* Applies a run of the batch. False: the state machine does not know one of the entries. */
 static bool run(struct applier *applier, size_t from, size_t to)
 {
@@ -300,11 +307,13 @@ static bool run(struct applier *applier, size_t from, size_t to)
     applier->calls++;
     bool applied = machine->apply(machine->context, applier->entry_list + from, to - from, &applier->standing, &err);
     applier->calls++;
-    if (applied)
-        check_deadline(applier);
-    else
+    if (!applied) {
         fail(applier, &err);
-    return applied;
+        return false;
+    }
+    check_deadline(applier);
+    show_applied(applier, applier->entries[to - 1].index);
+    return true;
 }
 
 /* Announces the next entries to the state machine. left: how many the batch has from there on. */
@@ -547,6 +556,7 @@ static void load(struct applier *applier, struct snapshot *snapshot)
     applier->digest = (struct digest){.index = 0};
     applier->standing.memory_bytes = memory_after_load(applier->machine, snapshot);
     applier->loads++;
+    show_applied(applier, snapshot->index);
     if (applier->watcher != NULL)
         send_news(applier);
 }
@@ -632,6 +642,9 @@ static size_t handle(struct applier *applier, struct letter *letter)
     case LETTER_SCRUB:
         scrub(applier, letter);
         return 0;
+    case LETTER_BARRIER:
+        applier_reply(&letter->proposer, OUTCOME_READ, letter->index, NO_ONE, NULL);
+        break;
     case LETTER_QUERIES_END:
         refuse_deferred(applier);
         break;
@@ -656,7 +669,7 @@ static size_t handle(struct applier *applier, struct letter *letter)
  * uncertain. */
 static void give_up(const struct letter *letter)
 {
-    if (letter->kind == LETTER_QUERY)
+    if (letter->kind == LETTER_QUERY || letter->kind == LETTER_BARRIER)
         applier_reply(&letter->proposer, OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
     for (size_t i = 0; letter->kind == LETTER_APPLY && i < letter->wait_count; i++)
         applier_reply(&letter->waits[i].proposer, OUTCOME_UNCERTAIN, letter->waits[i].index, NO_ONE, NULL);
@@ -725,6 +738,7 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->watcher = settings->watcher;
     applier->shortcut = settings->shortcut;
     applier->held_bytes = settings->held_bytes;
+    applier->shown_index = settings->applied_index;
     applier->log = log;
     applier->standing.deadline_us = DEADLINE_UNSET;
     applier->noted_second = -1;

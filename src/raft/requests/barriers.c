@@ -29,10 +29,22 @@ static bool has_reached(const struct server *server, raft_index index)
     return (server->role == LEADER ? server->handed_index : server->applied_index) >= index && !server->digests.parted;
 }
 
+/* Lets the applier answer a patient barrier behind its entries, as soon as it has got them. */
+static void await_patiently(struct server *server, struct letter *barrier)
+{
+    struct letter_list ready = {0};
+    barrier->due_us = CLOCK_NEVER;
+    bool is_handed = server->handed_index >= barrier->index && !server->digests.parted;
+    letter_list_add(is_handed ? &ready : &server->barriers.waiting, barrier);
+    applier_query(server->applier, &ready);
+}
+
 /* Ends a barrier if it can end. Otherwise keeps it. */
 static void await_index(struct server *server, struct letter *barrier)
 {
-    if (has_reached(server, barrier->index)) {
+    if (barrier->proposer.is_patient) {
+        await_patiently(server, barrier);
+    } else if (has_reached(server, barrier->index)) {
         if (barrier->index >= server->barriers.missed_index)
             server->barriers.missed_index = 0;
         pass(barrier);
@@ -70,6 +82,16 @@ static bool should_ask_leader(const struct server *server)
            !healing_has_debt(server) && !server_loads(server);
 }
 
+/* The leader may know the request before all members do, and the format says so. */
+static void ask_patiently(struct server *server, const struct proposer *proposer)
+{
+    const struct peer *leader = &server->peers[server_find(server, server->leader_id)];
+    if (server->format >= FORMAT_NEXT || leader->hello.format_allowed >= FORMAT_NEXT)
+        forward_ask_index(server, proposer, 0);
+    else
+        applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, NULL);
+}
+
 void barriers_take(struct server *server)
 {
     struct letter *barrier = server->letter;
@@ -78,6 +100,8 @@ void barriers_take(struct server *server)
         reads_take_barrier(server, barrier, false);
     } else if (!route_leads_on(server)) {
         route_refuse(server, &barrier->proposer);
+    } else if (barrier->proposer.is_patient) {
+        ask_patiently(server, &barrier->proposer);
     } else if (!should_ask_leader(server)) {
         drop(&barrier->proposer);
     } else if (server->barriers.missed_index != 0) {

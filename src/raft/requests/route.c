@@ -123,6 +123,7 @@ struct status *route_status(const struct server *server)
         .commit_index = server->commit_index,
         .applied_index = server->applied_index,
         .last_index = raft_log_last_index(&server->raft_log),
+        .term_begin_index = server->term_begin_index,
         .memory_bytes = server->machine.bytes,
         .memory_bytes_max = configuration_memory(&server->configuration),
         .parted = server->digests.parted,

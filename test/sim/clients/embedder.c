@@ -4,11 +4,14 @@
  * - A proposal is checked like any other (check_machine.c). So it is UNCERTAIN only if its time is over, or for the
  *   reasons in check_answers.c.
  * - A read returns a value that the counter had during the call.
- * - on_change reports a leader only in a term for which that node was elected, and no term falls. */
+ * - Behind a barrier, the node's own counter has every entry that was committed before the call.
+ * - on_change reports a leader only in a term for which that node was elected, and no term falls. A leader that
+ *   has caught up has applied an entry of its term. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -87,6 +90,31 @@ static void read_counter(struct life *life, int timeout_ms, struct mailraft_buff
              least);
 }
 
+static void pass_barrier(struct life *life, int timeout_ms)
+{
+    struct mailraft_error err;
+    raft_index least = the_sim->embedded_index;
+
+    if (mailraft_node_barrier(life->embedded, timeout_ms, &err) != MAILRAFT_OUTCOME_DONE)
+        return;
+    raft_index applied = life->machine->ghost.applied_index;
+    if (applied < least || mailraft_node_state(life->embedded).applied_index < least)
+        sim_fail("behind a barrier, node %d lacks entry %" PRIu64, life->machine->id, least);
+    the_sim->embedded_index = MAX(the_sim->embedded_index, applied);
+    the_sim->embedded_barriers++;
+}
+
+static void look_around(struct life *life, int timeout_ms, struct mailraft_buffer *text)
+{
+    struct mailraft_error err;
+    struct mailraft_member_info info;
+
+    if (mailraft_node_member(life->embedded, life->machine->id, &info) && !info.is_connected)
+        sim_fail("node %d is not connected to itself", info.id);
+    if (mailraft_node_why(life->embedded, timeout_ms, text, &err) && text->size == 0)
+        sim_fail("node %d has nothing to say about its leader", life->machine->id);
+}
+
 static void call_again_and_again(void *context)
 {
     struct life *life = context;
@@ -98,6 +126,10 @@ static void call_again_and_again(void *context)
 
         if (sim_chance(the_sim, 0.003))
             mailraft_node_transfer(life->embedded, 0, SHORT_MS_MAX, &err);
+        else if (sim_chance(the_sim, 0.01))
+            look_around(life, timeout_ms, &answer);
+        else if (sim_chance(the_sim, 0.2))
+            pass_barrier(life, timeout_ms);
         else if (sim_chance(the_sim, 0.3))
             read_counter(life, timeout_ms, &answer);
         else
@@ -118,6 +150,8 @@ static void on_change(void *context, struct mailraft_node *node, const struct ma
     if (state->role == MAILRAFT_ROLE_LEADER &&
         (state->term >= the_sim->leaders_room || the_sim->leaders[state->term] != state->id))
         sim_fail("on_change says that node %d leads term %" PRIu64 ", but it was not elected", state->id, state->term);
+    if (state->has_caught_up && check_chosen(the_sim, life->machine->ghost.applied_index)->entry->term < state->term)
+        sim_fail("on_change says too early that node %d has caught up", state->id);
 }
 
 /* ---- The program ---- */
@@ -136,8 +170,11 @@ static void find_node(void *context)
 void embedder_run(struct life *life)
 {
     struct machine *machine = life->machine;
-    const struct mailraft_options options = {
-        .size = sizeof options, .machine = &life->counting, .on_change = on_change, .context = life};
+    const struct mailraft_options options = {.size = sizeof options,
+                                             .machine = &life->counting,
+                                             .on_change = on_change,
+                                             .context = life,
+                                             .tells_caught_up = true};
     struct thread finder, callers[CALLERS];
 
     counting_begin(life);
