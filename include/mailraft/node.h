@@ -215,6 +215,39 @@ enum mailraft_outcome mailraft_node_cancel_change(struct mailraft_node *node, in
 enum mailraft_outcome mailraft_node_transfer(struct mailraft_node *node, int32_t id, int timeout_ms,
                                              struct mailraft_error *err);
 
+/* ---- Backups, and a lost majority ---- */
+
+/* These need a machine with snapshots, or none at all. Otherwise they fail with CONFIG_ERROR. */
+
+/* Writes a backup with all that was committed before the call. Works at any member, and needs a leader, like
+ * mailraft_node_barrier(). The file gets its name when it is complete, checked and durable, and only its owner may read
+ * it. It replaces an older backup, but no other file. timeout_ms does not limit the copying at the end. */
+bool mailraft_node_backup(struct mailraft_node *node, const char *path, int timeout_ms, struct mailraft_error *err);
+
+/* The old data of a new cluster. Writes behind its last entry are lost, even if they were DONE. */
+struct mailraft_recovery {
+    uint64_t last_term, last_index; /* of several survivors, choose the highest term, and then the highest index */
+    int64_t last_wall_us;           /* when that entry was logged, in microseconds since 1970; 0: not known */
+    bool is_cut;                    /* the folder had later entries, but is damaged there. Prefer another survivor */
+    uint64_t reserved[4];           /* zeros; room for later fields */
+};
+
+/* The next two make the node of these options the only member of a new cluster, whose terms and indexes lie far above
+ * the old ones. Open it as usual afterwards. Then open each other node with an empty data folder, and add it.
+ *
+ * The node must not be open. The calling thread runs the machine, which must be empty, and is empty again afterwards.
+ * After a crash, repeat the call. recovery may be NULL. Errors: those of mailraft_node_open(). */
+
+/* Makes the data folder from a backup. Fails with LOCKED_ERROR, and changes nothing, if the folder has data. */
+bool mailraft_restore(const struct mailraft_options *options, const char *path, struct mailraft_recovery *recovery,
+                      struct mailraft_error *err);
+
+/* Goes on from this node's own data folder, after the majority was lost for good. First stop all other old members, and
+ * never use their folders again: otherwise there may be two clusters. only_plans: checks the data and fills in
+ * *recovery, but changes nothing. */
+bool mailraft_force_new_cluster(const struct mailraft_options *options, bool only_plans,
+                                struct mailraft_recovery *recovery, struct mailraft_error *err);
+
 #ifdef __cplusplus
 }
 #endif

@@ -8,6 +8,7 @@ static const struct wording GENERAL = {
     .cancel = "a request to cancel it",
     .transfer = "a request to move the lead",
     .recovery = "found a new cluster from a survivor",
+    .refounding = "a restore, or the forcing of a new cluster",
     .trial = "command",
     .old_log = "only the older program can read it",
 };

@@ -13,6 +13,7 @@ struct wording {              /* no field is NULL; each comment shows a place wh
     const char *cancel;       /* "wait or send ..." */
     const char *transfer;     /* "an operator asked for it with ..." */
     const char *recovery;     /* "if they are gone for good, ..." */
+    const char *refounding;   /* "... was interrupted; repeat that command" */
     const char *trial;        /* "Gave up a large ...": a command that runs in a trial (raft/machine/trials.h) */
     const char *old_log;      /* "...knows only the versions 2 and 3; ...": for a log of an older format */
 };

@@ -276,7 +276,8 @@ static bool read_head(struct load *load, struct rest *rest, struct mailraft_erro
 {
     const uint8_t *bytes = take(rest, SNAPSHOT_CODEC_HEAD_BYTES);
     if (bytes == NULL || bytes_get_u32(bytes) != MAGIC)
-        return error_raise(err, &DAMAGED_ERROR, "The store's data do not begin with a head");
+        return error_raise(err, &DAMAGED_ERROR,
+                           "The data belong to another state machine, because they lack the store's head");
     if (bytes_get_u32(bytes + 4) != VERSION)
         return error_raise(err, &DAMAGED_ERROR,
                            "The store's data have format version %" PRIu32 ", but this mailraft reads only %d",

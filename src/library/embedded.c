@@ -61,9 +61,8 @@ static void announce(void *context)
 
 /* ---- Opening and closing ---- */
 
-/* Copies the options of a program that may be newer than this library. */
-static bool copy_options(const struct mailraft_options *given, struct mailraft_options *options,
-                         struct mailraft_error *err)
+bool embedded_copy_options(const struct mailraft_options *given, struct mailraft_options *options,
+                           struct mailraft_error *err)
 {
     size_t first_size = offsetof(struct mailraft_options, context) + sizeof given->context;
     if (given->size < first_size || given->size > OPTIONS_BYTES_MAX)
@@ -159,7 +158,7 @@ static bool await_start(struct mailraft_node *node)
 struct mailraft_node *mailraft_node_open(const struct mailraft_options *options, struct mailraft_error *err)
 {
     struct mailraft_options copy = {0};
-    struct mailraft_node *node = copy_options(options, &copy, err) ? embedded_new(&copy, err) : NULL;
+    struct mailraft_node *node = embedded_copy_options(options, &copy, err) ? embedded_new(&copy, err) : NULL;
     if (node == NULL)
         return NULL;
     if (!start_threads(node, err)) {

@@ -39,6 +39,10 @@ struct mailraft_node {
     int64_t patience_us;  /* the longest timeout so far */
 };
 
+/* Checks and copies the options of a program that may be older or newer than this library. *options: all zeros. */
+bool embedded_copy_options(const struct mailraft_options *given, struct mailraft_options *options,
+                           struct mailraft_error *err);
+
 /* These are for a thread that holds the mutex (state.c). */
 void state_take_status(struct mailraft_node *node, const struct letter *letter);
 void state_take_diary(struct mailraft_node *node, const struct letter *letter);

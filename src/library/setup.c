@@ -159,8 +159,41 @@ static void read_nothing(void *context, const void *query, size_t size, int64_t 
     (void)context, (void)query, (void)size, (void)time_us, (void)reply;
 }
 
-static const struct mailraft_machine NO_MACHINE = {
-    .size = sizeof NO_MACHINE, .prepare = prepare_nothing, .apply = apply_nothing, .read = read_nothing};
+static void *begin_nothing(void *context)
+{
+    return context;
+}
+
+static bool write_nothing(void *context, void *snapshot, size_t size, struct mailraft_buffer *bytes, bool *more,
+                          struct mailraft_error *err)
+{
+    (void)context, (void)snapshot, (void)size, (void)bytes, (void)err;
+    *more = false;
+    return true;
+}
+
+static void end_nothing(void *context, void *snapshot)
+{
+    (void)context, (void)snapshot;
+}
+
+static bool restore_nothing(void *context, const void *bytes, size_t size, bool first, bool last,
+                            struct mailraft_error *err)
+{
+    (void)context, (void)bytes, (void)first, (void)last;
+    return size == 0 ||
+           error_raise(err, &CONFIG_ERROR, "the snapshot holds a state, but this node has no state machine");
+}
+
+/* Its empty snapshots let a new cluster go on with higher terms, which fencing needs. */
+static const struct mailraft_machine NO_MACHINE = {.size = sizeof NO_MACHINE,
+                                                   .prepare = prepare_nothing,
+                                                   .apply = apply_nothing,
+                                                   .read = read_nothing,
+                                                   .snapshot_begin = begin_nothing,
+                                                   .snapshot_write = write_nothing,
+                                                   .snapshot_end = end_nothing,
+                                                   .restore = restore_nothing};
 
 static bool check_machine(const struct mailraft_machine *machine, struct mailraft_error *err)
 {

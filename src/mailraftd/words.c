@@ -8,6 +8,7 @@ const struct wording MAILRAFTD_WORDING = {
     .cancel = "RAFT CANCEL",
     .transfer = "RAFT TRANSFER",
     .recovery = "see \"Two of three machines lost\" in the manual",
+    .refounding = "--restore or --force-new-cluster",
     .trial = "script",
     .old_log = "copy the data out of the old program with mailraft-move, see upgrading.md in the manual",
 };

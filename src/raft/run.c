@@ -16,13 +16,9 @@ static bool check_features(const struct server *server, struct mailraft_error *e
                            "data_dir %s: the log has format %" PRIu32
                            ", and this version of mailraft knows format %d; start version %s or a later one",
                            server->settings.data_dir, configuration->format, FORMAT_HIGHEST, configuration->version);
-    if (configuration->feature_level <= server->settings.feature_highest)
-        return true;
-    return error_raise(err, &DAMAGED_ERROR,
-                       "data_dir %s: the log uses feature level %" PRIu32
-                       ", and this version of mailraft knows level %" PRIu32 "; start version %s or a later one",
-                       server->settings.data_dir, configuration->feature_level, server->settings.feature_highest,
-                       configuration->version);
+    return configuration_check_machine(configuration, server->settings.is_embedded, server->settings.feature_highest,
+                                       "the log", err) ||
+           error_prefix(err, "data_dir %s", server->settings.data_dir);
 }
 
 /* Reads from the log who belongs to the cluster, and what time it is there. */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/random.h"
+#include "base/wording.h"
 #include "storage/archive.h"
 #include "storage/end_mark.h"
 
@@ -277,9 +278,8 @@ static bool check_founding(struct folder *folder, bool refounds, struct mailraft
     if (!folder->founding)
         return true;
     if (!refounds)
-        return error_raise(err, &LOCKED_ERROR,
-                           "data_dir %s: --restore or --force-new-cluster was interrupted; repeat that command",
-                           folder->path);
+        return error_raise(err, &LOCKED_ERROR, "data_dir %s: %s was interrupted; repeat that command", folder->path,
+                           wording_get()->refounding);
     return identity_read(path_of(folder, "founding", path), &folder->next_identity, err) ||
            error_is(err, &DAMAGED_ERROR);
 }

@@ -473,8 +473,8 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     bool is_valid = store_contents_read(&contents, entry->command, entry->size, true);
     if (contents.unknown != NULL)
         return error_raise(err, &SERVER_ERROR,
-                           "Entry %" PRIu64 " of the log holds a request with %s %u, which this program does not know. "
-                           "Install a newer version of mailraft",
+                           "Entry %" PRIu64 " of the log holds a request with %s %u, which its feature level lacks. "
+                           "So the data belong to another state machine, such as that of a program with the library",
                            entry->index, contents.unknown, contents.unknown_number);
     if (is_valid && !check_level(store, entry->index, contents.feature_level, err))
         return false;

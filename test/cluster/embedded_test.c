@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -22,6 +23,8 @@ static struct host {
     struct mailraft_node *node;
     struct mailraft_machine machine;
     _Atomic uint64_t sum;
+    uint64_t frozen_sum; /* for the snapshot */
+    char config[CLUSTER_PATH_MAX];
     atomic_int leads_told;     /* calls of on_change as the leader */
     atomic_bool has_caught_up; /* these two: as on_change was told */
     atomic_int role;
@@ -34,7 +37,8 @@ static struct cluster *cluster;
 static struct mailraft_error err;
 static atomic_bool holds_prepare, holds_apply, holds_read, is_held, is_reading;
 static atomic_int answered;
-static bool tells_caught_up;
+static bool tells_caught_up, has_snapshots;
+static atomic_bool fails_snapshots;
 
 /* ---- A counter. Any request but "no" adds 1 ---- */
 
@@ -86,6 +90,39 @@ static void read_sum(void *context, const void *query, size_t size, int64_t time
     mailraft_buffer_put(reply, &sum, sizeof sum);
 }
 
+static void *begin_sum(void *context)
+{
+    struct host *host = context;
+    host->frozen_sum = host->sum;
+    return &host->frozen_sum;
+}
+
+static bool write_sum(void *context, void *snapshot, size_t size, struct mailraft_buffer *bytes, bool *more,
+                      struct mailraft_error *failure)
+{
+    (void)context, (void)size;
+    strcpy(failure->message, "no snapshot today");
+    mailraft_buffer_put(bytes, snapshot, sizeof(uint64_t));
+    *more = false;
+    return !fails_snapshots;
+}
+
+static void end_sum(void *context, void *snapshot)
+{
+    (void)context, (void)snapshot;
+}
+
+static bool restore_sum(void *context, const void *bytes, size_t size, bool first, bool last,
+                        struct mailraft_error *failure)
+{
+    uint64_t sum;
+    (void)failure;
+    cr_assert(first && last && size == sizeof sum);
+    memcpy(&sum, bytes, sizeof sum);
+    ((struct host *)context)->sum = sum;
+    return true;
+}
+
 /* ---- Nodes ---- */
 
 static void on_change(void *context, struct mailraft_node *node, const struct mailraft_state *state)
@@ -97,22 +134,35 @@ static void on_change(void *context, struct mailraft_node *node, const struct ma
     host->role = (int)state->role;
 }
 
+/* Returns the options of a node, whose machine is empty then. */
+static struct mailraft_options options_of(int id, bool has_machine)
+{
+    char name[32];
+    struct host *host = &hosts[id];
+    snprintf(name, sizeof name, "node%d.json", id);
+    cluster_path(cluster, name, host->config);
+    host->sum = 0;
+    host->machine = (struct mailraft_machine){.size = sizeof host->machine,
+                                              .context = host,
+                                              .prepare = prepare,
+                                              .apply = apply,
+                                              .read = read_sum,
+                                              .snapshot_begin = has_snapshots ? begin_sum : NULL,
+                                              .snapshot_write = write_sum,
+                                              .snapshot_end = end_sum,
+                                              .restore = restore_sum};
+    return (struct mailraft_options){.size = sizeof(struct mailraft_options),
+                                     .config_path = host->config,
+                                     .machine = has_machine ? &host->machine : NULL,
+                                     .on_change = on_change,
+                                     .context = host,
+                                     .tells_caught_up = tells_caught_up};
+}
+
 static struct mailraft_node *try_open(int id, bool has_machine)
 {
-    char name[32], path[CLUSTER_PATH_MAX];
-    snprintf(name, sizeof name, "node%d.json", id);
-    cluster_path(cluster, name, path);
-    struct host *host = &hosts[id];
-    host->sum = 0;
-    host->machine = (struct mailraft_machine){
-        .size = sizeof host->machine, .context = host, .prepare = prepare, .apply = apply, .read = read_sum};
-    const struct mailraft_options options = {.size = sizeof options,
-                                             .config_path = path,
-                                             .machine = has_machine ? &host->machine : NULL,
-                                             .on_change = on_change,
-                                             .context = host,
-                                             .tells_caught_up = tells_caught_up};
-    return host->node = mailraft_node_open(&options, &err);
+    const struct mailraft_options options = options_of(id, has_machine);
+    return hosts[id].node = mailraft_node_open(&options, &err);
 }
 
 static void open_node(int id)
@@ -697,5 +747,111 @@ Test(embedded, opening_returns_what_is_wrong)
     cluster_path(cluster, "node1.json", path);
     cr_assert_null(mailraft_node_open(&OPTIONS(.config_path = path), &err));
     assert_error(&MAILRAFT_LOCKED_ERROR, "data1");
+    finish();
+}
+
+/* ---- The way back ---- */
+
+static void add_at(int id, int times)
+{
+    for (int i = 0; i < times; i++)
+        assert_done(mailraft_node_propose(hosts[id].node, "add", 3, WAIT_MS, NULL, &err));
+}
+
+/* Runs mailraftd with these options on the config of node 1. It must refuse the data as another machine's. */
+static void assert_mailraftd_refuses(const char *option, const char *value)
+{
+    struct process server = {0};
+    const char *words[] = {getenv("MAILRAFTD"), hosts[1].config, option, value, NULL};
+    process_start(&server, "mailraftd", words, NULL);
+    cr_assert_eq(process_await_end(&server), 3);
+    cr_assert(strstr(server.printed[1].text, "belongs to another state machine") != NULL, "%s", server.printed[1].text);
+    process_fini(&server);
+}
+
+Test(embedded, a_survivor_is_examined_and_goes_on_but_not_with_mailraftd)
+{
+    struct mailraft_recovery recovery;
+    has_snapshots = true;
+    cluster = cluster_new(3, STEADY);
+    open_all(3);
+    add_at(1, 5);
+    assert_done(mailraft_node_barrier(hosts[1].node, WAIT_MS, &err));
+    cr_assert_not(mailraft_force_new_cluster(&OPTIONS(.config_path = hosts[1].config), true, NULL, &err));
+    assert_error(&MAILRAFT_LOCKED_ERROR, "is in use");
+    for (int id = 1; id <= 3; id++)
+        close_node(id);
+    assert_mailraftd_refuses(NULL, NULL);
+    assert_mailraftd_refuses("--force-new-cluster", "--yes");
+
+    const struct mailraft_options options = options_of(1, true);
+    for (int only_plans = 1; only_plans >= 0; only_plans--) {
+        cr_assert(mailraft_force_new_cluster(&options, only_plans, &recovery, &err), "%s", err.message);
+        cr_assert(recovery.last_index > 5 && recovery.last_index < 20 && recovery.last_wall_us > 0 && !recovery.is_cut);
+        cr_assert_eq(hosts[1].sum, 0);
+    }
+    assert_mailraftd_refuses(NULL, NULL);
+    open_node(1);
+    cr_assert_eq(sum_at(1), 5);
+    finish();
+}
+
+Test(embedded, a_backup_has_every_write_and_replaces_only_a_backup)
+{
+    char backup[CLUSTER_PATH_MAX], folder[CLUSTER_PATH_MAX];
+    has_snapshots = true;
+    cluster = cluster_new(3, STEADY);
+    cluster_path(cluster, "backup", backup);
+    int leader = open_all(3);
+    for (int id = 1; id <= 3; id++) {
+        add_at(leader, 2);
+        cr_assert(mailraft_node_backup(hosts[id].node, backup, WAIT_MS, &err), "%s", err.message);
+    }
+    cr_assert_not(mailraft_node_backup(hosts[1].node, hosts[1].config, WAIT_MS, &err));
+    assert_error(&MAILRAFT_LOCKED_ERROR, "is no backup");
+    cr_assert_not(mailraft_node_backup(hosts[1].node, "/nowhere/backup", WAIT_MS, &err));
+    assert_error(&MAILRAFT_STORAGE_ERROR, "/nowhere/backup");
+    add_at(leader, 1);
+    fails_snapshots = true;
+    cr_assert_not(mailraft_node_backup(hosts[1].node, backup, WAIT_MS, &err));
+    assert_error(&MAILRAFT_STORAGE_ERROR, "couldn't write a snapshot");
+    for (int id = 1; id <= 3; id++)
+        close_node(id);
+    fails_snapshots = false;
+
+    struct mailraft_options options = options_of(1, true);
+    cr_assert_not(mailraft_restore(&options, backup, NULL, &err));
+    assert_error(&MAILRAFT_LOCKED_ERROR, "has data");
+    cluster_path(cluster, "data1", folder);
+    process_run((const char *[]){"/bin/rm", "-r", folder, NULL});
+    assert_mailraftd_refuses("--restore", backup);
+    cr_assert_not(mailraft_restore(&options, hosts[1].config, NULL, &err));
+    assert_error(&MAILRAFT_DAMAGED_ERROR, "node1.json");
+    cr_assert(mailraft_restore(&options, backup, NULL, &err), "%s", err.message);
+    open_node(1);
+    cr_assert_eq(sum_at(1), 6);
+    finish();
+}
+
+Test(embedded, the_way_back_needs_snapshots_or_no_machine)
+{
+    cluster = cluster_new(1, NULL);
+    cr_assert_not_null(try_open(1, false), "%s", err.message);
+    assert_done(mailraft_node_barrier(hosts[1].node, WAIT_MS, &err));
+    uint64_t term = mailraft_node_state(hosts[1].node).term;
+    close_node(1);
+    struct mailraft_options options = options_of(1, true);
+    cr_assert_not(mailraft_force_new_cluster(&options, false, NULL, &err));
+    assert_error(&MAILRAFT_CONFIG_ERROR, "writes none");
+    open_node(1);
+    cr_assert_not(mailraft_node_backup(hosts[1].node, "unwritten", WAIT_MS, &err));
+    assert_error(&MAILRAFT_CONFIG_ERROR, "writes none");
+    close_node(1);
+
+    options = options_of(1, false);
+    cr_assert(mailraft_force_new_cluster(&options, false, NULL, &err), "%s", err.message);
+    cr_assert_not_null(try_open(1, false), "%s", err.message);
+    assert_done(mailraft_node_barrier(hosts[1].node, WAIT_MS, &err));
+    cr_assert_gt(mailraft_node_state(hosts[1].node).term, term + 1000);
     finish();
 }

@@ -68,6 +68,7 @@ static struct sim *open_programs(uint64_t seed)
 {
     struct sim *sim = sim_new(seed);
     sim_embed(sim);
+    sim->makes_backups = seed % 3 == 1;
     *sim_network(sim) = (struct sim_network){.delay_min_us = 500, .delay_max_us = 5000};
     for (raft_id id = 1; id <= NODES; id++) {
         struct node_settings settings;
@@ -96,8 +97,15 @@ Test(embedding, proposals_are_executed_once_and_reads_are_current_through_faults
         cr_assert_gt(sim->embedded_barriers, barriers + 20, "seed %d", (int)seed);
         cr_assert_gt(sim_outcomes(sim, OUTCOME_APPLIED), applied + 50, "seed %d", (int)seed);
         cr_assert_gt(sim->embedded_reads, reads + 20, "seed %d", (int)seed);
-        for (raft_id id = 1; id <= NODES; id++)
-            stop(sim, id);
+        raft_id survivor = sim_leader(sim) % NODES + 1; /* it stops first, so all its entries will be committed */
+        for (int i = 0; i < NODES; i++) {
+            stop(sim, (survivor + i - 1) % NODES + 1);
+            sim_run_us(sim, SECOND);
+        }
+        if (sim->makes_backups) {
+            sim_refound_embedded(sim, survivor, false);
+            sim_refound_embedded(sim, survivor % NODES + 1, true);
+        }
         sim_free(sim);
     }
 }

@@ -77,6 +77,10 @@ const struct counter *sim_counter(const struct sim *sim, raft_id id); /* of the 
 /* From now on, nodes run through the public library, in programs that call it by themselves (embedder.c). */
 void sim_embed(struct sim *sim);
 
+/* Lets the program of a stopped node found a new cluster on its last backup, or else on its folder, and checks that.
+ * The folder must have only committed entries. No node may run afterwards. */
+void sim_refound_embedded(struct sim *sim, raft_id id, bool restores);
+
 /* Gives the key-value service to all nodes that are started from now on. Clients connect to it by cables (cable.h). The
  * checker compares SIM_KEYS_MAX keys between the nodes. */
 #define SIM_KEYS_MAX     96

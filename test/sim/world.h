@@ -102,6 +102,7 @@ struct life {
     /* Only with the public library (embedder.c). */
     struct mailraft_node *embedded;
     raft_term told_term; /* in the last call of on_change */
+    bool has_backup_thread;
 
     raft_index restored_index; /* of the snapshot that the state machine loads, like the next one */
     int64_t restored_time_us;
@@ -390,6 +391,7 @@ struct sim {
     raft_index embedded_index; /* the newest entry that a call of the library has seen */
     uint64_t embedded_reads;   /* how many of its reads were answered */
     uint64_t embedded_barriers;
+    bool makes_backups;        /* the programs do */
     bool embedding;            /* new lives run their node through the library */
     bool counting;             /* new lives have a counter machine and a client */
     bool serving;              /* new lives have the key-value service */

@@ -9,6 +9,7 @@
 
 #include "base/memory.h"
 #include "mailraftd/backups/verify.h"
+#include "store/request.h"
 
 static void print_old_data(const char *path, const struct refound_report *report)
 {
@@ -107,14 +108,46 @@ static bool restore(struct config *config, const char *backup, struct refound_re
     return good;
 }
 
+/* The library before 0.4 did not mark its logs. The store only answers an invalid command with an error, so a new
+ * cluster would begin empty, in place of the last copy of that program's data. */
+static struct mailraft_machine store;
+static bool has_seen_own_data;
+
+static bool restore_own(void *context, const void *bytes, size_t size, bool first, bool last,
+                        struct mailraft_error *err)
+{
+    has_seen_own_data = true;
+    return store.restore(context, bytes, size, first, last, err);
+}
+
+static bool apply_own(void *context, const struct mailraft_entry *const *entries, size_t count,
+                      struct mailraft_standing *standing, struct mailraft_error *err)
+{
+    for (size_t i = 0; i < count && !has_seen_own_data; i++) {
+        struct store_contents contents;
+        if (entries[i]->command == NULL)
+            continue;
+        if (!store_contents_read(&contents, entries[i]->command, entries[i]->size, true))
+            return error_raise(err, &DAMAGED_ERROR,
+                               "The data belong to another state machine, such as that of a "
+                               "program with the library. Only that program can recover them");
+        has_seen_own_data = true;
+    }
+    return store.apply(context, entries, count, standing, err);
+}
+
 static bool go_on_alone(struct config *config, bool only_plans, struct refound_report *report,
                         struct mailraft_error *err)
 {
     struct service *service = service_new(&config->service);
-    config->node.machine = service_machine(service);
+    struct mailraft_machine guarded = store = *service_machine(service);
+    guarded.restore = restore_own;
+    guarded.apply = apply_own;
+    config->node.machine = &guarded;
     bool good = refound_from_folder(&config->node, only_plans, report, err);
     if (good)
         print_report(&config->node, NULL, only_plans, report);
+    config->node.machine = NULL;
     service_free(service);
     return good;
 }

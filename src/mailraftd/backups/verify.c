@@ -78,7 +78,8 @@ static bool verify_snapshot(const char *path, struct mailraft_error *err)
     struct snapshot snapshot = {.index = 0};
     struct store *store = store_new(CONFIG_CACHE_BYTES_MAX, FEATURE_HIGHEST);
     struct mailraft_machine machine = store_machine(store);
-    bool good = refound_load_backup(&machine, FEATURE_HIGHEST, &source, &snapshot, err);
+    const struct node_settings settings = {.machine = &machine, .feature_highest = FEATURE_HIGHEST};
+    bool good = refound_load_backup(&settings, &source, &snapshot, err);
     if (good)
         print_snapshot(source.path, &snapshot, count_keys(&machine, snapshot.time_us));
     snapshot_fini(&snapshot);

@@ -238,6 +238,28 @@ bool configuration_decode(const struct entry *entry, struct configuration *confi
                        "the entry %" PRIu64 " of kind CONFIG does not say who belongs to the cluster", entry->index);
 }
 
+bool configuration_check_machine(const struct configuration *configuration, bool is_embedded, uint32_t feature_highest,
+                                 const char *subject, struct mailraft_error *err)
+{
+    bool was_embedded = strstr(configuration->version, CONFIGURATION_EMBEDDED) != NULL;
+    if (was_embedded && !is_embedded)
+        return error_raise(err, &DAMAGED_ERROR,
+                           "%s belongs to another state machine: that of a program which uses the library. Only that "
+                           "program can run or recover it",
+                           subject);
+    if (configuration->feature_level <= feature_highest)
+        return true;
+    if (is_embedded)
+        return error_raise(err, &DAMAGED_ERROR,
+                           "%s uses feature level %" PRIu32 ", and this state machine knows level %" PRIu32
+                           "; it belongs to a newer version of this program, or to another one, such as mailraftd",
+                           subject, configuration->feature_level, feature_highest);
+    return error_raise(err, &DAMAGED_ERROR,
+                       "%s uses feature level %" PRIu32 ", and this version of mailraft knows level %" PRIu32
+                       "; start version %s or a later one",
+                       subject, configuration->feature_level, feature_highest, configuration->version);
+}
+
 uint64_t configuration_memory(const struct configuration *configuration)
 {
     uint64_t least = UINT64_MAX;

@@ -6,7 +6,8 @@
  *
  *                 0  16   the cluster's uuid
  *                16  u32  the feature level in force
- *                20  u16 length, text: the version of mailraft that knows this level
+ *                20  u16 length, text: the version of mailraft that knows this level. It ends with
+ *                         CONFIGURATION_EMBEDDED if the state machine is that of a user's program
  *                    u32  how many members follow, in the order of their ids; for each:
  *                    u32  id
  *                    16   data id of its folder; zeros: it has not connected yet, or its folder was taken out
@@ -25,7 +26,8 @@
 #include "base/cargo/entry.h"
 #include "base/cargo/member.h"
 
-#define CONFIGURATION_VERSION_MAX 32 /* bytes, with the final zero */
+#define CONFIGURATION_VERSION_MAX 32           /* bytes, with the final zero */
+#define CONFIGURATION_EMBEDDED    " (library)" /* since version 0.4 */
 
 /* The feature level says what the state machines of all members understand. So a cluster can be upgraded node by node:
  * nobody logs what an older member does not know. The state machine gives the levels their meaning. */
@@ -76,6 +78,11 @@ void configuration_encode(const struct configuration *configuration, struct mail
 
 /* Raises PROTOCOL_ERROR if the entry holds no valid configuration. */
 bool configuration_decode(const struct entry *entry, struct configuration *configuration, struct mailraft_error *err);
+
+/* Raises DAMAGED_ERROR unless a program can apply the entries behind this one. is_embedded, feature_highest: as in
+ * struct node_settings. subject: begins the message, such as "the log". */
+bool configuration_check_machine(const struct configuration *configuration, bool is_embedded, uint32_t feature_highest,
+                                 const char *subject, struct mailraft_error *err);
 
 /* Returns how much memory the state machine's state may take: as much as the member with the least memory has for it,
  * even if that member is down. UINT64_MAX: no limit is known. */

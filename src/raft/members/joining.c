@@ -76,11 +76,12 @@ void joining_append(struct server *server, struct configuration *next)
     reads_count(server); /* fewer answers may be a majority now */
 }
 
-static void set_level(struct configuration *configuration, uint32_t level, uint32_t format)
+static void set_level(const struct server *server, struct configuration *configuration, uint32_t level, uint32_t format)
 {
     configuration->feature_level = level;
     configuration->format = format;
-    snprintf(configuration->version, sizeof configuration->version, "%s", MAILRAFT_VERSION);
+    snprintf(configuration->version, sizeof configuration->version, "%s%s", MAILRAFT_VERSION,
+             server->settings.is_embedded ? CONFIGURATION_EMBEDDED : "");
 }
 
 void joining_give_birth(struct server *server)
@@ -88,7 +89,7 @@ void joining_give_birth(struct server *server)
     struct configuration *configuration = memory_new(sizeof *configuration);
     configuration->members = server->settings.members;
     struct allowance allowed = allowed_by_all(server, (struct allowance){FEATURE_LOWEST, 0});
-    set_level(configuration, allowed.level, allowed.format);
+    set_level(server, configuration, allowed.level, allowed.format);
     random_bytes(configuration->uuid.bytes, sizeof configuration->uuid.bytes);
     for (int i = 0; i < configuration->members.count; i++)
         configuration->data_ids[i] =
@@ -198,7 +199,7 @@ static bool raise_level(const struct server *server, struct configuration *next)
         log_info(server->log, "Raising the feature level level=%" PRIu32 " from=%" PRIu32, level, next->feature_level);
     if (format > next->format)
         log_info(server->log, "Raising the format of the log format=%" PRIu32 " from=%" PRIu32, format, next->format);
-    set_level(next, level, format);
+    set_level(server, next, level, format);
     return true;
 }
 

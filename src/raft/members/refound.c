@@ -97,35 +97,44 @@ static bool load_folder(struct refounding *work, struct mailraft_error *err)
     return good;
 }
 
-static bool decode_members(const struct snapshot *head, uint32_t feature_highest, struct configuration *configuration,
-                           struct mailraft_error *err)
+static bool decode_members(const struct entry *config, const struct node_settings *settings,
+                           struct configuration *configuration, struct mailraft_error *err)
 {
-    if (!configuration_decode(head->config, configuration, err)) {
+    if (!configuration_decode(config, configuration, err)) {
         err->class = &DAMAGED_ERROR;
         return false;
     }
-    return configuration->feature_level <= feature_highest ||
-           error_raise(err, &DAMAGED_ERROR,
-                       "The data uses feature level %" PRIu32 ", and this version of mailraft knows level %" PRIu32
-                       "; use version %s or a later one",
-                       configuration->feature_level, feature_highest, configuration->version);
+    return configuration_check_machine(configuration, settings->is_embedded, settings->feature_highest, "The data",
+                                       err);
 }
 
 /* Decodes the newest CONFIG entry of what was loaded. */
 static bool read_members(const struct refounding *work, struct configuration *configuration, struct mailraft_error *err)
 {
-    return decode_members(&work->state.head, work->settings->feature_highest, configuration, err);
+    return decode_members(work->state.head.config, work->settings, configuration, err);
 }
 
-bool refound_load_backup(const struct mailraft_machine *machine, uint32_t feature_highest,
-                         const struct snapshot_source *backup, struct snapshot *head, struct mailraft_error *err)
+/* Checks the folder's newest CONFIG entry before the machine sees data that may not be meant for it. */
+static bool check_machine(struct refounding *work, struct mailraft_error *err)
+{
+    const struct storage_opened *opened = work->opened;
+    const struct entry *newest =
+        opened->config_count > 0 ? opened->configs[opened->config_count - 1] : opened->snapshot.config;
+    return newest == NULL || decode_members(newest, work->settings, &work->report->former, err) ||
+           error_prefix(err, "data_dir %s", work->settings->data_dir);
+}
+
+/* If the head shows that the backup is not meant for this machine, that explains more than the machine's error. */
+bool refound_load_backup(const struct node_settings *settings, const struct snapshot_source *backup,
+                         struct snapshot *head, struct mailraft_error *err)
 {
     struct configuration configuration;
-    struct rebuild state = {.machine = machine};
+    struct rebuild state = {.machine = settings->machine};
     bool is_loaded = rebuild_load(&state, backup, NULL, err);
     *head = state.head;
-    return is_loaded &&
-           (decode_members(head, feature_highest, &configuration, err) || error_prefix(err, "%s", backup->path));
+    if (head->config != NULL && !decode_members(head->config, settings, &configuration, err))
+        return error_prefix(err, "%s", backup->path);
+    return is_loaded;
 }
 
 static bool report_old_data(struct refounding *work, struct mailraft_error *err)
@@ -215,9 +224,8 @@ static bool restore(struct refounding *work, const struct snapshot_source *backu
 {
     if (has_data(work))
         return true;
-    if (!refound_load_backup(work->settings->machine, work->settings->feature_highest, backup, &work->state.head,
-                             err) ||
-        !report_old_data(work, err) || (work->folder.lock == NULL && !open_folder(work, err)))
+    if (!refound_load_backup(work->settings, backup, &work->state.head, err) || !report_old_data(work, err) ||
+        (work->folder.lock == NULL && !open_folder(work, err)))
         return false;
     if (has_data(work))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s was used while the backup was read", work->folder.path);
@@ -249,7 +257,8 @@ static bool run(struct refounding *work, const struct snapshot_source *backup, b
                            "%.*s; nothing is left before the damage, so choose another survivor, or restore a backup",
                            segment_finding_length(damage), damage->message);
     work->report->is_cut = work->opened->standing.debt.index > 0;
-    return load_folder(work, err) && report_old_data(work, err) && (only_plans || found(work, err));
+    return check_machine(work, err) && load_folder(work, err) && report_old_data(work, err) &&
+           (only_plans || found(work, err));
 }
 
 static bool refound(const struct node_settings *settings, const struct snapshot_source *backup, const char *guest,

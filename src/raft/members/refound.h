@@ -47,9 +47,10 @@ struct refound_report {
 /* All functions need an empty state machine, and leave the state in it. */
 
 /* Loads a backup, and makes all checks that decide whether it can be restored. Fills in *head, which must be all zeros,
- * and which the caller frees (snapshot_fini) even after a failure. feature_highest: as in struct node_settings. */
-bool refound_load_backup(const struct mailraft_machine *machine, uint32_t feature_highest,
-                         const struct snapshot_source *backup, struct snapshot *head, struct mailraft_error *err);
+ * and which the caller frees (snapshot_fini) even after a failure. Of the settings, only machine, feature_highest and
+ * is_embedded count. */
+bool refound_load_backup(const struct node_settings *settings, const struct snapshot_source *backup,
+                         struct snapshot *head, struct mailraft_error *err);
 
 /* Makes the data folder from a snapshot. Does nothing if the folder has data. guest: the backup's name in the data
  * folder, where it stays; NULL: it is elsewhere. */

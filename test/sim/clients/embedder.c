@@ -5,6 +5,7 @@
  *   reasons in check_answers.c.
  * - A read returns a value that the counter had during the call.
  * - Behind a barrier, the node's own counter has every entry that was committed before the call.
+ * - So has a backup. A new cluster on it, or on a survivor, has the value that the counter had at its last entry.
  * - on_change reports a leader only in a term for which that node was elected, and no term falls. A leader that
  *   has caught up has applied an entry of its term. */
 #include <assert.h>
@@ -17,8 +18,10 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "library/embedded.h"
+#include "raft/members/refound.h"
 #include "sim/world.h"
 
+#define BACKUP       "/backup"
 #define CALLERS      3
 #define PAUSE_US_MAX 20000
 #define SHORT_MS_MAX 400
@@ -104,6 +107,24 @@ static void pass_barrier(struct life *life, int timeout_ms)
     the_sim->embedded_barriers++;
 }
 
+static void back_up(struct life *life, int timeout_ms)
+{
+    struct mailraft_error err;
+    struct snapshot head = {.index = 0};
+    raft_index least = the_sim->embedded_index;
+
+    if (!mailraft_node_backup(life->embedded, BACKUP, timeout_ms, &err))
+        return;
+    struct snapshot_reader *reader = memory_new(sizeof *reader);
+    if (!snapshot_reader_open(reader, NULL, BACKUP, "", &head, &err) || !snapshot_reader_check(reader, &err))
+        sim_fail("the backup of node %d is not whole: %s", life->machine->id, err.message);
+    if (head.index < least)
+        sim_fail("the backup of node %d lacks entry %" PRIu64, life->machine->id, least);
+    snapshot_reader_close(reader);
+    snapshot_fini(&head);
+    memory_free(reader);
+}
+
 static void look_around(struct life *life, int timeout_ms, struct mailraft_buffer *text)
 {
     struct mailraft_error err;
@@ -118,14 +139,18 @@ static void look_around(struct life *life, int timeout_ms, struct mailraft_buffe
 static void call_again_and_again(void *context)
 {
     struct life *life = context;
+    bool makes_backups = !life->has_backup_thread; /* a slow backup could otherwise replace a newer one */
     struct mailraft_buffer answer = {.bytes = NULL};
     struct mailraft_error err;
 
+    life->has_backup_thread = true;
     while (!life->machine->ghost.stop_asked) {
         int timeout_ms = sim_chance(the_sim, 0.2) ? (int)sim_draw(the_sim, 0, SHORT_MS_MAX) : LONG_MS;
 
         if (sim_chance(the_sim, 0.003))
             mailraft_node_transfer(life->embedded, 0, SHORT_MS_MAX, &err);
+        else if (makes_backups && the_sim->makes_backups && sim_chance(the_sim, 0.02))
+            back_up(life, timeout_ms);
         else if (sim_chance(the_sim, 0.01))
             look_around(life, timeout_ms, &answer);
         else if (sim_chance(the_sim, 0.2))
@@ -190,6 +215,59 @@ void embedder_run(struct life *life)
         thread_work(PAUSE_US_MAX);
     life->node = NULL;
     machine->ended_well = mailraft_node_close(life->embedded, &machine->ended_err);
+}
+
+struct refounder {
+    struct machine *machine;
+    bool restores;
+};
+
+static void check_new_cluster(struct life *life, raft_index last_index)
+{
+    struct node_settings *settings = &life->machine->settings;
+    struct snapshot newest, head = {.index = 0};
+    struct mailraft_error err;
+    char path[DISK_PATH_MAX];
+
+    settings->is_embedded = true;
+    if (!snapshot_find(SIM_DATA_DIR, &newest, &err) ||
+        !refound_load_backup(
+            settings, &(struct snapshot_source){.path = snapshot_path(SIM_DATA_DIR, newest.index, newest.term, path)},
+            &head, &err))
+        sim_fail("the new cluster of node %d has no snapshot: %s", life->machine->id, err.message);
+    if (head.index != last_index + REFOUND_INDEX_GAP ||
+        life->counter.value != check_chosen(the_sim, last_index)->count.value)
+        sim_fail("the new cluster of node %d lacks the state of entry %" PRIu64, life->machine->id, last_index);
+    snapshot_fini(&newest);
+    snapshot_fini(&head);
+}
+
+static void refound_main(void *context)
+{
+    struct refounder *work = context;
+    struct life *life = work->machine->life;
+    const struct mailraft_options options = {.size = sizeof options, .machine = &life->counting};
+    struct mailraft_recovery recovery;
+    struct mailraft_error err;
+
+    counting_begin(life);
+    if (work->restores ? !mailraft_restore(&options, BACKUP, &recovery, &err)
+                       : !mailraft_force_new_cluster(&options, true, NULL, &err) ||
+                             !mailraft_force_new_cluster(&options, false, &recovery, &err))
+        sim_fail("node %d cannot found a new cluster: %s", work->machine->id, err.message);
+    if (life->counter.value != 0)
+        sim_fail("the machine of node %d is not empty afterwards", work->machine->id);
+    check_new_cluster(life, recovery.last_index);
+}
+
+void sim_refound_embedded(struct sim *sim, raft_id id, bool restores)
+{
+    struct refounder work = {sim_machine(sim, id), restores};
+
+    sim->refounded = true;
+    if (restores)
+        sim_disk_empty(sim, id);
+    sim_run_on(sim, id, refound_main, &work);
 }
 
 void sim_embed(struct sim *sim)

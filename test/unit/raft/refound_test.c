@@ -289,7 +289,7 @@ Test(refound, a_backup_that_cannot_be_used_makes_no_folder)
         sim_disk_flip(sim, 1, BACKUP, offset);
     }
     settings.feature_highest = LEVEL - 1;
-    assert_refused(restore, &DAMAGED_ERROR, "use version 9.9");
+    assert_refused(restore, &DAMAGED_ERROR, "start version 9.9");
     sim_disk_remove(sim, 1, BACKUP);
     assert_refused(restore, &DAMAGED_ERROR, BACKUP);
     machine.snapshot_begin = NULL;

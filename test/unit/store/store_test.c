@@ -392,7 +392,7 @@ Test(store, prepare_refuses_what_only_newer_programs_know)
 }
 
 /* Applies `command`, and checks that this fails with a message that has these texts in it. */
-static void assert_unknown(const char *what)
+static void assert_unknown(const char *what, const char *advice)
 {
     struct mailraft_error err = {0};
     struct mailraft_entry entry = {.index = 77, .time_us = time_us, .feature_level = feature_level};
@@ -401,20 +401,20 @@ static void assert_unknown(const char *what)
     cr_assert_not(machine.apply(machine.context, &(const struct mailraft_entry *){&entry}, 1, &standing, &err));
     cr_assert_not_null(strstr(err.message, "Entry 77 "), "%s", err.message);
     cr_assert_not_null(strstr(err.message, what), "%s", err.message);
-    cr_assert_not_null(strstr(err.message, "Install a newer version of mailraft"), "%s", err.message);
+    cr_assert_not_null(strstr(err.message, advice), "%s", err.message);
 }
 
 Test(store, apply_fails_if_an_entry_holds_something_that_this_program_does_not_know)
 {
     ask(STORE_SET, "a 1");
     command.bytes[0] |= 128;
-    assert_unknown("flag 128,");
+    assert_unknown("flag 128,", "belong to another state machine");
     command.bytes[0] ^= 128;
     command.bytes[41] = 255; /* behind u8 flags, the settled part of 32 bytes, and two counts of u32 */
-    assert_unknown("operation 255,");
+    assert_unknown("operation 255,", "belong to another state machine");
     command.bytes[41] = STORE_SET;
     command.bytes[43] = 16;
-    assert_unknown("database 16,");
+    assert_unknown("database 16,", "belong to another state machine");
     command.bytes[43] = 0;
     apply(command.bytes, command.size);
     cr_assert_str_eq(text_of(&reply), "+OK\r\n");
@@ -424,16 +424,19 @@ Test(store, apply_fails_if_the_feature_level_is_higher_than_this_program_knows)
 {
     buffer_clear(&command);
     feature_level = FEATURE_HIGHEST + 1;
-    assert_unknown("feature level 8, and this program knows only the levels up to 7");
+    assert_unknown("feature level 8, and this program knows only the levels up to 7",
+                   "Install a newer version of mailraft");
     store_free(store);
     store = store_new(LIMIT, FEATURE_DATABASES - 1);
     machine = store_machine(store);
     feature_level = FEATURE_DATABASES;
-    assert_unknown("feature level 2, and this program knows only the levels up to 1");
+    assert_unknown("feature level 2, and this program knows only the levels up to 1",
+                   "Install a newer version of mailraft");
     ask_in(1, STORE_SET, "a 1");
     cr_assert(prepare());
     feature_level = FEATURE_DATABASES - 1;
-    assert_unknown("feature level 2, and this program knows only the levels up to 1");
+    assert_unknown("feature level 2, and this program knows only the levels up to 1",
+                   "Install a newer version of mailraft");
 }
 
 Test(store, apply_stops_at_the_entry_that_fails)
