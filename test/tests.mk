@@ -48,7 +48,7 @@ SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*
 all_but         = !($(subst $() ,|,$(1)))/*
 # The commits that were released, oldest first. Tests run their real programs.
 RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7
-RELEASE_SUITES := history moving release tool_elsewhere
+RELEASE_SUITES := examples history moving release tool_elsewhere
 LAST_RELEASE_TESTS := release/v0_3_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
@@ -88,7 +88,7 @@ sim-programs: $(B)/sim $(B)/scenarios
 # The thread sanitizer can find races only in these programs, because the simulator has a single thread.
 tests-with-threads: cluster-programs $(B)/unit $(B)/chaos
 
-tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd)) \
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd library-bench)) \
        $(if $(SANITIZE),,library)
 
 # Installs all packages that .ci/run needs. make test-all leaves Chromium out, because Ubuntu has no such package.
@@ -179,6 +179,7 @@ test-promises:
 	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='release_data/*'
 	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='moving/the_data_of_$(firstword $(RELEASES))_*'
 	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='$(LAST_RELEASE_TESTS)'
+	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='examples/*'
 
 test-failovers:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -304,8 +305,11 @@ $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 $(B)/preloaded/%.o: %.c $(B)/flags
 	$(call compile,$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
 
-$(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c,$(call c_files,test/bench))) $(LIBRARY)
+$(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c test/bench/library.c,$(call c_files,test/bench))) $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
+
+$(B)/library-bench: $(call objects,test/bench/library.c) $(B)/lib/libmailraft.a
+	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
 # mailraftd with a service that proposes entries to its own node, for the benchmark.
 $(B)/proposerd: $(call objects,src/mailraftd/main.c test/bench/proposerd.c) $(LIBRARY)

@@ -2,11 +2,11 @@
  *
  * Build:     cc program.c $(pkg-config --cflags --libs mailraft). The headers are C11 and C++11.
  * Threads:   any thread may call any function, also at the same time as others. The exceptions are named at
- *            mailraft_node_close() and on_change. The functions of the machine must call none of this header.
+ *            mailraft_node_close() and the callbacks. The functions of the machine must call none of this header.
  *            A node's own threads call the machine and the callbacks, with the stack of an ordinary thread. No C++
  *            exception may leave these calls. A process may have several nodes. A child of fork() must use none of
  *            its parent's. Cancel no thread during a call. Close all nodes before the process calls exit().
- * Ownership: a function borrows its arguments until it returns. Only the options' machine and context are kept.
+ * Ownership: a function borrows its arguments until it returns. Only the machine, the context and tags are kept.
  * Order:     proposals and reads are linearizable: each one that is DONE has taken effect at one moment during its
  *            call, at whichever node it was made. So those of one thread take effect in order. An UNCERTAIN proposal
  *            may take effect after its call has returned, and after later ones.
@@ -25,11 +25,13 @@ extern "C" {
 #endif
 
 struct mailraft_node;
+struct mailraft_receipt;
 
 /* More classes of errors, directly below MAILRAFT_ERROR. */
 extern const struct mailraft_error_class MAILRAFT_TIMEOUT_ERROR; /* no answer came in time */
 extern const struct mailraft_error_class MAILRAFT_STOPPED_ERROR; /* the node was stopped, or has failed */
 extern const struct mailraft_error_class MAILRAFT_REQUEST_ERROR; /* the request was refused, or is too large */
+extern const struct mailraft_error_class MAILRAFT_BUSY_ERROR;    /* there is no room for another submission */
 
 /* ---- Who leads ---- */
 
@@ -96,6 +98,11 @@ struct mailraft_options { /* set all to zero first */
     void *context;
 
     bool tells_caught_up; /* on_change is also called when has_caught_up changes */
+
+    /* Gets the receipt of each mailraft_node_submit(), one call at a time, on a thread that does nothing else. The
+     * receipt is valid until it returns. The function may wait, and may call everything here but mailraft_node_close().
+     * NULL: the program takes the receipts itself. */
+    void (*on_receipt)(void *context, struct mailraft_node *node, const struct mailraft_receipt *receipt);
 };
 
 /* Opens or makes the data folder, binds the address for peers, and starts the node. Does not wait for other members,
@@ -108,7 +115,7 @@ struct mailraft_node *mailraft_node_open(const struct mailraft_options *options,
 void mailraft_node_stop(struct mailraft_node *node);
 
 /* Stops the node, waits for its threads and for calls that wait, and frees it. This takes as long as the disk, the
- * machine or on_change hangs. No other thread may begin a call from now on: if one might, stop the node and join that
+ * machine or a callback hangs. No other thread may begin a call from now on: if one might, stop the node and join that
  * thread first. Returns false if the node had failed, for example with STORAGE_ERROR. NULL is fine. */
 bool mailraft_node_close(struct mailraft_node *node, struct mailraft_error *err);
 
@@ -148,6 +155,43 @@ enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void 
  * on. Writes nothing to the log. Never UNCERTAIN. REFUSED only at a follower whose leader has a library before 0.4, or
  * a format_max below 4. */
 enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int timeout_ms, struct mailraft_error *err);
+
+/* ---- Many proposals from one thread ---- */
+
+/* A submission counts until its receipt is taken, and so do the bytes of its request and its answer. */
+#define MAILRAFT_SUBMITTED_MAX       8192
+#define MAILRAFT_SUBMITTED_BYTES_MAX (16 * 1024 * 1024)
+
+struct mailraft_receipt {
+    void *tag; /* as given to mailraft_node_submit() */
+    enum mailraft_outcome outcome;
+    struct mailraft_buffer answer; /* these two: as from mailraft_node_propose() */
+    struct mailraft_error error;
+    uint64_t reserved[4]; /* room for later fields */
+};
+
+/* Proposes a copy of the request, and does not wait. If it returns true, exactly one receipt follows, at the latest
+ * when the node has stopped. Otherwise nothing was submitted: BUSY_ERROR at one of the limits above, REQUEST_ERROR or
+ * STOPPED_ERROR. After BUSY_ERROR, try again when a receipt has come. A single request of any allowed size has room.
+ *
+ * Order:     the submissions at one node take effect in the order of the calls, also across a change of leader. One
+ *            that is not DONE leaves a gap, and the later ones go on. An UNCERTAIN one may take effect after them.
+ *            Receipts come in the same order, so a timeout is reported only after all earlier receipts.
+ * Waiting:   a proposal, read, barrier or backup first waits for the outcomes of this node's earlier submissions.
+ * Trials:    if the machine has needs_trial, the order allows only one submission at a time to be on its way. */
+bool mailraft_node_submit(struct mailraft_node *node, const void *request, size_t size, int timeout_ms, void *tag,
+                          struct mailraft_error *err);
+
+/* The next two are for an event loop, in place of on_receipt. */
+
+/* Returns a descriptor that is readable while a receipt is ready, or -1 after CONFIG_ERROR or SERVER_ERROR. Only wait
+ * for it, with poll() or the like: the node reads it, and mailraft_node_close() closes it. */
+int mailraft_node_receipt_fd(struct mailraft_node *node, struct mailraft_error *err);
+
+/* Takes the oldest receipt, or returns false if it is not ready. Never waits. *receipt: all zeros, or an earlier one,
+ * whose answer is replaced. Free the last answer with mailraft_buffer_free(). mailraft_node_close() drops the receipts
+ * that were not taken. To get all, stop the node first, and take them when its role is MAILRAFT_ROLE_STOPPED. */
+bool mailraft_node_take_receipt(struct mailraft_node *node, struct mailraft_receipt *receipt);
 
 /* ---- Members ---- */
 

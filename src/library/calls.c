@@ -38,17 +38,22 @@ void calls_take_reply(struct mailraft_node *node, struct letter *reply)
     if (flight == NULL)
         return; /* the server only wants its bytes freed (server_discard) */
     struct call *call = flight->call;
+    struct submission *submission = flight->submission;
     node->flight_bytes -= flight->bytes;
     slots_remove(&node->flights, reply->number);
+    if (may_be_wrong(node, reply->reply.outcome)) {
+        reply->reply.outcome = OUTCOME_UNCERTAIN;
+        buffer_fini(&reply->reply.bytes);
+    }
+    if (submission != NULL)
+        submissions_answered(node, submission, reply->reply.outcome, &reply->reply.bytes);
     if (call == NULL)
         return;
     call->has_reply = true;
-    if (!may_be_wrong(node, reply->reply.outcome)) { /* otherwise the outcome stays OUTCOME_UNCERTAIN */
-        call->outcome = reply->reply.outcome;
-        call->index = reply->reply.index;
-        call->bytes = reply->reply.bytes;
-        reply->reply.bytes = (struct mailraft_buffer){0};
-    }
+    call->outcome = reply->reply.outcome;
+    call->index = reply->reply.index;
+    call->bytes = reply->reply.bytes;
+    reply->reply.bytes = (struct mailraft_buffer){0};
     wake_one(&call->replied);
 }
 
@@ -128,7 +133,7 @@ int64_t calls_deadline_us(struct mailraft_node *node, int timeout_ms)
 
 bool calls_may_send(const struct mailraft_node *node)
 {
-    return node->status.open && node->flight_bytes < FLIGHT_BYTES_MAX;
+    return node->status.open && !node->has_ended && node->flight_bytes < FLIGHT_BYTES_MAX;
 }
 
 struct letter *calls_launch(struct mailraft_node *node, struct flight flight, enum letter_kind kind,
@@ -212,12 +217,23 @@ static bool may_repeat(const struct call *call, enum letter_kind kind)
     return call->outcome != OUTCOME_READ && call->outcome != OUTCOME_TOO_LARGE && call->outcome != OUTCOME_REFUSED;
 }
 
+/* Otherwise a thread's request could overtake its own submissions. */
+static void await_submissions(struct call *call)
+{
+    struct submissions *queue = &call->node->submissions;
+    queue->waiter_count++;
+    for (uint64_t made_count = queue->made_count; queue->settled_count < made_count && !call_is_over(call);)
+        call_pause(call);
+    queue->waiter_count--;
+}
+
 static enum mailraft_outcome persist(struct call *call, enum letter_kind kind, const void *request, size_t size,
                                      struct mailraft_error *err)
 {
     const struct mailraft_node *node = call->node;
     if (calls_admit(node, kind, size, err) != MAILRAFT_OUTCOME_DONE)
         return MAILRAFT_OUTCOME_REFUSED;
+    await_submissions(call);
     while (!call_is_over(call)) {
         if (calls_may_send(node)) {
             exchange(call, kind, request, size);

@@ -12,6 +12,7 @@
 #include "raft/node.h"
 
 #define OPTIONS_BYTES_MAX 4096 /* a larger size was never set */
+#define LETTERS_MAX       256  /* that the watcher handles while it holds the mutex once */
 
 /* ---- The threads ---- */
 
@@ -24,24 +25,55 @@ static void serve(void *context)
     pile_close(node->pile);
 }
 
+void embedded_wake_watcher(struct mailraft_node *node)
+{
+    node->call_count++;
+    mutex_unlock(&node->mutex);
+    pile_put(node->pile, LANE_INNER, letter_new(LETTER_FLOWING));
+    mutex_lock(&node->mutex);
+    if (--node->call_count == 0 && node->has_ended)
+        wake_all(&node->changed);
+}
+
+/* Waits for letters, and takes those that have gathered. Returns false when the node has ended. */
+static bool await_letters(struct mailraft_node *node, int64_t deadline_us, struct letter_list *letters)
+{
+    int64_t now_us;
+    struct letter *letter = pile_take(node->pile, LANE_CLIENTS, deadline_us, &now_us);
+    if (letter == NULL)
+        return clock_now_us() >= deadline_us;
+    letter_list_add(letters, letter);
+    for (int i = 1; i < LETTERS_MAX && (letter = pile_try(node->pile, LANE_CLIENTS, &now_us)) != NULL; i++)
+        letter_list_add(letters, letter);
+    return true;
+}
+
+static void take_letter(struct mailraft_node *node, struct letter *letter)
+{
+    if (letter->kind == LETTER_STATUS)
+        state_take_status(node, letter);
+    else if (letter->kind == LETTER_MESSAGE)
+        state_take_diary(node, letter);
+    else if (letter->kind == LETTER_REPLY)
+        calls_take_reply(node, letter);
+}
+
 static void watch(void *context)
 {
     struct mailraft_node *node = context;
-    int64_t now_us;
-    struct letter *letter;
-    while ((letter = pile_take(node->pile, LANE_CLIENTS, CLOCK_NEVER, &now_us)) != NULL) {
+    struct letter_list taken = {NULL, NULL}, requests = {NULL, NULL};
+    for (int64_t deadline_us = CLOCK_NEVER; await_letters(node, deadline_us, &taken); letter_list_free(&taken)) {
         mutex_lock(&node->mutex);
-        if (letter->kind == LETTER_STATUS)
-            state_take_status(node, letter);
-        else if (letter->kind == LETTER_MESSAGE)
-            state_take_diary(node, letter);
-        else if (letter->kind == LETTER_REPLY)
-            calls_take_reply(node, letter);
+        for (struct letter *letter = taken.first; letter != NULL; letter = letter->next)
+            take_letter(node, letter);
+        deadline_us = submissions_go_on(node, &requests);
         mutex_unlock(&node->mutex);
-        letter_free(letter);
+        if (requests.first != NULL)
+            node_ask(node->node, &requests);
     }
     mutex_lock(&node->mutex);
     node->has_ended = true;
+    submissions_go_on(node, &requests);
     calls_end(node);
     wake_all(&node->changed);
     mutex_unlock(&node->mutex);
@@ -116,11 +148,13 @@ static struct mailraft_node *embedded_new(const struct mailraft_options *options
     mutex_init(&node->mutex);
     wake_init(&node->changed);
     calls_init(node);
+    submissions_init(&node->submissions);
     return node;
 }
 
 static void embedded_free(struct mailraft_node *node)
 {
+    submissions_fini(&node->submissions);
     slots_fini(&node->flights);
     wake_fini(&node->changed);
     mutex_fini(&node->mutex);
@@ -155,6 +189,16 @@ static bool await_start(struct mailraft_node *node)
     return has_started;
 }
 
+/* The herald comes last, because on_change must not be called if opening fails. */
+static bool start_callbacks(struct mailraft_node *node, struct mailraft_error *err)
+{
+    if (node->options.on_receipt != NULL &&
+        !(node->has_courier = thread_start_roomy(&node->courier, "courier", submissions_deliver, node, err)))
+        return false;
+    return node->options.on_change == NULL ||
+           (node->has_herald = thread_start_roomy(&node->herald, "herald", announce, node, err));
+}
+
 struct mailraft_node *mailraft_node_open(const struct mailraft_options *options, struct mailraft_error *err)
 {
     struct mailraft_options copy = {0};
@@ -165,11 +209,8 @@ struct mailraft_node *mailraft_node_open(const struct mailraft_options *options,
         embedded_free(node);
         return NULL;
     }
-    if (await_start(node)) {
-        node->has_herald = copy.on_change != NULL && thread_start_roomy(&node->herald, "herald", announce, node, err);
-        if (node->has_herald || copy.on_change == NULL)
-            return node;
-    }
+    if (await_start(node) && start_callbacks(node, err))
+        return node;
     mailraft_node_close(node, err);
     return NULL;
 }
@@ -197,6 +238,8 @@ bool mailraft_node_close(struct mailraft_node *node, struct mailraft_error *err)
     mailraft_node_stop(node);
     thread_join(&node->server);
     thread_join(&node->watcher);
+    if (node->has_courier)
+        thread_join(&node->courier);
     if (node->has_herald)
         thread_join(&node->herald);
     mutex_lock(&node->mutex);

@@ -1,14 +1,16 @@
 /* embedded.h - a node inside a user's program. embedded.c opens, watches and closes it. The other files of this
  * folder have the rest of mailraft/node.h.
  *
- * Threads:   the server's thread runs the node. The watcher takes the node's statuses and replies, and wakes the user's
- *            threads that wait for them. The herald calls on_change, so that a slow on_change delays no reply. */
+ * Threads:   the server's thread runs the node. The watcher takes the node's statuses and replies, wakes the user's
+ *            threads that wait for them, and sends the submissions. The herald calls on_change, and the courier
+ *            on_receipt, so that a slow callback delays no reply. */
 #ifndef LIBRARY_EMBEDDED_H
 #define LIBRARY_EMBEDDED_H
 
 #include "base/slots.h"
 #include "base/thread.h"
 #include "library/setup.h"
+#include "library/submissions.h"
 
 struct mailraft_node {
     /* These do not change once the node is open. */
@@ -17,8 +19,8 @@ struct mailraft_node {
     struct log *log;
     struct node *node;
     struct pile *pile; /* the watcher's; closed when the node has ended */
-    struct thread server, watcher, herald;
-    bool has_herald;
+    struct thread server, watcher, herald, courier;
+    bool has_herald, has_courier;
 
     struct mailraft_error failure; /* no class: none. The server's thread writes it before it closes the pile */
     struct board board;
@@ -37,11 +39,15 @@ struct mailraft_node {
     struct slots flights; /* the requests that have no reply yet, even if their callers have given up (calls.h) */
     size_t flight_bytes;  /* how much memory they take */
     int64_t patience_us;  /* the longest timeout so far */
+    struct submissions submissions;
 };
 
 /* Checks and copies the options of a program that may be older or newer than this library. *options: all zeros. */
 bool embedded_copy_options(const struct mailraft_options *given, struct mailraft_options *options,
                            struct mailraft_error *err);
+
+/* Lets the watcher look at the submissions. Releases the mutex meanwhile. */
+void embedded_wake_watcher(struct mailraft_node *node);
 
 /* These are for a thread that holds the mutex (state.c). */
 void state_take_status(struct mailraft_node *node, const struct letter *letter);

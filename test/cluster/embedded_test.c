@@ -1,5 +1,6 @@
 /* Tests include/mailraft/node.h, with all nodes of a cluster in the test's own process. */
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -853,5 +854,80 @@ Test(embedded, the_way_back_needs_snapshots_or_no_machine)
     cr_assert_not_null(try_open(1, false), "%s", err.message);
     assert_done(mailraft_node_barrier(hosts[1].node, WAIT_MS, &err));
     cr_assert_gt(mailraft_node_state(hosts[1].node).term, term + 1000);
+    finish();
+}
+
+/* ---- Submissions ---- */
+
+static bool is_readable(int fd, int wait_ms)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms) == 1;
+}
+
+static bool submit(int id, const char *request, int timeout_ms, void *tag)
+{
+    return mailraft_node_submit(hosts[id].node, request, strlen(request), timeout_ms, tag, &err);
+}
+
+static void await_receipt(int id, struct mailraft_receipt *receipt)
+{
+    cr_assert(is_readable(mailraft_node_receipt_fd(hosts[id].node, &err), WAIT_MS));
+    cr_assert(mailraft_node_take_receipt(hosts[id].node, receipt));
+}
+
+Test(embedded, an_event_loop_gets_its_receipts_in_order_while_the_leader_changes)
+{
+    static char tags[30000];
+    struct mailraft_receipt receipt = {.tag = NULL};
+    cluster = cluster_new(3, STEADY);
+    int leader = open_all(3), follower = leader % 3 + 1;
+    size_t submitted = 0;
+    for (uint64_t sum = 1; sum <= sizeof tags; sum++) {
+        while (submitted < sizeof tags && submit(follower, "add", -1, &tags[submitted]))
+            submitted++;
+        if (sum == 100)
+            mailraft_node_stop(hosts[leader].node);
+        await_receipt(follower, &receipt);
+        cr_assert(receipt.outcome == MAILRAFT_OUTCOME_DONE && receipt.error.class == NULL, "%s", receipt.error.message);
+        cr_assert(receipt.tag == &tags[sum - 1] && memcmp(receipt.answer.bytes, &sum, sizeof sum) == 0);
+    }
+    cr_assert_not(is_readable(mailraft_node_receipt_fd(hosts[follower].node, &err), 0));
+    cr_assert_not(mailraft_node_take_receipt(hosts[follower].node, &receipt));
+
+    cr_assert(submit(follower, "no", -1, NULL) && submit(follower, "add", -1, NULL));
+    cr_assert_eq(sum_at(follower), sizeof tags + 1, "a read waits for earlier submissions");
+    await_receipt(follower, &receipt);
+    cr_assert(receipt.outcome == MAILRAFT_OUTCOME_REFUSED && receipt.answer.size == 2);
+    mailraft_buffer_free(&receipt.answer);
+    finish();
+}
+
+Test(embedded, without_a_leader_submissions_are_bounded_and_each_gets_a_receipt)
+{
+    static char large[1024 * 1024];
+    struct mailraft_receipt receipt = {.tag = NULL};
+    cluster = cluster_new(3, STEADY);
+    open_node(1);
+    cr_assert(submit(1, "add", 10, NULL));
+    await_receipt(1, &receipt);
+    cr_assert(receipt.outcome == MAILRAFT_OUTCOME_NOT_EXECUTED && strstr(receipt.error.message, "No leader") != NULL);
+
+    int count = 0;
+    while (mailraft_node_submit(hosts[1].node, large, sizeof large, 0, NULL, &err))
+        cr_assert_leq(++count, MAILRAFT_SUBMITTED_BYTES_MAX / (int)sizeof large);
+    assert_error(&MAILRAFT_BUSY_ERROR, "Too many");
+    for (; count > 0; count--)
+        await_receipt(1, &receipt);
+    while (submit(1, "add", -1, NULL))
+        cr_assert_leq(++count, MAILRAFT_SUBMITTED_MAX);
+    cr_assert_eq(count, MAILRAFT_SUBMITTED_MAX);
+
+    mailraft_node_stop(hosts[1].node);
+    cr_assert_not(submit(1, "add", -1, NULL));
+    assert_error(&MAILRAFT_STOPPED_ERROR, "stopped");
+    AWAIT(hosts[1].role == MAILRAFT_ROLE_STOPPED);
+    for (; mailraft_node_take_receipt(hosts[1].node, &receipt); count--)
+        cr_assert(receipt.outcome == MAILRAFT_OUTCOME_NOT_EXECUTED && receipt.error.class == &MAILRAFT_STOPPED_ERROR);
+    cr_assert_eq(count, 0);
     finish();
 }

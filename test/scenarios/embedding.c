@@ -92,8 +92,9 @@ Test(embedding, proposals_are_executed_once_and_reads_are_current_through_faults
         }
         cr_assert(sim_run_until_leader(sim, 5 * SECOND));
         uint64_t applied = sim_outcomes(sim, OUTCOME_APPLIED), reads = sim->embedded_reads;
-        uint64_t barriers = sim->embedded_barriers;
+        uint64_t barriers = sim->embedded_barriers, receipts = sim->embedded_receipts;
         sim_run_us(sim, SECOND);
+        cr_assert_gt(sim->embedded_receipts, receipts + 50, "seed %d", (int)seed);
         cr_assert_gt(sim->embedded_barriers, barriers + 20, "seed %d", (int)seed);
         cr_assert_gt(sim_outcomes(sim, OUTCOME_APPLIED), applied + 50, "seed %d", (int)seed);
         cr_assert_gt(sim->embedded_reads, reads + 20, "seed %d", (int)seed);

@@ -101,7 +101,9 @@ struct life {
 
     /* Only with the public library (embedder.c). */
     struct mailraft_node *embedded;
-    raft_term told_term; /* in the last call of on_change */
+    raft_term told_term;      /* in the last call of on_change */
+    uint64_t receipt_number;  /* of the proposal in the last receipt ... */
+    raft_index receipt_index; /* ... and the entry of the last one that was DONE */
     bool has_backup_thread;
 
     raft_index restored_index; /* of the snapshot that the state machine loads, like the next one */
@@ -386,24 +388,24 @@ struct sim {
     struct proposal *proposals;  /* proposal n is at n - 1 */
     size_t proposal_count, proposal_room;
     uint64_t outcomes[OUTCOME_TOO_LARGE + 1];
-    uint64_t commands;         /* how many are committed */
-    uint64_t barriers;         /* how many of sim_ask_barrier() have ended with an index */
-    raft_index embedded_index; /* the newest entry that a call of the library has seen */
-    uint64_t embedded_reads;   /* how many of its reads were answered */
-    uint64_t embedded_barriers;
-    bool makes_backups;        /* the programs do */
-    bool embedding;            /* new lives run their node through the library */
-    bool counting;             /* new lives have a counter machine and a client */
-    bool serving;              /* new lives have the key-value service */
-    int64_t client_timeout_us; /* for that service */
-    bool guides_clients;       /* it presents itself as a Redis Cluster, and has refuse_without_leader */
-    raft_id portless_id;       /* this node has no address for clients; 0: all have one */
-    bool flushes;              /* clients flush a database */
-    int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
-    bool slow_scripts;         /* a trial may take longer than an election */
-    int64_t script_us;         /* each command of a trial takes this much longer, unless it is cancelled */
-    bool leases;               /* each life of a node draws the lease that it allows */
-    bool suspends;             /* a pause stops the monotonic clock */
+    uint64_t commands;                             /* how many are committed */
+    uint64_t barriers;                             /* how many of sim_ask_barrier() have ended with an index */
+    raft_index embedded_index;                     /* the newest entry that a call of the library has seen */
+    uint64_t embedded_reads;                       /* how many of its reads were answered */
+    uint64_t embedded_barriers, embedded_receipts; /* likewise */
+    bool makes_backups;                            /* the programs do */
+    bool embedding;                                /* new lives run their node through the library */
+    bool counting;                                 /* new lives have a counter machine and a client */
+    bool serving;                                  /* new lives have the key-value service */
+    int64_t client_timeout_us;                     /* for that service */
+    bool guides_clients; /* it presents itself as a Redis Cluster, and has refuse_without_leader */
+    raft_id portless_id; /* this node has no address for clients; 0: all have one */
+    bool flushes;        /* clients flush a database */
+    int64_t refused_us;  /* when a leader last had a reason to leave no entry for a command */
+    bool slow_scripts;   /* a trial may take longer than an election */
+    int64_t script_us;   /* each command of a trial takes this much longer, unless it is cancelled */
+    bool leases;         /* each life of a node draws the lease that it allows */
+    bool suspends;       /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     uint64_t work_max;           /* of all stores (store/work.h); 0: the usual limit, which no run reaches */

@@ -3,6 +3,7 @@
  *
  * - A proposal is checked like any other (check_machine.c). So it is UNCERTAIN only if its time is over, or for the
  *   reasons in check_answers.c.
+ * - Submissions are checked likewise. Each gets one receipt, and receipts and effects keep their order.
  * - A read returns a value that the counter had during the call.
  * - Behind a barrier, the node's own counter has every entry that was committed before the call.
  * - So has a backup. A new cluster on it, or on a survivor, has the value that the counter had at its last entry.
@@ -23,6 +24,7 @@
 
 #define BACKUP       "/backup"
 #define CALLERS      3
+#define BURST_MAX    20
 #define PAUSE_US_MAX 20000
 #define SHORT_MS_MAX 400
 #define LONG_MS      20000
@@ -46,32 +48,81 @@ void setup_free(struct setup *setup)
 
 /* ---- The calls ---- */
 
-static void propose(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
+static void judge(struct life *life, uint64_t number, enum mailraft_outcome outcome, int64_t deadline_us,
+                  const struct mailraft_buffer *answer, const struct mailraft_error *err)
 {
     static const enum outcome OUTCOMES[] = {[MAILRAFT_OUTCOME_DONE] = OUTCOME_APPLIED,
                                             [MAILRAFT_OUTCOME_REFUSED] = OUTCOME_REFUSED,
                                             [MAILRAFT_OUTCOME_NOT_EXECUTED] = OUTCOME_NOT_EXECUTED,
                                             [MAILRAFT_OUTCOME_UNCERTAIN] = OUTCOME_UNCERTAIN};
-    struct mailraft_error err;
-    char request[30];
-    uint64_t number = check_proposed(the_sim);
-    int64_t deadline_us = clock_now_us() + 1000 * (int64_t)timeout_ms;
-
-    snprintf(request, sizeof request, "add %" PRIu64, number);
-    enum mailraft_outcome outcome =
-        mailraft_node_propose(life->embedded, request, strlen(request), timeout_ms, answer, &err);
     struct proposal *proposal = &the_sim->proposals[number - 1];
     bool has_given_up = clock_now_us() >= deadline_us || life->machine->ghost.stop_asked;
+    bool may_be_overtaken = life->machine->ghost.excused_us >= proposal->made_us; /* by one that is uncertain */
 
-    sim_trace(the_sim, "\"%s\" at %d has outcome %d", request, life->machine->id, outcome);
-    if (outcome == MAILRAFT_OUTCOME_NOT_EXECUTED && !has_given_up)
-        sim_fail("node %d does not send \"%s\" again: %s", life->machine->id, request, err.message);
+    sim_trace(the_sim, "\"add %" PRIu64 "\" at %d has outcome %d", number, life->machine->id, outcome);
+    if (outcome == MAILRAFT_OUTCOME_NOT_EXECUTED && !has_given_up &&
+        !(may_be_overtaken && strstr(err->message, "A later submission") != NULL))
+        sim_fail("node %d does not send \"add %" PRIu64 "\" again: %s", life->machine->id, number, err->message);
     proposal->names_route = !has_given_up;
     check_answer(life->machine,
                  &(struct letter){.number = number,
                                   .reply = {.outcome = OUTCOMES[outcome], .index = proposal->index, .bytes = *answer}});
     if (outcome == MAILRAFT_OUTCOME_DONE && proposal->index > the_sim->embedded_index)
         the_sim->embedded_index = proposal->index;
+}
+
+static void propose(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
+{
+    struct mailraft_error err;
+    char request[30];
+    uint64_t number = check_proposed(the_sim);
+    int64_t deadline_us = clock_now_us() + 1000 * (int64_t)timeout_ms;
+
+    snprintf(request, sizeof request, "add %" PRIu64, number);
+    judge(life, number, mailraft_node_propose(life->embedded, request, strlen(request), timeout_ms, answer, &err),
+          deadline_us, answer, &err);
+}
+
+struct submitted {
+    uint64_t number;
+    int64_t deadline_us;
+};
+
+static void submit_some(struct life *life, int timeout_ms)
+{
+    struct mailraft_error err;
+    char request[30];
+
+    for (int64_t count = sim_draw(the_sim, 1, BURST_MAX); count > 0; count--) {
+        struct submitted *tag = memory_new(sizeof *tag);
+
+        *tag = (struct submitted){check_proposed(the_sim), clock_now_us() + 1000 * (int64_t)timeout_ms};
+        snprintf(request, sizeof request, "add %" PRIu64, tag->number);
+        if (!mailraft_node_submit(life->embedded, request, strlen(request), timeout_ms, tag, &err))
+            memory_free(tag);
+        if (sim_flip_coin()) /* so the route may change in the middle of a burst */
+            thread_work(sim_draw(the_sim, 1, PAUSE_US_MAX / 4));
+    }
+}
+
+/* A tag whose receipt never comes is found as a leak. */
+static void on_receipt(void *context, struct mailraft_node *node, const struct mailraft_receipt *receipt)
+{
+    struct life *life = context;
+    struct submitted *tag = receipt->tag;
+    raft_index index = the_sim->proposals[tag->number - 1].index;
+
+    (void)node;
+    judge(life, tag->number, receipt->outcome, tag->deadline_us, &receipt->answer, &receipt->error);
+    if (tag->number < life->receipt_number ||
+        (receipt->outcome == MAILRAFT_OUTCOME_DONE && index < life->receipt_index))
+        sim_fail("submission %" PRIu64 " of node %d has been overtaken", tag->number, life->machine->id);
+    life->receipt_number = tag->number;
+    if (receipt->outcome == MAILRAFT_OUTCOME_DONE) {
+        life->receipt_index = index;
+        the_sim->embedded_receipts++;
+    }
+    memory_free(tag);
 }
 
 static void read_counter(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
@@ -153,6 +204,8 @@ static void call_again_and_again(void *context)
             back_up(life, timeout_ms);
         else if (sim_chance(the_sim, 0.01))
             look_around(life, timeout_ms, &answer);
+        else if (sim_chance(the_sim, 0.15))
+            submit_some(life, timeout_ms);
         else if (sim_chance(the_sim, 0.2))
             pass_barrier(life, timeout_ms);
         else if (sim_chance(the_sim, 0.3))
@@ -199,7 +252,8 @@ void embedder_run(struct life *life)
                                              .machine = &life->counting,
                                              .on_change = on_change,
                                              .context = life,
-                                             .tells_caught_up = true};
+                                             .tells_caught_up = true,
+                                             .on_receipt = on_receipt};
     struct thread finder, callers[CALLERS];
 
     counting_begin(life);
