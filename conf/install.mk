@@ -17,7 +17,7 @@ manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)'
              -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
 
 # The documents keep their folders, because they link to each other.
-TEST_DOCUMENTS = test/*.md test/bench/*.md test/bench/*.svg test/known_faults.tsv test/counter.c
+TEST_DOCUMENTS = test/*.md test/bench/*.md test/bench/*.svg test/known_faults.tsv
 DOCUMENTS = README.md LICENSE src/*.md src/library/examples/* include/mailraft/*.h $(TEST_DOCUMENTS) conf/Dockerfile \
             $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
 

@@ -12,6 +12,7 @@ SUBJECTS = {
     "first_pages": ["conf/manual/install.md", "conf/manual/members.md", "conf/manual/security.md"],
     "half_broken": ["src/raft/heartbeat.*", "src/raft/progress.*"],
     "http": ["src/admin/*"],
+    "examples": ["include/*", "src/library/*", "conf/install.mk"],
     "installed": ["include/*", "src/library/*", "conf/install.mk"],
     "long_log": ["src/storage/log_reader.*", "src/*/raft_log.*"],
     "moving": ["src/move/*", "src/rdb/*"],
