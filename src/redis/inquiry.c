@@ -1,6 +1,7 @@
 #include "redis/inquiry.h"
 
 #include "base/buffer.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "redis/commands/local_commands.h"
 #include "redis/operating/info.h"
@@ -84,6 +85,13 @@ static bool goes_without(const struct sessions *sessions, enum demand demand)
     return demand == DEMAND_NONE || (demand != DEMAND_LEADER && sessions->outage.lasts);
 }
 
+/* With long election timeouts, a client's wait for a leader ends before the outage begins. */
+static bool has_waited_without_leader(const struct sessions *sessions)
+{
+    return !sessions->status.open &&
+           clock_now_us() - sessions->outage.answered_us >= sessions->settings.client_timeout_us;
+}
+
 bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count)
 {
     if (session->inquiry == INQUIRY_ANSWERED || (session->inquiry == INQUIRY_NONE && !session->sessions->outage.lasts))
@@ -93,7 +101,8 @@ bool inquiry_allows(struct session *session, const struct command *command, cons
         login_put_off(session);
         return false;
     }
-    if (session->inquiry == INQUIRY_NONE || demand <= DEMAND_ATTEMPT || goes_without(session->sessions, demand))
+    if (session->inquiry == INQUIRY_NONE || demand <= DEMAND_ATTEMPT || goes_without(session->sessions, demand) ||
+        (demand == DEMAND_ANY_LEADER && has_waited_without_leader(session->sessions)))
         return true;
     reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed",
                     session->sessions->accounts->is_known ? "no leader has confirmed this connection's rights"
