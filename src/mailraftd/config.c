@@ -234,10 +234,10 @@ static size_t at_least(size_t min, size_t number)
 }
 
 /* Returns the highest format that the release with this feature level knows. An operator who names an older level keeps
- * the way back to that release. level: 0 if none is named. */
+ * the way back to that release. */
 static uint32_t format_of_level(uint32_t level)
 {
-    if (level == 0 || level > FEATURE_QUIET)
+    if (level > FEATURE_QUIET)
         return FORMAT_HIGHEST;
     if (level == FEATURE_QUIET)
         return FORMAT_MARKS;
@@ -253,7 +253,8 @@ static void complete(struct config *config)
     const struct member *self = &node->members.list[members_find(&node->members, node->id)];
     node->feature_highest = FEATURE_HIGHEST;
     node->lease_level = FEATURE_TYPES;
-    node->format_allowed = format_of_level(node->feature_allowed);
+    node->format_level = FEATURE_ANSWERS;
+    node->format_allowed = format_of_level(node->feature_allowed != 0 ? node->feature_allowed : FEATURE_HIGHEST);
     node_config_complete(node, config->reads_by_lease);
     if (clients->listen.port == 0)
         clients->listen = self->client;

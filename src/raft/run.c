@@ -16,8 +16,7 @@ static bool check_features(const struct server *server, struct mailraft_error *e
                            "data_dir %s: the log has format %" PRIu32
                            ", and this version of mailraft knows format %d; start version %s or a later one",
                            server->settings.data_dir, configuration->format, FORMAT_HIGHEST, configuration->version);
-    return configuration_check_machine(configuration, server->settings.is_embedded, server->settings.feature_highest,
-                                       "the log", err) ||
+    return configuration_check_machine(configuration, &server->settings, "the log", err) ||
            error_prefix(err, "data_dir %s", server->settings.data_dir);
 }
 

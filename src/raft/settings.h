@@ -52,6 +52,7 @@ struct node_settings {
     uint32_t feature_highest; /* the highest feature level that this program understands (configuration.h) */
     uint32_t feature_allowed; /* the highest level that the operator allows; at most feature_highest */
     uint32_t lease_level;     /* there are no leases below this feature level; 0: they need none */
+    uint32_t format_level;    /* this machine has had no format below this feature level; 0: formats need none */
     uint32_t format_allowed;  /* the highest format that the operator allows (configuration.h) */
     size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
     int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */

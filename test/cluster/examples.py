@@ -123,9 +123,17 @@ def the_store_lasts_through_a_failover_a_restart_a_lost_majority_and_a_restore()
 
 # ---- An earlier release ----
 
+def build_released(source):
+    subprocess.run(["cc", "-o", "counter", source, f"-I{RELEASED}/include", RELEASED / "libmailraft.so.0"], check=True)
+
+
+def assert_mailraftd_refuses(*options):
+    refusal = run(*options, "1.json")
+    assert refusal.returncode == 3 and "to another state machine" in refusal.stderr, refusal
+
+
 def a_program_of_the_last_release_runs_with_this_library():
-    subprocess.run(["cc", "-o", "counter", RELEASED / "examples/counter.c", f"-I{RELEASED}/include",
-                    RELEASED / "libmailraft.so.0"], check=True)
+    build_released(RELEASED / "examples/counter.c")
     subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", f"-I{PREFIX}/include",
                     *(RELEASED / "examples").iterdir()], check=True)
     configure()
@@ -133,8 +141,8 @@ def a_program_of_the_last_release_runs_with_this_library():
     assert ask(1, "5")[0].startswith("sum 5 ")
     assert all(ask(id, "get")[0].startswith("sum 5 ") for id in programs)
     stop(1)
-    refusal = run("--force-new-cluster", "--yes", "1.json")
-    assert refusal.returncode == 3 and "belong to another state machine" in refusal.stderr, refusal
+    assert_mailraftd_refuses("--force-new-cluster", "--yes")
+    assert_mailraftd_refuses()
     start("./counter", 1, library=RELEASED)
     for id in 1, 2, 3:
         stop(id)
@@ -144,6 +152,16 @@ def a_program_of_the_last_release_runs_with_this_library():
     kill(1)
     assert ask(2, "get")[0].startswith("sum 8 ")
     stop(2, 3)
+
+    for id in 1, 2, 3:  # at one of mailraftd's levels, only the commands show whose log it is
+        shutil.rmtree(f"data{id}")
+    source = (RELEASED / "examples/counter.c").read_text()
+    Path("high.c").write_text(source.replace("options.machine =", "options.feature_level = 6, options.machine ="))
+    build_released("high.c")
+    start("./counter", 1, 2, 3, library=RELEASED)
+    assert ask(1, "5")[0].startswith("sum 5 ")
+    stop(1, 2, 3)
+    assert_mailraftd_refuses("--force-new-cluster", "--yes")
 
 
 if __name__ == "__main__":

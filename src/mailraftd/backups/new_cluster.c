@@ -108,8 +108,8 @@ static bool restore(struct config *config, const char *backup, struct refound_re
     return good;
 }
 
-/* The library before 0.4 did not mark its logs. The store only answers an invalid command with an error, so a new
- * cluster would begin empty, in place of the last copy of that program's data. */
+/* A log of the library before 0.4 looks like one of mailraftd if its machine has a high feature level. The store only
+ * answers an invalid command with an error, so a new cluster would begin empty, in place of that program's data. */
 static struct mailraft_machine store;
 static bool has_seen_own_data;
 

@@ -78,7 +78,8 @@ static bool verify_snapshot(const char *path, struct mailraft_error *err)
     struct snapshot snapshot = {.index = 0};
     struct store *store = store_new(CONFIG_CACHE_BYTES_MAX, FEATURE_HIGHEST);
     struct mailraft_machine machine = store_machine(store);
-    const struct node_settings settings = {.machine = &machine, .feature_highest = FEATURE_HIGHEST};
+    const struct node_settings settings = {
+        .machine = &machine, .feature_highest = FEATURE_HIGHEST, .format_level = FEATURE_ANSWERS};
     bool good = refound_load_backup(&settings, &source, &snapshot, err);
     if (good)
         print_snapshot(source.path, &snapshot, count_keys(&machine, snapshot.time_us));

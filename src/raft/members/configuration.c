@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "raft/settings.h"
 
 /* ---- Members ---- */
 
@@ -238,18 +239,21 @@ bool configuration_decode(const struct entry *entry, struct configuration *confi
                        "the entry %" PRIu64 " of kind CONFIG does not say who belongs to the cluster", entry->index);
 }
 
-bool configuration_check_machine(const struct configuration *configuration, bool is_embedded, uint32_t feature_highest,
+bool configuration_check_machine(const struct configuration *configuration, const struct node_settings *settings,
                                  const char *subject, struct mailraft_error *err)
 {
-    bool was_embedded = strstr(configuration->version, CONFIGURATION_EMBEDDED) != NULL;
-    if (was_embedded && !is_embedded)
+    uint32_t feature_highest = settings->feature_highest;
+    /* The library before 0.4 left no mark. But only the library uses formats at the lowest levels. */
+    bool was_embedded = strstr(configuration->version, CONFIGURATION_EMBEDDED) != NULL ||
+                        (configuration->format > 0 && configuration->feature_level < settings->format_level);
+    if (was_embedded && !settings->is_embedded)
         return error_raise(err, &DAMAGED_ERROR,
                            "%s belongs to another state machine: that of a program which uses the library. Only that "
                            "program can run or recover it",
                            subject);
     if (configuration->feature_level <= feature_highest)
         return true;
-    if (is_embedded)
+    if (settings->is_embedded)
         return error_raise(err, &DAMAGED_ERROR,
                            "%s uses feature level %" PRIu32 ", and this state machine knows level %" PRIu32
                            "; it belongs to a newer version of this program, or to another one, such as mailraftd",

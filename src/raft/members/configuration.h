@@ -79,9 +79,11 @@ void configuration_encode(const struct configuration *configuration, struct mail
 /* Raises PROTOCOL_ERROR if the entry holds no valid configuration. */
 bool configuration_decode(const struct entry *entry, struct configuration *configuration, struct mailraft_error *err);
 
-/* Raises DAMAGED_ERROR unless a program can apply the entries behind this one. is_embedded, feature_highest: as in
- * struct node_settings. subject: begins the message, such as "the log". */
-bool configuration_check_machine(const struct configuration *configuration, bool is_embedded, uint32_t feature_highest,
+struct node_settings;
+
+/* Raises DAMAGED_ERROR unless a program can apply the entries behind this one. Of the settings, only is_embedded,
+ * feature_highest and format_level count. subject: begins the message, such as "the log". */
+bool configuration_check_machine(const struct configuration *configuration, const struct node_settings *settings,
                                  const char *subject, struct mailraft_error *err);
 
 /* Returns how much memory the state machine's state may take: as much as the member with the least memory has for it,

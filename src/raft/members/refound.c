@@ -104,8 +104,7 @@ static bool decode_members(const struct entry *config, const struct node_setting
         err->class = &DAMAGED_ERROR;
         return false;
     }
-    return configuration_check_machine(configuration, settings->is_embedded, settings->feature_highest, "The data",
-                                       err);
+    return configuration_check_machine(configuration, settings, "The data", err);
 }
 
 /* Decodes the newest CONFIG entry of what was loaded. */

@@ -47,8 +47,8 @@ struct refound_report {
 /* All functions need an empty state machine, and leave the state in it. */
 
 /* Loads a backup, and makes all checks that decide whether it can be restored. Fills in *head, which must be all zeros,
- * and which the caller frees (snapshot_fini) even after a failure. Of the settings, only machine, feature_highest and
- * is_embedded count. */
+ * and which the caller frees (snapshot_fini) even after a failure. Of the settings, only machine and those of
+ * configuration_check_machine() count. */
 bool refound_load_backup(const struct node_settings *settings, const struct snapshot_source *backup,
                          struct snapshot *head, struct mailraft_error *err);
 
