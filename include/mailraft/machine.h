@@ -137,8 +137,8 @@ struct mailraft_standing {
      * other entry comes by then, the leader logs one without a command. A deadline that has passed already means that
      * apply has left a part of its work for the next entry. The leader logs that entry some milliseconds later. While
      * there is a deadline, it logs at least one entry in each second, so that a restart sets the time back by a second
-     * at most. MAILRAFT_NO_DEADLINE: the state does not change by itself. 0 means the same, and causes a warning in the
-     * log, until the machine has once reported another value. */
+     * at most. MAILRAFT_NO_DEADLINE: the state does not change by itself. 0 causes a warning in the log. It means the
+     * same until the machine has once reported another value, and is a deadline that has passed from then on. */
     int64_t deadline_us;
     size_t memory_bytes; /* how much memory the state takes; 0 if prepare does not ask for it */
 

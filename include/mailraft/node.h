@@ -158,7 +158,8 @@ enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int time
 
 /* ---- Many proposals from one thread ---- */
 
-/* A submission counts until its receipt is taken, and so do the bytes of its request and its answer. */
+/* A submission counts until its receipt is taken, and so do the bytes of its request and its answer. An answer
+ * that has not come is taken to be as large as the recent ones. So suddenly larger answers can exceed the bytes. */
 #define MAILRAFT_SUBMITTED_MAX       8192
 #define MAILRAFT_SUBMITTED_BYTES_MAX (16 * 1024 * 1024)
 
@@ -176,7 +177,8 @@ struct mailraft_receipt {
  *
  * Order:     the submissions at one node take effect in the order of the calls, also across a change of leader. One
  *            that is not DONE leaves a gap, and the later ones go on. An UNCERTAIN one may take effect after them.
- *            Receipts come in the same order, so a timeout is reported only after all earlier receipts.
+ *            Receipts come in the same order, so a timeout is reported only after all earlier receipts. If a change
+ *            of leader lets later ones pass, a submission is NOT_EXECUTED, with TIMEOUT_ERROR, whatever its timeout.
  * Waiting:   a proposal, read, barrier or backup first waits for the outcomes of this node's earlier submissions.
  * Trials:    if the machine has needs_trial, the order allows only one submission at a time to be on its way. */
 bool mailraft_node_submit(struct mailraft_node *node, const void *request, size_t size, int timeout_ms, void *tag,
@@ -265,7 +267,7 @@ enum mailraft_outcome mailraft_node_transfer(struct mailraft_node *node, int32_t
 
 /* Writes a backup with all that was committed before the call. Works at any member, and needs a leader, like
  * mailraft_node_barrier(). The file gets its name when it is complete, checked and durable, and only its owner may read
- * it. It replaces an older backup, but no other file. timeout_ms does not limit the copying at the end. */
+ * it. It replaces only an older backup or an empty file. timeout_ms does not limit the copying at the end. */
 bool mailraft_node_backup(struct mailraft_node *node, const char *path, int timeout_ms, struct mailraft_error *err);
 
 /* The old data of a new cluster. Writes behind its last entry are lost, even if they were DONE. */
@@ -277,7 +279,7 @@ struct mailraft_recovery {
 };
 
 /* The next two make the node of these options the only member of a new cluster, whose terms and indexes lie far above
- * the old ones. Open it as usual afterwards. Then open each other node with an empty data folder, and add it.
+ * those in its data. Open it as usual afterwards. Then open each other node with an empty data folder, and add it.
  *
  * The node must not be open. The calling thread runs the machine, which must be empty, and is empty again afterwards.
  * After a crash, repeat the call. recovery may be NULL. Errors: those of mailraft_node_open(). */

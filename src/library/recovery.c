@@ -4,6 +4,7 @@
 #include <libgen.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/memory.h"
 #include "base/random.h"
@@ -19,16 +20,20 @@
 /* Refuses to replace a file that is no backup, because a slip could otherwise cost the config. */
 static bool check_target(const char *path, struct mailraft_error *err)
 {
-    char magic[4];
+    static const char HEAD[8] = "SNAP\1"; /* the magic and the version (storage/snapshot.h) */
+    char head[sizeof HEAD];
+    struct stat found;
     size_t got = 0;
     if (path[0] == '\0' || strlen(path) >= CONFIG_PATH_MAX)
         return error_raise(err, &CONFIG_ERROR, "The path of a backup is empty, or too long");
+    if (lstat(path, &found) == 0 && !S_ISREG(found.st_mode))
+        return error_raise(err, &LOCKED_ERROR, "%s exists, and is no regular file; choose another name", path);
     struct disk_file *file = disk_open(path, DISK_READ, err);
     if (file == NULL)
         return err->os_errno == ENOENT;
-    bool is_read = disk_read(file, 0, magic, sizeof magic, &got, err);
+    bool is_read = disk_read(file, 0, head, sizeof head, &got, err);
     disk_close(file);
-    return is_read && (got == 0 || (got == sizeof magic && memcmp(magic, "SNAP", sizeof magic) == 0) ||
+    return is_read && (got == 0 || (got == sizeof head && memcmp(head, HEAD, sizeof head) == 0) ||
                        error_raise(err, &LOCKED_ERROR, "%s exists, and is no backup; choose another name", path));
 }
 

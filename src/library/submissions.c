@@ -7,6 +7,7 @@
 #include "library/calls.h"
 
 #define DELIVERIES_MAX 256 /* receipts that the courier takes at once */
+#define FADING         64  /* a large answer counts for about this many later ones */
 
 const struct mailraft_error_class MAILRAFT_BUSY_ERROR = {"BUSY_ERROR", &MAILRAFT_ERROR};
 
@@ -61,8 +62,9 @@ static bool admit(const struct mailraft_node *node, size_t size, struct mailraft
     }
     if (calls_admit(node, LETTER_PROPOSE, size, err) != MAILRAFT_OUTCOME_DONE)
         return false;
+    uint64_t expected = (queue->made_count - queue->settled_count + 1) * queue->answer_bytes;
     if (queue->count == 0 ||
-        (queue->count < MAILRAFT_SUBMITTED_MAX && queue->bytes + size <= MAILRAFT_SUBMITTED_BYTES_MAX))
+        (queue->count < MAILRAFT_SUBMITTED_MAX && queue->bytes + size + expected <= MAILRAFT_SUBMITTED_BYTES_MAX))
         return true;
     return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for their receipts; not executed");
 }
@@ -127,6 +129,8 @@ void submissions_answered(struct mailraft_node *node, struct submission *submiss
     settle(submission, calls_conclude(node, outcome, &err), &err);
     submission->answer = *answer;
     queue->bytes += answer->size;
+    size_t faded = queue->answer_bytes - queue->answer_bytes / FADING;
+    queue->answer_bytes = answer->size > faded ? answer->size : faded;
     *answer = (struct mailraft_buffer){.bytes = NULL};
 }
 

@@ -10,7 +10,9 @@
  *            and are overtaken, so with a machine that has them, only one submission is on its way.
  * Repeating: a submission that was not executed has *returned*. Then no other leaves until all are answered. Those that
  *            have returned are sent again, unless a later one may have been executed.
- * Memory:    a submission counts, with its request and its answer, until its receipt is taken.
+ * Memory:    a submission counts, with its request and its answer, until its receipt is taken. An answer that has
+ *            not come is taken to be as large as the recent ones. Holding back what was admitted would be stricter, but
+ *            a thread that waits for a barrier takes no receipts.
  * Threads:   the caller holds the node's mutex, except for submissions_deliver(). */
 #ifndef LIBRARY_SUBMISSIONS_H
 #define LIBRARY_SUBMISSIONS_H
@@ -25,6 +27,7 @@ struct submission;
 struct submissions {
     struct submission *first, *unsettled, *unsent, *last; /* NULL: there is no such one */
     size_t count, bytes;
+    size_t answer_bytes;                /* the size of the largest recent answer */
     uint64_t made_count, settled_count; /* since the start */
     size_t waiter_count;                /* of the calls that wait for settled_count to grow */
 

@@ -645,6 +645,27 @@ Test(embedded, a_machine_may_use_much_stack_and_leave_its_standing_zero)
     finish();
 }
 
+/* Has a deadline at its first call, and then writes 0 for none. */
+static bool apply_forgetfully(void *context, const struct mailraft_entry *const *entries, size_t count,
+                              struct mailraft_standing *standing, struct mailraft_error *failure)
+{
+    (void)failure;
+    standing->deadline_us = (*(atomic_size_t *)context)++ == 0 ? entries[count - 1]->time_us + 1000 : 0;
+    return true;
+}
+
+Test(embedded, a_deadline_of_zero_is_named_after_a_real_one_too)
+{
+    static atomic_size_t calls;
+    char log[CLUSTER_PATH_MAX];
+    const struct mailraft_machine machine = {
+        .size = sizeof machine, .context = &calls, .prepare = prepare, .apply = apply_forgetfully, .read = read_sum};
+    struct mailraft_node *node = open_logging(&machine, NULL, log);
+    AWAIT(has_text(log, "leaves standing.deadline_us at 0"));
+    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
+    finish();
+}
+
 Test(embedded, settings_without_an_effect_are_named)
 {
     char log[CLUSTER_PATH_MAX];
@@ -799,7 +820,7 @@ Test(embedded, a_survivor_is_examined_and_goes_on_but_not_with_mailraftd)
 
 Test(embedded, a_backup_has_every_write_and_replaces_only_a_backup)
 {
-    char backup[CLUSTER_PATH_MAX], folder[CLUSTER_PATH_MAX];
+    char backup[CLUSTER_PATH_MAX], folder[CLUSTER_PATH_MAX], other[CLUSTER_PATH_MAX];
     has_snapshots = true;
     cluster = cluster_new(3, STEADY);
     cluster_path(cluster, "backup", backup);
@@ -810,6 +831,13 @@ Test(embedded, a_backup_has_every_write_and_replaces_only_a_backup)
     }
     cr_assert_not(mailraft_node_backup(hosts[1].node, hosts[1].config, WAIT_MS, &err));
     assert_error(&MAILRAFT_LOCKED_ERROR, "is no backup");
+    cluster_path(cluster, "notes", other);
+    process_run((const char *[]){"/bin/sh", "-c", "echo SNAPSHOT notes >\"$0\"", other, NULL});
+    cr_assert_not(mailraft_node_backup(hosts[1].node, other, WAIT_MS, &err));
+    assert_error(&MAILRAFT_LOCKED_ERROR, "is no backup");
+    cr_assert(unlink(other) == 0 && symlink("nothing", other) == 0);
+    cr_assert_not(mailraft_node_backup(hosts[1].node, other, WAIT_MS, &err));
+    assert_error(&MAILRAFT_LOCKED_ERROR, "is no regular file");
     cr_assert_not(mailraft_node_backup(hosts[1].node, "/nowhere/backup", WAIT_MS, &err));
     assert_error(&MAILRAFT_STORAGE_ERROR, "/nowhere/backup");
     add_at(leader, 1);
@@ -899,6 +927,37 @@ Test(embedded, an_event_loop_gets_its_receipts_in_order_while_the_leader_changes
     await_receipt(follower, &receipt);
     cr_assert(receipt.outcome == MAILRAFT_OUTCOME_REFUSED && receipt.answer.size == 2);
     mailraft_buffer_free(&receipt.answer);
+    finish();
+}
+
+static bool apply_verbosely(void *context, const struct mailraft_entry *const *entries, size_t count,
+                            struct mailraft_standing *standing, struct mailraft_error *failure)
+{
+    static const char answer[1024 * 1024];
+    (void)context, (void)failure;
+    for (size_t i = 0; i < count; i++)
+        if (entries[i]->command != NULL && entries[i]->reply != NULL)
+            mailraft_buffer_put(entries[i]->reply, answer, sizeof answer);
+    standing->deadline_us = MAILRAFT_NO_DEADLINE;
+    return true;
+}
+
+Test(embedded, submissions_leave_room_for_answers_as_large_as_the_recent_ones)
+{
+    char log[CLUSTER_PATH_MAX];
+    const struct mailraft_machine machine = {
+        .size = sizeof machine, .prepare = prepare, .apply = apply_verbosely, .read = read_sum};
+    struct mailraft_node *node = open_logging(&machine, NULL, log);
+    cr_assert(mailraft_node_submit(node, "add", 3, -1, NULL, &err));
+    assert_done(mailraft_node_barrier(node, WAIT_MS, &err));
+    holds_prepare = true;
+    int count = 1;
+    while (mailraft_node_submit(node, "add", 3, -1, NULL, &err))
+        count++;
+    holds_prepare = false;
+    assert_error(&MAILRAFT_BUSY_ERROR, "Too many");
+    cr_assert(count > 8 && count <= 16, "%d", count);
+    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
     finish();
 }
 

@@ -52,8 +52,8 @@ struct applier {
     uint32_t feature_level; /* as the newest CONFIG entry says */
     int64_t noted_second;   /* of the cluster's time; at its first entry, the digest was noted */
     struct digest digest;   /* that note */
-    bool knows_deadlines;   /* the state machine has reported one that is not 0 ... */
-    bool has_warned;        /* ... or the log says that it has not */
+    bool knows_deadlines;   /* the state machine has reported one that is not 0 */
+    bool has_warned;        /* of a deadline of 0 */
     bool ends;              /* it was told to end */
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
     struct snapshotter *snapshotter;
@@ -280,12 +280,13 @@ static void fail(struct applier *applier, struct mailraft_error *err)
     pile_put(applier->answers, LANE_CONTROL, letter);
 }
 
-/* A machine that leaves its deadline at 0 does not mean 1970. It would get entries without a command for ever. */
+/* A machine that leaves its deadline at 0 does not mean 1970. It would get entries without a command for ever. One
+ * that has had other deadlines may mean that it has work left, so that one is only warned. */
 static void check_deadline(struct applier *applier)
 {
     int64_t deadline_us = applier->standing.deadline_us;
     applier->knows_deadlines |= deadline_us != 0 && deadline_us != DEADLINE_UNSET;
-    if (applier->knows_deadlines || deadline_us != 0 || applier->has_warned)
+    if (deadline_us != 0 || applier->has_warned)
         return;
     applier->has_warned = true;
     log_warn(applier->log, "The state machine leaves standing.deadline_us at 0: set it to MAILRAFT_NO_DEADLINE");
