@@ -27,11 +27,16 @@ CFLAGS   ?= $(if $(findstring address,$(SANITIZE)),-O1,-O2) $(if $(SANITIZE),-g1
 # Assertions stay on in releases, so NDEBUG is never defined.
 override CFLAGS += -std=c11 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WARNINGS) \
             $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
+# No program names the folder that it was built in, so two builds of the same source are equal. With link-time
+# optimisation, gcc does not map that folder everywhere. So the compiler gets a name for it that is always the same.
+HERE      := PWD=/proc/self/cwd
+NO_FOLDER := -ffile-prefix-map=/proc/self/cwd=.
+override CFLAGS += $(NO_FOLDER)
 CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 # gcc optimises mailraftd as a whole when it links it. The objects also hold plain code, so that tests link quickly.
 LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
-LDFLAGS  += -fno-lto
+LDFLAGS  += -fno-lto $(NO_FOLDER)
 PIC      := -fPIC -fno-semantic-interposition
 
 # These two need Lua, which is only in the programs that run scripts.
@@ -47,7 +52,7 @@ c_files   = $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*/*.c,$(1)))
 # flags that rebuild everything. An object that was made without it has a file *.lax, and WERROR=1 remakes only those.
 define compile
 @mkdir -p $(@D) && touch $@.lax
-$(CCACHE) $(1) $(if $(WERROR),-Werror) -MMD -MP -c -o $@ $<
+$(HERE) $(CCACHE) $(1) $(if $(WERROR),-Werror) -frandom-seed=$< -MMD -MP -c -o $@ $<
 $(if $(WERROR),@rm $@.lax)
 endef
 
@@ -131,7 +136,7 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
-	$(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
+	$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
 
 $(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
@@ -148,7 +153,7 @@ $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 
 # Generated code is compiled without warnings.
 $(PROTO_O): $(B)/generated/raft_message.pb-c.c $(B)/flags
-	$(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
+	$(HERE) $(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
 
 # Debian's Lua, as one object with the libraries that scripts get. Its calls of two functions lead to
 # src/lua/interning.h. Its code has a section of its own, by which src/lua/ticker.c recognizes it.

@@ -1,6 +1,6 @@
-# install.mk - the part of the Makefile that installs mailraft, and builds its Debian packages.
+# install.mk - the part of the Makefile that installs mailraft, and builds the files of a release.
 
-.PHONY: install install-library install-documents deb
+.PHONY: install install-library install-documents deb dist
 
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 
@@ -53,6 +53,8 @@ install: programs install-library
 
 # The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
 DEB_TREE := .build/deb/mailraft
+# All files in a package get this time. In a source archive, the Makefile has that of the commit.
+SOURCE_DATE_EPOCH ?= $(shell [ -e .git ] && git log -1 --format=%ct || stat -c %Y Makefile)
 
 deb:
 	@bin/install-packages $(DEB_PACKAGES)
@@ -63,10 +65,30 @@ deb:
 	cat LICENSE $(wildcard /usr/share/doc/liblua5.1-0-dev/copyright) >$(DEB_TREE)/debian/copyright
 	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
 	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \
-	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -R)" >$(DEB_TREE)/debian/changelog
+	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -uR -d @$(SOURCE_DATE_EPOCH))" \
+	    >$(DEB_TREE)/debian/changelog
 	cd $(DEB_TREE) && MAKEFLAGS= dpkg-buildpackage --build=binary --no-sign
+
+# The packages are built from the archive. So they hold nothing that the commit lacks, and the archive is known to build.
+DIST_NAME := mailraft-$(VERSION)
+DIST_WORK := .build/dist.tmp
+
+dist:
+	@[ -e .git ] || { echo 'make dist needs a clone. In a source archive, use make or make deb.' >&2; exit 1; }
+	@git diff --quiet HEAD || { echo 'make dist packs the last commit, so first commit your changes.' >&2; exit 1; }
+	rm -rf .build/dist $(DIST_WORK)
+	mkdir -p $(DIST_WORK)/files
+	git -c tar.umask=022 -c core.autocrlf=false archive --prefix=$(DIST_NAME)/ \
+	    -o $(DIST_WORK)/files/$(DIST_NAME).tar.gz HEAD
+	tar -xpzf $(DIST_WORK)/files/$(DIST_NAME).tar.gz --no-same-owner -C $(DIST_WORK)
+	umask 022 && $(MAKE) -C $(DIST_WORK)/$(DIST_NAME) deb
+	mv $(DIST_WORK)/$(DIST_NAME)/.build/deb/*deb $(DIST_WORK)/files
+	cd $(DIST_WORK)/files && LC_ALL=C sh -c 'sha256sum *' >../SHA256SUMS && mv ../SHA256SUMS .
+	mv $(DIST_WORK)/files .build/dist
+	rm -rf $(DIST_WORK)
 
 help-install:
 	@echo 'make install PREFIX=dir   install programs, library and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
 	@echo 'make install-library      install the library, headers and manual. LIBDIR=dir says where the library goes.'
 	@echo 'make deb                  install missing packages, and build the Debian packages in .build/deb'
+	@echo 'make dist                 put the source archive, the packages and their checksums into .build/dist'

@@ -1,15 +1,14 @@
 # tests.mk - the part of the Makefile that builds and runs the tests. README.md says what each target is for.
 
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
-        test-failovers test-clients test-chart test-package kubernetes-yaml screenshot release-program chaos sim \
-        sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs sim-programs \
+        test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
+        sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs sim-programs \
         promised-programs test-promises run-unit run-unit_sim run-scenarios
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
-# ccache is used if it is installed, unless CCACHE= is given. All clones share its results. So the debug
-# information may name another clone: in gdb, `directory .` corrects that. The depend mode would miss changes in the
-# files that the assembler embeds.
+# ccache is used if it is installed, unless CCACHE= is given. All clones share its results. The depend mode would miss
+# changes in the files that the assembler embeds.
 ifeq ($(origin CCACHE),undefined)
 CCACHE := $(shell command -v ccache)
 endif
@@ -328,6 +327,10 @@ test-package: deb
 	@bin/install-packages debootstrap
 	test/package .build/deb/mailraft_*.deb
 
+test-dist:
+	@bin/install-packages $(DEB_PACKAGES) git redis-tools iproute2
+	test/dist
+
 $(call objects,$(call tests_of,*)): | $(B)/generated/raft_message.pb-c.c
 
 # test/jobs/main.py reads the lists of tests with this.
@@ -367,6 +370,7 @@ help-tests:
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
+	@echo 'make test-dist            check that make dist gives the same files twice, and that its archive builds and runs'
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
 	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'

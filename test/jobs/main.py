@@ -126,6 +126,7 @@ def release_parts() -> dict[str, list[Job]]:
         "slow": [build("plain", "cluster-programs library"), RELEASES,
                  test("plain", "cluster", f"test-cluster {only(slow)}", "build-releases")],
         "packaging": [build("plain", "programs"), test("plain", "chart", "test-chart QUICK=1"), DEB],
+        "dist": [background("dist", "make test-dist")],
         "lint": [background("lint", "make lint"),
                  background("build-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests")],
         "thread": [build("thread", "tests-with-threads"), test("thread", "unit", "test-threads"),
