@@ -2,7 +2,7 @@
 
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
-        sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs sim-programs \
+        soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs sim-programs \
         promised-programs test-promises run-unit run-unit_sim run-scenarios
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
@@ -42,7 +42,7 @@ CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.
 # make test leaves these suites to make test-all.
 SLOW_CLUSTER_TESTS := $(filter-out %/redis_server_test.c,$(OTHERS_TESTS)) \
                       $(patsubst %,test/cluster/%_test.c,borders crowd half_broken healing long_log \
-                        network snapshots strangers)
+                        network snapshots soak strangers)
 SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*/\2/p' $(SLOW_CLUSTER_TESTS)))
 all_but         = !($(subst $() ,|,$(1)))/*
 # The commits that were released, oldest first. Tests run their real programs.
@@ -80,6 +80,8 @@ CLUSTER_JOBS ?= 4
 # make chaos SECONDS=n SEED=s
 CHAOS_SECONDS      := $(or $(SECONDS),180)
 TEST_CHAOS_SECONDS ?= 15
+# make soak MINUTES=n SEED=s
+MINUTES ?= 30
 
 cluster-programs: programs $(addprefix $(B)/,cluster counterd old/mailraftd wrong/mailraftd preload.so)
 sim-programs: $(B)/sim $(B)/scenarios
@@ -233,6 +235,12 @@ chaos:
 	    FORBID_SKIPS=1 test/run "chaos" $(B)/chaos.log \
 	    $(B)/chaos --seconds $(CHAOS_SECONDS) $(if $(SEED),--seed $(SEED)) --keep $(B)/chaos-kept
 
+soak:
+	@bin/install-packages $(RUN_PACKAGES) python3-redis iproute2 iptables
+	@$(MAKE_ALL) $(JOBS) programs
+	@MAILRAFTD=$(B)/mailraftd test/run "soak" $(B)/soak.log unshare --map-root-user --net --pid --mount-proc \
+	    --kill-child /usr/bin/python3 -B test/soak/main.py '$(MINUTES)' $(B)/soak-kept $(SEED)
+
 # Tests the simulator with planted faults. MUTANTS="name name" selects some of them.
 sim-mutants:
 	@bin/install-packages $(RUN_PACKAGES) patch
@@ -358,6 +366,7 @@ help-tests:
 	@echo '                          MUTANTS="name name" selects some, and MUTANTS=--changed those near a change.'
 	@echo 'make chaos SECONDS=n      break real nodes and their network for n seconds (default: $(CHAOS_SECONDS)).'
 	@echo '                          SEED=s repeats the faults of an earlier run.'
+	@echo 'make soak MINUTES=n       look for leaks under a mixed load with faults (default: $(MINUTES)). SEED=s works, too.'
 	@echo 'make test-failovers       kill KILLS=n leaders (default: 1000), with pauses, partitions and broken connections'
 	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'

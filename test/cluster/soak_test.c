@@ -1,0 +1,12 @@
+/* Tests of `make soak` itself. test/soak/soak_test.py has a function for each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(soak, .timeout = 300);
+
+#define TOOLS          "ip link set lo up && iptables -A INPUT -p tcp -j REJECT --reject-with tcp-reset"
+#define SCRIPTED(Name) TEST_DOES(soak, Name, isolated_run_with("test/soak/soak_test.py", #Name, TOOLS, "iptables"))
+
+SCRIPTED(one_fault_of_each_kind_loses_no_write)
+SCRIPTED(a_lost_write_is_noticed)
+SCRIPTED(only_a_gauge_that_keeps_growing_fails)
