@@ -43,7 +43,9 @@ enum note_kind {
     NOTE_LINKS, /* the peer gave up the lead because of stuck links, and the text names one. Its NOTE_RESIGNED has
                     * RESIGNATION_UNKNOWN, because older programs refuse a diary with RESIGNATION_LINKS */
     NOTE_STUCK, /* a link with the peer is stuck at present, and the text names it */
-    NOTE_GAVE_WAY, /* the peer gave up the lead for a higher priority; value: the successor's id, if the peer is this node. Its NOTE_RESIGNED is like that of NOTE_LINKS */
+    /* The peer gave up the lead for a higher priority. value: the successor's id, if the peer is this node. Its
+     * NOTE_RESIGNED is like that of NOTE_LINKS. */
+    NOTE_GAVE_WAY,
     NOTE_KIND_LAST = NOTE_GAVE_WAY
 };
 
