@@ -89,7 +89,7 @@ sim-programs: $(B)/sim $(B)/scenarios
 # The thread sanitizer can find races only in these programs, because the simulator has a single thread.
 tests-with-threads: cluster-programs $(B)/unit $(B)/chaos
 
-tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd library-bench)) \
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench library-bench)) \
        $(if $(SANITIZE),,library)
 
 # Installs all packages that .ci/run needs. make test-all leaves Chromium out, because Ubuntu has no such package.
@@ -312,15 +312,11 @@ $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 $(B)/preloaded/%.o: %.c $(B)/flags
 	$(call compile,$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
 
-$(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c test/bench/library.c,$(call c_files,test/bench))) $(LIBRARY)
+$(B)/bench: $(call objects,$(filter-out test/bench/library.c,$(call c_files,test/bench))) $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
 
 $(B)/library-bench: $(call objects,test/bench/library.c) $(B)/lib/libmailraft.a
 	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
-
-# mailraftd with a service that proposes entries to its own node, for the benchmark.
-$(B)/proposerd: $(call objects,src/mailraftd/main.c test/bench/proposerd.c) $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 # FILES="path path" checks only these files.
 lint: $(B)/generated/raft_message.pb-c.c
@@ -382,14 +378,14 @@ help-tests:
 	@echo 'make test-dist            check that make dist gives the same files twice, and that its archive builds and runs'
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
 	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
-	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
+	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. ELECTIONS=1: only elections.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
 	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
 	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
 	@echo '                          NO_LOADS=1 with RELEASED=1: only failover and memory.'
 	@echo '                          MOVES=1: only mailraft-move. PEERS=1: only test/bench/peers.md, which it writes.'
-	@echo '                          EVICTION=1: only eviction. With it, ONLY=hits, full or baseline selects one table.'
-	@echo '                          BASELINE=commit: RELEASED and EVICTION compare with it, not with the last release.'
+	@echo '                          EVICTION=1: only eviction. With it, ONLY=hits or ONLY=full selects one table.'
+	@echo '                          BASELINE=commit: RELEASED compares with it, not with the last release.'
 
 -include test/fuzz/fuzz.mk test/bench/bench.mk

@@ -1,7 +1,7 @@
 /* service.h - the service that a node offers: the state machine that the log drives, and the threads that bring
  * proposals to the node.
  *
- * main.c knows the service only by these functions. Linked with another service.c, it becomes another program.
+ * main.c knows the service only by these functions.
  * Threads:   the main thread makes these calls. mailraft/machine.h says which threads call the machine.
  * Order:     service_new(), service_start(), node_run(), service_stop(), node_free(), service_free(). The service is
  *            freed after the node, because the node's letters refer to its piles and credits.

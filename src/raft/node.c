@@ -50,17 +50,6 @@ void node_stop(struct node *node)
     pile_put(node->pile, LANE_CONTROL, letter_new(LETTER_STOP));
 }
 
-void node_propose(struct node *node, const void *request, size_t size, const struct proposer *proposer,
-                  struct credit *credit)
-{
-    struct letter *letter = letter_new(LETTER_PROPOSE);
-    mailraft_buffer_put(&letter->request, request, size);
-    letter->proposer = *proposer;
-    letter->credit = credit;
-    letter->credit_bytes = size;
-    pile_put(node->pile, LANE_CLIENTS, letter);
-}
-
 void node_ask(struct node *node, struct letter_list *letters)
 {
     bool urgent = letters->first != NULL && letters->first->kind == LETTER_DIARIES_WANTED;

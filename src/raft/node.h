@@ -1,8 +1,8 @@
 /* node.h - one member of the cluster as a whole: its server, its mailbox, and the threads of its storage and its state
  * machine. A server runs one node. The simulator runs many in one process.
  *
- * Threads:   node_run() turns the calling thread into the server's thread. Any thread may call node_stop(),
- *            node_propose() and node_ask().
+ * Threads:   node_run() turns the calling thread into the server's thread. Any thread may call node_stop() and
+ *            node_ask().
  * Start:     the scribe opens the data folder, the mailbox binds its address, the other threads start, and then
  *            server_run() runs. So a node says nothing to others before it knows what it has promised.
  * End:       every pile is closed, every thread joined, every pile freed. A thread that is stuck in the disk or in the
@@ -26,18 +26,12 @@ struct node *node_new(const struct node_settings *settings, struct log *log);
  * why, for example BIND_ERROR or STORAGE_ERROR. */
 bool node_run(struct node *node, struct mailraft_error *err);
 
-/* Proposes a request to the state machine: the leader prepares it, logs it, and applies it once it is committed. The
- * proposer gets exactly one LETTER_REPLY with the outcome, unless the node ends first. The request is copied. credit:
- * the proposer has taken `size` bytes of it for this request. They are given back once the request has been logged or
- * refused. NULL: none. */
-void node_propose(struct node *node, const void *request, size_t size, const struct proposer *proposer,
-                  struct credit *credit);
-
 /* Hands the server many letters of clients at once, in their order: LETTER_PROPOSE, LETTER_READ, LETTER_BARRIER,
  * LETTER_REPLICAS, LETTER_ADMIN, LETTER_STATUS_WANTED, LETTER_SAVE_WANTED and LETTER_FETCH. Empties the list. A
  * LETTER_DIARIES_WANTED must be alone in its list, and may come only after the first LETTER_STATUS. It takes the
  * control lane, so that a server whose disk hangs still answers it. A LETTER_PROPOSE that `overtakes` must be alone,
- * too, and so must a LETTER_CLIENTS_WANTED or LETTER_CLIENTS_LISTED. They take the inner lane. */
+ * too, and so must a LETTER_CLIENTS_WANTED or LETTER_CLIENTS_LISTED. They take the inner lane. The proposer of a
+ * LETTER_PROPOSE gets exactly one LETTER_REPLY with the outcome, unless the node ends first. */
 void node_ask(struct node *node, struct letter_list *letters);
 
 /* Returns the shortcut for queries (shortcut.h), borrowed until node_free(). NULL: there is no state machine. */

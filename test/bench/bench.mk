@@ -3,9 +3,9 @@
 .PHONY: bench
 
 # The parts of the program bench that were asked for. A quick run of PEERS leaves the committed page alone.
-BENCH_PARTS = $(LOG)$(SERVICE)$(SCRIPTS)$(SNAPSHOTS)$(MEMBERS)$(TLS)$(TYPES)$(COSTS)$(MOVES)$(RELEASED)
+BENCH_PARTS = $(ELECTIONS)$(SERVICE)$(SCRIPTS)$(SNAPSHOTS)$(MEMBERS)$(TLS)$(TYPES)$(COSTS)$(MOVES)$(RELEASED)
 
-# The commit with which RELEASED, ROWS and EVICTION compare the present program.
+# The commit with which RELEASED and ROWS compare the present program.
 BASELINE = $(lastword $(RELEASES))
 
 bench:
@@ -23,10 +23,10 @@ ifneq ($(ROWS),)
 	    $(BASELINE)=$(call release_program,$(BASELINE))
 endif
 ifneq ($(EVICTION),)
-	@$(MAKE_ALL) $(JOBS) programs release-program RELEASES=$(BASELINE)
+	@$(MAKE_ALL) $(JOBS) programs
 	@test/cluster/clients/install .build/clients
 	/usr/bin/python3 -B test/bench/peers/eviction.py $(if $(QUICK),--quick) $(if $(ONLY),--only=$(ONLY)) \
-	    $(B) .build/clients $(call release_program,$(BASELINE))
+	    $(B) .build/clients
 endif
 ifneq ($(or $(SUBMIT),$(if $(BENCH_PARTS)$(PEERS)$(EVICTION)$(MEMORY)$(ROWS),,all)),)
 	@$(MAKE_ALL) $(JOBS) $(B)/library-bench
@@ -38,10 +38,10 @@ ifneq ($(MEMORY),)
 	/usr/bin/python3 -B test/bench/peers/memory.py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
 endif
 ifneq ($(or $(BENCH_PARTS),$(if $(PEERS)$(EVICTION)$(MEMORY)$(ROWS)$(SUBMIT),,all)),)
-	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd $(if $(RELEASED),release-program RELEASES=$(BASELINE))
-	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
-	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
-	    $(if $(COSTS),--costs) $(if $(MOVES),--moves) \
+	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(if $(RELEASED),release-program RELEASES=$(BASELINE))
+	$(B)/bench $(if $(QUICK),--quick) $(if $(ELECTIONS),--elections) $(if $(SERVICE),--service) \
+	    $(if $(SCRIPTS),--scripts) $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) \
+	    $(if $(TLS),--tls) $(if $(TYPES),--types) $(if $(COSTS),--costs) $(if $(MOVES),--moves) \
 	    $(if $(RELEASED),--released=$(call release_program,$(BASELINE))) \
-	    $(if $(NO_LOADS),--no-loads) $(B)/mailraftd $(B)/proposerd $(B)
+	    $(if $(NO_LOADS),--no-loads) $(B)/mailraftd $(B)
 endif

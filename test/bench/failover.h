@@ -12,12 +12,10 @@
 struct failover {
     const struct settings *settings;
     int times;
-    bool flowing; /* every node has 10 proposals on their way while it leads */
 
     struct figures ms;
-    struct figures flowing_ms; /* if flowing: until a proposal was applied again */
-    int unforced;              /* changes of leader without a kill */
-    int discarded;             /* kills that came when the leader was already changing; they are not measured */
+    int unforced;  /* changes of leader without a kill */
+    int discarded; /* kills that came when the leader was already changing; they are not measured */
     char slowest_path[PATH_MAX / 4 + 100];
 };
 

@@ -8,7 +8,6 @@
 
 #include "failover.h"
 #include "idle.h"
-#include "log_figures.h"
 #include "bench/lib/machine.h"
 #include "moves.h"
 #include "released.h"
@@ -19,21 +18,20 @@
 #include "service_snapshots.h"
 #include "service_tls.h"
 #include "service_types.h"
-#include "start.h"
 
-static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] [--tls] "
-                            "[--types] [--costs]\n"
-                            "             [--moves] MAILRAFTD PROPOSERD FOLDER\n"
-                            "       bench [--quick] [--no-loads] --released=PROGRAM MAILRAFTD PROPOSERD FOLDER\n"
+static const char USAGE[] = "usage: bench [--quick] [--elections] [--service] [--snapshots] [--members] [--scripts] "
+                            "[--tls] [--types]\n"
+                            "             [--costs] [--moves] MAILRAFTD FOLDER\n"
+                            "       bench [--quick] [--no-loads] --released=PROGRAM MAILRAFTD FOLDER\n"
                             "\n"
-                            "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
-                            "the programs. FOLDER gets\n"
+                            "Measures mailraftd and prints Markdown tables. MAILRAFTD is the path of the program. "
+                            "FOLDER gets\n"
                             "the nodes' data and the state logs of the slowest failovers. It must be on a real disk, "
                             "because every election and\n"
                             "every commit waits for a sync.\n"
                             "\n"
                             "  --quick      take fewer samples; the results are not exact\n"
-                            "  --log        measure only the replicated log\n"
+                            "  --elections  measure only elections and idle nodes\n"
                             "  --service    measure only the key-value service, compared with redis-server and etcd\n"
                             "  --snapshots  measure only snapshots, compared with redis-server\n"
                             "  --members    measure only a planned hand-over and the addition of a member\n"
@@ -51,31 +49,25 @@ static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snaps
 /* One row of the failover table. */
 struct row {
     struct settings settings;
-    bool flowing;
     int times;
-    double paper_mean_ms, paper_worst_ms; /* from Figure 16 of the Raft paper and its text; 0: unknown */
 };
 
 static const struct row ROWS[] = {
-    {{"default-hint", 150, 300, 50, true, false, NULL}, false, 100, 0, 0},
-    {{"default-hint-flowing", 150, 300, 50, true, false, NULL}, true, 100, 0, 0},
-    {{"default", 150, 300, 50, false, false, NULL}, false, 100, 0, 0},
-    {{"12-24", 12, 24, 6, false, false, NULL}, false, 1000, 35, 152},
-    {{"150-200", 150, 200, 75, false, false, NULL}, false, 1000, 0, 513},
-    {{"12-24-hint", 12, 24, 6, true, false, NULL}, false, 100, 35, 152},
-    {{"150-200-hint", 150, 200, 75, true, false, NULL}, false, 100, 0, 513},
+    {{"default-hint", 150, 300, 50, true, false, NULL}, 100},
+    {{"default", 150, 300, 50, false, false, NULL}, 100},
+    {{"12-24", 12, 24, 6, false, false, NULL}, 1000},
+    {{"12-24-hint", 12, 24, 6, true, false, NULL}, 100},
 };
 #define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 struct bench {
-    bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only, costs_only;
-    bool moves_only, no_loads;
+    bool quick, elections_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only;
+    bool costs_only, moves_only, no_loads;
     const char *released; /* the path of a release's mailraftd; NULL: none */
     struct workplace workplace;
-    struct figures sync_ms, start_ms;
+    struct figures sync_ms;
     struct failover failovers[ROW_COUNT];
     struct idle idle[2];
-    struct log_figures log;
     struct service_figures service;
     struct service_snapshots snapshots;
 };
@@ -87,7 +79,6 @@ static void measure_failovers(struct bench *bench)
     for (int i = 0; i < ROW_COUNT; i++) {
         struct failover *failover = &bench->failovers[i];
         *failover = (struct failover){.settings = &ROWS[i].settings,
-                                      .flowing = ROWS[i].flowing,
                                       .times = bench->quick ? ROWS[i].times / 10 : ROWS[i].times};
         fprintf(stderr, "bench: failover, %s: %d times\n", failover->settings->name, failover->times);
         machine_sample_syncs(&bench->sync_ms, 100, &bench->workplace);
@@ -107,20 +98,13 @@ static void measure_idle(struct bench *bench)
     }
 }
 
-static void measure_start(struct bench *bench)
-{
-    int times = bench->quick ? 5 : 20;
-    fprintf(stderr, "bench: start of three nodes: %d times\n", times);
-    start_measure(&bench->start_ms, times, &bench->workplace);
-}
-
 /* ---- Printing ---- */
 
 static void print_setting(const struct row *row)
 {
     const struct settings *settings = &row->settings;
-    printf("| %d-%d%s | %d | %s |", settings->timeout_min_ms, settings->timeout_max_ms,
-           row->flowing ? ", under load" : "", settings->heartbeat_ms, settings->fast_failover ? "on" : "off");
+    printf("| %d-%d | %d | %s |", settings->timeout_min_ms, settings->timeout_max_ms, settings->heartbeat_ms,
+           settings->fast_failover ? "on" : "off");
 }
 
 static void print_failover(struct failover *failover, const struct row *row)
@@ -129,14 +113,6 @@ static void print_failover(struct failover *failover, const struct row *row)
     printf(" %d | %.1f | %.1f | %.1f | %.1f | %d |\n", failover->ms.count, figures_rank(&failover->ms, 500),
            figures_mean(&failover->ms), figures_rank(&failover->ms, 990), figures_rank(&failover->ms, 1000),
            failover->unforced);
-}
-
-static void print_flow(struct failover *failover)
-{
-    if (failover->flowing)
-        bench_say("- Under load, the leader always has 10 entries on their way. After the kill, it took a median of "
-                  "%.1f ms until an entry was applied again, and at most %.1f ms.",
-                  figures_rank(&failover->flowing_ms, 500), figures_rank(&failover->flowing_ms, 1000));
 }
 
 static void print_failovers(struct bench *bench)
@@ -153,39 +129,8 @@ static void print_failovers(struct bench *bench)
     bench_say("\n- With `fast_failover`, the other nodes start an election within milliseconds, because they notice "
               "that the dead leader's connections close. Without it, they wait for the election timeout. They also "
               "have to wait if a machine or its network fails silently, because then no connection closes.");
-    for (int i = 0; i < ROW_COUNT; i++)
-        print_flow(&bench->failovers[i]);
     bench_say("- A leader change without a kill has one of two causes. Either an election timeout passed although the "
               "leader was alive, or a second election followed right after the first.");
-}
-
-static void print_beside_paper(double ours, double paper)
-{
-    if (paper > 0)
-        printf(" %.1f | %.0f | %.2f |", ours, paper, ours / paper);
-    else
-        printf(" %.1f | | |", ours);
-}
-
-static void print_paper(struct bench *bench)
-{
-    bench_say("\n### Compared with the Raft paper\n\n"
-              "Figure 16 of the paper shows the same measurement with five machines and 1000 crashes for each "
-              "setting. It was harder there: a message to all nodes took about 15 ms, some nodes could not win "
-              "because their logs were too short, and a heartbeat to all nodes just before the crash made split votes "
-              "likely. So the ratios only show the order of magnitude. All times are in milliseconds.\n");
-    printf("| election timeout | heartbeat | `fast_failover` | mean: mailraft | paper | mailraft / paper | "
-           "longest: mailraft | paper | mailraft / paper |\n"
-           "|---|---|---|---|---|---|---|---|---|\n");
-    for (int i = 0; i < ROW_COUNT; i++) {
-        struct figures *ms = &bench->failovers[i].ms;
-        if (ROWS[i].paper_worst_ms == 0)
-            continue;
-        print_setting(&ROWS[i]);
-        print_beside_paper(figures_mean(ms), ROWS[i].paper_mean_ms);
-        print_beside_paper(figures_rank(ms, 1000), ROWS[i].paper_worst_ms);
-        printf("\n");
-    }
 }
 
 static void print_idle(const struct bench *bench)
@@ -203,15 +148,6 @@ static void print_idle(const struct bench *bench)
     }
 }
 
-static void print_start(struct bench *bench)
-{
-    bench_say("\n## Start of a new cluster\n\n"
-              "Three nodes with empty folders were started %d times. From the start of the first process until a node "
-              "logged `Leader!`, it took a median of %.0f ms, and at most %.0f ms. Most of this is the first election "
-              "timeout.",
-              bench->start_ms.count, figures_rank(&bench->start_ms, 500), figures_rank(&bench->start_ms, 1000));
-}
-
 static void print_machine(struct bench *bench)
 {
     char text[400];
@@ -227,8 +163,8 @@ static bool read_option(struct bench *bench, const char *argument)
 {
     if (strcmp(argument, "--quick") == 0)
         return bench->quick = true;
-    if (strcmp(argument, "--log") == 0)
-        return bench->log_only = true;
+    if (strcmp(argument, "--elections") == 0)
+        return bench->elections_only = true;
     if (strcmp(argument, "--service") == 0)
         return bench->service_only = true;
     if (strcmp(argument, "--snapshots") == 0)
@@ -257,17 +193,8 @@ static void elections(struct bench *bench)
 {
     measure_failovers(bench);
     measure_idle(bench);
-    measure_start(bench);
     print_failovers(bench);
-    print_paper(bench);
     print_idle(bench);
-    print_start(bench);
-}
-
-static void replicated_log(struct bench *bench)
-{
-    log_figures_measure(&bench->log, bench->quick, &bench->workplace);
-    log_figures_print(&bench->log);
 }
 
 static void service(struct bench *bench)
@@ -290,18 +217,18 @@ int main(int count, char **arguments)
     int at = 1;
     for (; at < count && read_option(&bench, arguments[at]); at++)
         ;
-    if (count - at != 3) {
+    if (count - at != 2) {
         fputs(USAGE, stderr);
         return 2;
     }
-    workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
+    workplace_make(&bench.workplace, arguments[at + 1], arguments[at]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
-    bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
+    bool all = !bench.elections_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
                !bench.scripts_only && !bench.tls_only && !bench.types_only && !bench.costs_only && !bench.moves_only &&
                bench.released == NULL;
     if (bench.released != NULL)
         released_report(bench.released, bench.quick, !bench.no_loads, &bench.workplace);
-    if (all)
+    if (all || bench.elections_only)
         elections(&bench);
     if (all || bench.service_only)
         service(&bench);
@@ -319,8 +246,6 @@ int main(int count, char **arguments)
         service_costs_report(bench.quick, &bench.workplace);
     if (all || bench.moves_only)
         moves_report(bench.quick, &bench.workplace);
-    if (all || bench.log_only)
-        replicated_log(&bench);
     print_machine(&bench);
     return 0;
 }

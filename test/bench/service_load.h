@@ -7,21 +7,18 @@
 #include "bench/lib/figures.h"
 #include "bench/lib/load.h"
 
-#define SERVICE_ROWS 11
+#define SERVICE_ROWS 8
 
 enum side { OURS, REDIS, SIDE_COUNT };
 
 struct service_row {
     const char *name;
-    struct load load;      /* for our nodes and for redis-server */
-    bool through_follower; /* our clients are connected to a follower */
-    bool by_lease;         /* our nodes have "reads": "lease" */
-    bool pinned;           /* each of our nodes runs on one core, and the leader has its own */
-    bool with_floor;       /* also compare with the floor (floor_trio.h) */
+    struct load load;                                             /* for our nodes and for redis-server */
+    bool through_follower;                                        /* our clients are connected to a follower */
+    bool by_lease;                                                /* our nodes have "reads": "lease" */
     struct figures per_second[SIDE_COUNT], median_ms[SIDE_COUNT]; /* one sample for each run */
     struct figures cpu_seconds[SIDE_COUNT];                       /* of all nodes, for 100,000 requests */
-    struct figures ratio;                 /* our requests per second divided by redis-server's, for each run */
-    struct figures floor_ms, floor_ratio; /* its median; our median divided by it */
+    struct figures ratio; /* our requests per second divided by redis-server's, for each run */
 };
 
 struct service_load {

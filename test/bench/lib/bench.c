@@ -97,7 +97,7 @@ static void copy_mover(struct workplace *workplace, const char *program)
     copy_program(path, workplace->mover);
 }
 
-void workplace_make(struct workplace *workplace, const char *parent, const char *program, const char *proposer)
+void workplace_make(struct workplace *workplace, const char *parent, const char *program)
 {
     char real[PATH_MAX];
     folder_make(parent);
@@ -110,9 +110,7 @@ void workplace_make(struct workplace *workplace, const char *parent, const char 
     left_at_exit = workplace;
     atexit(leave);
     snprintf(workplace->program, sizeof workplace->program, "%.1000s/mailraftd", workplace->folder);
-    snprintf(workplace->proposer, sizeof workplace->proposer, "%.1000s/proposerd", workplace->folder);
     copy_program(program, workplace->program);
-    copy_program(proposer, workplace->proposer);
     copy_mover(workplace, program);
     folder_remove(workplace->slowest);
     folder_make(workplace->slowest);

@@ -18,14 +18,13 @@ __attribute__((format(printf, 1, 2))) void bench_say(const char *format, ...);
 
 /* The paths of the benchmark's files. parent: a folder on the disk that is to be measured. */
 struct workplace {
-    char folder[PATH_MAX / 4];   /* data of the nodes and copies of the programs; removed at the end */
-    char program[PATH_MAX / 4];  /* a copy of mailraftd, so that a build during the benchmark does not change it */
-    char proposer[PATH_MAX / 4]; /* a copy of proposerd, which proposes to its own node */
-    char mover[PATH_MAX / 4];    /* a copy of the mailraft-move that lies beside mailraftd */
+    char folder[PATH_MAX / 4];  /* data of the nodes and copies of the programs; removed at the end */
+    char program[PATH_MAX / 4]; /* a copy of mailraftd, so that a build during the benchmark does not change it */
+    char mover[PATH_MAX / 4];   /* a copy of the mailraft-move that lies beside mailraftd */
     /* The state logs of the slowest failover with each setting. They are kept. */
     char slowest[PATH_MAX / 4];
 };
-void workplace_make(struct workplace *workplace, const char *parent, const char *program, const char *proposer);
+void workplace_make(struct workplace *workplace, const char *parent, const char *program);
 
 /* Removes a folder with all its contents. */
 void folder_remove(const char *path);

@@ -85,7 +85,7 @@ void nodes_add(struct nodes *nodes, const struct settings *settings)
 {
     assert(nodes->count < NODES_MAX);
     struct bench_node *node = &nodes->list[nodes->count++];
-    node->input = node->output = -1;
+    node->output = -1;
     port_hold(&node->port);
     port_hold(&node->client_port);
     write_config(nodes, settings);
@@ -120,13 +120,13 @@ void nodes_close(struct nodes *nodes)
 /* ---- Processes ---- */
 
 /* Runs in the child process and becomes the program. May only make system calls. */
-static void become_node(const struct nodes *nodes, int id, pid_t parent, int input, int output)
+static void become_node(const struct nodes *nodes, int id, pid_t parent, int output)
 {
     char path[PATH_MAX], number[12];
     snprintf(path, sizeof path, "%s/config.json", nodes->folder);
     snprintf(number, sizeof number, "%d", id);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent || dup2(input, STDIN_FILENO) < 0 || dup2(output, STDOUT_FILENO) < 0)
+    if (getppid() != parent || dup2(output, STDOUT_FILENO) < 0)
         _exit(1);
     execl(nodes->program, nodes->program, "--id", number, path, (char *)NULL);
     fprintf(stderr, "bench: Couldn't run %s: %s\n", nodes->program, strerror(errno));
@@ -136,20 +136,18 @@ static void become_node(const struct nodes *nodes, int id, pid_t parent, int inp
 void nodes_start(struct nodes *nodes, int id)
 {
     struct bench_node *node = &nodes->list[id - 1];
-    int ends[2], input[2];
+    int ends[2];
     pid_t parent = getpid();
     assert(node->pid == 0);
-    if (pipe2(input, O_CLOEXEC) != 0 || pipe2(ends, O_CLOEXEC) != 0 || fcntl(ends[0], F_SETFL, O_NONBLOCK) != 0)
+    if (pipe2(ends, O_CLOEXEC) != 0 || fcntl(ends[0], F_SETFL, O_NONBLOCK) != 0)
         bench_die("Couldn't make a pipe: %s", strerror(errno));
     pid_t pid = fork();
     if (pid < 0)
         bench_die("Couldn't start node %d: %s", id, strerror(errno));
     if (pid == 0)
-        become_node(nodes, id, parent, input[0], ends[1]);
-    close(input[0]);
+        become_node(nodes, id, parent, ends[1]);
     close(ends[1]);
-    *node = (struct bench_node){
-        .pid = pid, .input = input[1], .output = ends[0], .port = node->port, .client_port = node->client_port};
+    *node = (struct bench_node){.pid = pid, .output = ends[0], .port = node->port, .client_port = node->client_port};
 }
 
 void nodes_start_all(struct nodes *nodes)
@@ -172,17 +170,10 @@ void nodes_reap(struct nodes *nodes, int id)
         ;
     if (node->output >= 0)
         close(node->output);
-    close(node->input);
-    node->input = node->output = -1;
+    node->output = -1;
     node->pid = 0;
     node->leader = 0;
     node->following = false;
-}
-
-void nodes_tell(struct nodes *nodes, int id, const char *line)
-{
-    if (dprintf(nodes->list[id - 1].input, "%s\n", line) < 0)
-        bench_die("Couldn't write to node %d: %s", id, strerror(errno));
 }
 
 /* ---- The record ---- */
@@ -278,18 +269,6 @@ static void understand_connection(struct bench_node *node, const char *event)
         node->connected &= ~(1U << id);
 }
 
-static void understand_service(struct bench_node *node, const char *event, int64_t now_us)
-{
-    if (begins(event, EVENT_READ_THE_LOG))
-        node->log_read_us = now_us;
-    else if (begins(event, "Flowing "))
-        node->flowing_us = now_us;
-    else if (begins(event, "Proposed ")) {
-        snprintf(node->proposed, sizeof node->proposed, "%s", event);
-        node->proposed_count++;
-    }
-}
-
 static void understand(struct nodes *nodes, struct bench_node *node, const char *line, int64_t now_us)
 {
     char stamp[STAMP_LENGTH + 1], role[12];
@@ -303,7 +282,6 @@ static void understand(struct nodes *nodes, struct bench_node *node, const char 
     node->term = term;
     node->following = strcmp(role, "FOLLOWER") == 0;
     understand_connection(node, event);
-    understand_service(node, event, now_us);
     if (names(event, EVENT_FOLLOWING_LEADER, &node->leader))
         return;
     if (begins(event, EVENT_LEADER_TO_FOLLOWER))

@@ -30,7 +30,6 @@ extern const struct settings DEFAULT_SETTINGS;
 
 struct bench_node {
     pid_t pid;  /* 0: not running */
-    int input;  /* writes to its standard input; -1: closed */
     int output; /* reads its standard output; -1: closed */
     struct port port, client_port;
     char text[8192]; /* the beginning of an unfinished line */
@@ -45,10 +44,6 @@ struct bench_node {
     int64_t led_us;        /* when its newest "Leader!" arrived (clock_now_us); 0: it has not led */
     int64_t led_wall_us;   /* the time in that line */
     int64_t stood_wall_us; /* the time in the line that ended its last role as a follower */
-    int64_t log_read_us;   /* when it reported that it has read its log; 0: not yet */
-    int64_t flowing_us;    /* proposerd: when its newest "Flowing" arrived; 0: never */
-    int proposed_count;    /* number of its lines "Proposed", ... */
-    char proposed[200];    /* ... and the newest of them */
 };
 
 struct nodes {
@@ -74,9 +69,6 @@ void nodes_start(struct nodes *nodes, int id);
 void nodes_start_all(struct nodes *nodes);
 void nodes_kill(struct nodes *nodes, int id); /* sends SIGKILL; nodes_reap() waits for the end */
 void nodes_reap(struct nodes *nodes, int id);
-
-/* Writes a line to a node's standard input. The line has no newline. */
-void nodes_tell(struct nodes *nodes, int id, const char *line);
 
 /* Reads the output of all nodes. If there is none, waits for it until the deadline. */
 void nodes_read(struct nodes *nodes, int64_t deadline_us);

@@ -10,19 +10,18 @@ from statistics import median
 import hit_rates
 import loads
 import page
-from main import GET_PIPELINED, SET_1, SET_50, SET_PIPELINED, Bench, Row, Turn, version_of
+from main import SET_50, SET_PIPELINED, Bench, Row, Turn, version_of
 from page import OURS
 from servers import Mailraft, Redis, wait_for
 
-PARTS = ('hits', 'full', 'baseline')
+PARTS = ('hits', 'full')
 POLICIES = ('allkeys-lru', 'allkeys-lfu')
 ROOM = 20000  # keys, for the hit rates
-KEYS = 100000  # in the full cache, and beside the baseline
+KEYS = 100000  # in the full cache
 NEW_KEYS = 10 ** 9  # a key that is drawn from this many is almost always new
 PAIRS = 11  # odd, so that one is in the middle
 PATIENT = {'election_timeout_ms': {'min': 1000, 'max': 2000}}  # an election would spoil a turn, or lose the use counts
 WRITES = (SET_50, SET_PIPELINED._replace(requests=160000))
-READS = (Row('`GET`, 50 clients', 'get', 50, 1, 25000, 0), GET_PIPELINED)
 OTHER = 'other'
 LAST_COLUMNS = ('middle half', 'ratio of processor time')
 
@@ -72,28 +71,14 @@ def full_table(bench: Bench) -> str:
     return page.table(['per second', 'empty', 'full', 'full / empty', *LAST_COLUMNS], rows)
 
 
-def baseline_table(bench: Bench, program: str) -> str:
-    keys, name = KEYS // bench.divisor, os.path.basename(os.path.dirname(program))
-    with Mailraft(bench.build, PATIENT) as present, Mailraft(bench.build, PATIENT, program) as baseline:
-        for cluster in (present, baseline):
-            loads.fill(bench.tools, wait_for(cluster.leader_port), keys)
-            wait_for(cluster.is_quiet)
-        rows = [compare(bench, row, partial(bench.turn, present, keys=keys), partial(bench.turn, baseline, keys=keys))
-                for row in (SET_1, *WRITES, *READS)]
-    return page.table(['per second', name, 'present', f'present / {name}', *LAST_COLUMNS], rows)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--quick', action='store_true', help='take fewer samples; the results are not exact')
     parser.add_argument('--only', choices=PARTS, help='measure only this part')
     parser.add_argument('build', type=os.path.abspath, help='the folder with mailraftd; it gets the data')
     parser.add_argument('clients', type=os.path.abspath, help='the folder that test/cluster/clients/install has filled')
-    parser.add_argument('baseline', type=os.path.abspath, help='the mailraftd to compare with; its folder names it')
     options = parser.parse_args()
     parts = [options.only] if options.only else PARTS
-    if 'baseline' in parts and not os.access(options.baseline, os.X_OK):
-        sys.exit(f'bench: missing {options.baseline}')
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
     bench = Bench(options.build, options.clients, options.quick)
     print(page.wrap(f'Redis {version_of(bench.programs["Redis"])} and all other programs shared '
@@ -102,8 +87,6 @@ def main() -> None:
         print('\n## Hit rates\n', hits_table(bench), sep='\n', flush=True)
     if 'full' in parts:
         print('\n## Writes to a full cache\n', full_table(bench), sep='\n', flush=True)
-    if 'baseline' in parts:
-        print('\n## Without eviction\n', baseline_table(bench, options.baseline), sep='\n', flush=True)
 
 
 if __name__ == '__main__':

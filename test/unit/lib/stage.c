@@ -221,7 +221,12 @@ void stage_propose(struct sim *sim, uint64_t number, const void *request, size_t
 {
     struct life *life = sim_machine(sim, 1)->life;
     life_enter(sim, life);
-    node_propose(life->node, request, size, &(struct proposer){.pile = replies, .number = number}, NULL);
+    struct letter_list requests = {0};
+    struct letter *letter = letter_new(LETTER_PROPOSE);
+    mailraft_buffer_put(&letter->request, request, size);
+    letter->proposer = (struct proposer){.pile = replies, .number = number};
+    letter_list_add(&requests, letter);
+    node_ask(life->node, &requests);
     life_leave(sim);
     sim_settle(sim);
 }
