@@ -1,0 +1,67 @@
+#include "base/trimmer.h"
+
+#include <malloc.h>
+#include <stdbool.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <time.h>
+
+#include "base/footprint.h"
+
+#define KIB 1024
+#define MIB (1024 * KIB)
+
+#define FAULTS_PER_S_MAX  5000 /* these take about 1 % of a core */
+#define TRIM_BYTES_PER_US 5000 /* malloc_trim() takes up to 200 ms per GB of free memory */
+#define TRIM_PAUSE_US_MIN 4000000
+#define TRIM_PAUSE_FACTOR 2000 /* the pause after a trim is at least this many times as long as the trim */
+
+static int64_t count_faults(void)
+{
+    struct rusage usage;
+    getrusage(RUSAGE_SELF, &usage);
+    return usage.ru_minflt;
+}
+
+static int64_t thread_cpu_us(void)
+{
+    struct timespec used;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (int64_t)used.tv_sec * 1000000 + used.tv_nsec / 1000;
+}
+
+/* The high thresholds are the highest that malloc would choose itself. Smaller blocks than 1 MiB get no mapping of
+ * their own, because they may be values, and a process can have only about 65,000 mappings. */
+static void set_thresholds(bool keeps)
+{
+    mallopt(M_TRIM_THRESHOLD, keeps ? 64 * MIB : 128 * KIB);
+    mallopt(M_MMAP_THRESHOLD, keeps ? 32 * MIB : MIB);
+}
+
+static void trim(struct trimmer *trimmer, uint64_t data_bytes, int64_t now_us)
+{
+    uint64_t resident_bytes = footprint_resident_bytes();
+    if (resident_bytes == 0 || resident_bytes > data_bytes + (uint64_t)trimmer->stall_us_max * TRIM_BYTES_PER_US)
+        return;
+    int64_t began_us = thread_cpu_us();
+    malloc_trim(0);
+    int64_t took_us = thread_cpu_us() - began_us;
+    trimmer->trim_due_us = now_us + MAX(TRIM_PAUSE_US_MIN, took_us * TRIM_PAUSE_FACTOR);
+}
+
+void trimmer_step(struct trimmer *trimmer, uint64_t data_bytes, int64_t now_us)
+{
+    int64_t span_us = now_us - trimmer->stepped_us;
+    if (span_us < TRIMMER_PERIOD_US)
+        return;
+    int64_t faults = count_faults();
+    if (trimmer->stepped_us != 0 && (faults - trimmer->faults) * 1000000 / span_us > FAULTS_PER_S_MAX)
+        trimmer->keep_until_us = now_us + TRIMMER_KEEP_US;
+    trimmer->faults = faults;
+    trimmer->stepped_us = now_us;
+
+    bool keeps = now_us < trimmer->keep_until_us;
+    set_thresholds(keeps);
+    if (!keeps && now_us >= trimmer->trim_due_us)
+        trim(trimmer, data_bytes, now_us);
+}
