@@ -176,7 +176,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     *stuck = node_is_stuck(node);
     node_free(node);
     if (!*stuck)
-        service_free(service);
+        service_abandon(service);
     return good;
 }
 

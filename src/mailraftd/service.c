@@ -131,11 +131,23 @@ void service_stop(struct service *service)
         clients_stop(service->clients, LAST_WORDS_US);
 }
 
-void service_free(struct service *service)
+/* Frees all but the store, which it returns. */
+static struct store *take_apart(struct service *service)
 {
     clients_free(service->clients);
     sessions_free(service->sessions);
     pile_free(service->pile);
-    store_free(service->store);
+    struct store *store = service->store;
     memory_free(service);
+    return store;
+}
+
+void service_free(struct service *service)
+{
+    store_free(take_apart(service));
+}
+
+void service_abandon(struct service *service)
+{
+    store_abandon(take_apart(service));
 }

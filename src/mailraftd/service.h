@@ -35,5 +35,6 @@ bool service_start(struct service *service, struct node *node, struct log *log, 
 
 void service_stop(struct service *service); /* does nothing if the service was not started */
 void service_free(struct service *service);
+void service_abandon(struct service *service); /* replaces service_free() if the process ends: see store_abandon() */
 
 #endif

@@ -879,6 +879,15 @@ void store_free(struct store *store)
     memory_free(store);
 }
 
+/* Only a program with the leak sanitizer has this function. */
+void check_leaks(void) __asm__("__lsan_do_leak_check") __attribute__((weak));
+
+void store_abandon(struct store *store)
+{
+    if (check_leaks != NULL)
+        store_free(store);
+}
+
 struct mailraft_machine store_machine(struct store *store)
 {
     return (struct mailraft_machine){.size = sizeof(struct mailraft_machine),

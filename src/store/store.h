@@ -114,6 +114,10 @@ struct store;
  *                   older program. */
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest);
 void store_free(struct store *store); /* NULL is fine */
+
+/* Replaces store_free() in a process that is about to end. Freeing takes about a second for each million keys, so the
+ * memory is left to the kernel, unless a sanitizer looks for leaks. */
+void store_abandon(struct store *store);
 struct mailraft_machine store_machine(struct store *store);
 
 /* Changes the limit for the work of a request (work.h), for tests and replays. The limit decides what an entry does. So

@@ -232,6 +232,31 @@ def memory_goes_back_to_the_system_after_a_flush() -> None:
     stop(node)
 
 
+def memory_goes_back_to_the_system_after_a_burst_of_requests() -> None:
+    node, user = start("--port", "6379"), client()
+    empty, burst = user.info()["used_memory_rss"], 40 << 20
+    senders = [socket.create_connection(("127.0.0.1", 6379)) for _ in range(400)]
+    for sender in senders:  # the requests never end, and some stay between the others
+        sender.sendall(b"*2\r\n$4\r\nECHO\r\n$%d\r\n" % (size := burst // len(senders)) + b"x" * size)
+    wait_for("more resident memory", lambda: user.info()["used_memory_rss"] > empty + burst * 3 / 4)
+    for place, sender in enumerate(reversed(senders)):
+        if place % 50:
+            sender.close()
+    wait_for("less resident memory", lambda: user.info()["used_memory_rss"] < empty + burst / 4)
+    stop(node)
+
+
+def a_process_that_ends_spends_no_time_on_freeing_its_keys() -> None:
+    watched = {"LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "no_cleanup", "PRELOAD_ARMED": "out"}
+    node, user = start("--port", "6379", **watched), client()
+    for batch in range(20):
+        user.mset({f"{batch}:{key}": "v" * 1000 for key in range(500)})
+    user.save()
+    stop(node)
+    assert run("--verify", "mailraft-data", **watched).returncode == 0
+    assert run("--version", **watched).returncode == 99
+
+
 def files_and_flags_mean_the_same_in_each_spelling() -> None:
     Path("a b/conf.d").mkdir(parents=True)
     flags = ["--dir", "a b", "--port", "7000", "--bind", "127.0.0.1", "::1", "--requirepass", "sesame"]

@@ -91,7 +91,7 @@ bool new_cluster_restore(struct config *config, const char *path, const struct s
         refound_from_backup(node, source, is_listed ? find_guest(node->data_dir, &names, path) : NULL, report, err);
     if (is_listed)
         disk_names_free(&names);
-    service_free(service);
+    service_abandon(service);
     return good;
 }
 
@@ -148,7 +148,7 @@ static bool go_on_alone(struct config *config, bool only_plans, struct refound_r
     if (good)
         print_report(&config->node, NULL, only_plans, report);
     config->node.machine = NULL;
-    service_free(service);
+    service_abandon(service);
     return good;
 }
 

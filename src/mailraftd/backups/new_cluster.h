@@ -1,5 +1,6 @@
 /* new_cluster.h - mailraftd --restore and --force-new-cluster. raft/members/refound.h does the work, with the service's
- * state machine, and lists the errors. This file prints the plan or the result on standard output. */
+ * state machine, and lists the errors. This file prints the plan or the result on standard output. The process
+ * should end afterwards, because the data stay in memory. */
 #ifndef MAILRAFTD_NEW_CLUSTER_H
 #define MAILRAFTD_NEW_CLUSTER_H
 

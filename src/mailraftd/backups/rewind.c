@@ -102,17 +102,11 @@ static void offer_to_die_first(void)
     fclose(file);
 }
 
-static void forget_state(struct rewinding *work)
-{
-    rebuild_fini(&work->state);
-    store_free(work->store);
-    work->store = NULL;
-}
-
 /* Begins with the empty state, which is the one before the first entry. */
 static void begin_state(struct rewinding *work)
 {
-    forget_state(work);
+    rebuild_fini(&work->state);
+    store_free(work->store);
     work->store = store_new(CONFIG_CACHE_BYTES_MAX, FEATURE_HIGHEST);
     store_report_changes(work->store, true);
     work->machine = store_machine(work->store);
@@ -193,7 +187,8 @@ void rewind_close(struct rewinding *work)
 {
     if (work == NULL)
         return;
-    forget_state(work);
+    rebuild_fini(&work->state);
+    store_abandon(work->store);
     archive_fini(&work->archive);
     buffer_fini(&work->news);
     memory_free(work);

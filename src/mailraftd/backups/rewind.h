@@ -31,7 +31,7 @@ struct rewind_observer {
 
 /* Begins with the empty state, before all history. Returns NULL after an error. err also gets all later errors. */
 struct rewinding *rewind_open(const char *data_dir, struct mailraft_error *err);
-void rewind_close(struct rewinding *work); /* NULL is fine */
+void rewind_close(struct rewinding *work); /* NULL is fine. The process should end soon: see store_abandon() */
 
 const struct cluster_uuid *rewind_cluster(const struct rewinding *work);
 raft_index rewind_index(const struct rewinding *work); /* of the last entry that the state holds; 0: none */

@@ -84,7 +84,7 @@ static bool verify_snapshot(const char *path, struct mailraft_error *err)
     if (good)
         print_snapshot(source.path, &snapshot, count_keys(&machine, snapshot.time_us));
     snapshot_fini(&snapshot);
-    store_free(store);
+    store_abandon(store);
     verify_close_source(&source);
     return good;
 }

@@ -33,6 +33,8 @@ static void need_newer_servers(void)
 
 SCRIPTED(a_flush_is_taken_back_after_the_log_has_dropped_it, )
 SCRIPTED(memory_goes_back_to_the_system_after_a_flush, )
+SCRIPTED(memory_goes_back_to_the_system_after_a_burst_of_requests, )
+SCRIPTED(a_process_that_ends_spends_no_time_on_freeing_its_keys, )
 TAKEOVER(small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over, )
 SCRIPTED(files_and_flags_mean_the_same_in_each_spelling, )
 SCRIPTED(a_config_may_come_from_a_pipe, )

@@ -15,10 +15,12 @@
  *     hang_space   a question about free space never returns
  *     hang_names   a name is resolved only when the file is gone
  *     old_names    every name has the address 127.0.0.2
+ *     no_cleanup   the exit status is 99 if the process has freed nearly all its memory before it exits
  *     short        reads and writes carry fewer bytes than they could, and calls that wait are interrupted */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <netdb.h>
 #include <poll.h>
 #include <signal.h>
@@ -268,4 +270,12 @@ int getaddrinfo(const char *restrict host, const char *restrict port, const stru
     /* In the way of POSIX, because ISO C has no conversion from a data pointer to a function pointer. */
     *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
     return real(host, port, hints, found);
+}
+
+/* ---- The exit ---- */
+
+__attribute__((destructor)) static void check_cleanup(void)
+{
+    if (hit("no_cleanup") && mallinfo2().uordblks < 4 * 1024 * 1024)
+        _exit(99);
 }
