@@ -12,9 +12,14 @@
 #define MIB (1024 * KIB)
 
 #define FAULTS_PER_S_MAX  5000 /* these take about 1 % of a core */
-#define TRIM_BYTES_PER_US 5000 /* malloc_trim() takes up to 200 ms per GB of free memory */
 #define TRIM_PAUSE_US_MIN 4000000
 #define TRIM_PAUSE_FACTOR 2000 /* the pause after a trim is at least this many times as long as the trim */
+
+/* How fast malloc_trim() is: for gaps of a few pages, and for small blocks that malloc has not sorted yet. Removed keys
+ * leave those behind, and later allocations sort them. */
+#define GAP_BYTES_PER_US      2500
+#define UNSORTED_BYTES_PER_US 250
+#define PEAK_FADING_STEPS     256 /* the peak loses this share of its lead in each step */
 
 static int64_t count_faults(void)
 {
@@ -38,11 +43,16 @@ static void set_thresholds(bool keeps)
     mallopt(M_MMAP_THRESHOLD, keeps ? 32 * MIB : MIB);
 }
 
+static bool is_trim_short(const struct trimmer *trimmer, uint64_t data_bytes)
+{
+    uint64_t resident_bytes = footprint_resident_bytes(), stall_us = (uint64_t)trimmer->stall_us_max;
+    return resident_bytes != 0 && resident_bytes <= data_bytes + stall_us * GAP_BYTES_PER_US &&
+           trimmer->peak_bytes <= data_bytes + stall_us * UNSORTED_BYTES_PER_US;
+}
+
 static void trim(struct trimmer *trimmer, uint64_t data_bytes, int64_t now_us)
 {
-    uint64_t resident_bytes = footprint_resident_bytes();
-    if (resident_bytes == 0 || resident_bytes > data_bytes + (uint64_t)trimmer->stall_us_max * TRIM_BYTES_PER_US)
-        return;
+    trimmer->peak_bytes = data_bytes;
     int64_t began_us = thread_cpu_us();
     malloc_trim(0);
     int64_t took_us = thread_cpu_us() - began_us;
@@ -59,9 +69,11 @@ void trimmer_step(struct trimmer *trimmer, uint64_t data_bytes, int64_t now_us)
         trimmer->keep_until_us = now_us + TRIMMER_KEEP_US;
     trimmer->faults = faults;
     trimmer->stepped_us = now_us;
+    trimmer->peak_bytes = MAX(trimmer->peak_bytes, data_bytes);
+    trimmer->peak_bytes -= (trimmer->peak_bytes - data_bytes) / PEAK_FADING_STEPS;
 
     bool keeps = now_us < trimmer->keep_until_us;
     set_thresholds(keeps);
-    if (!keeps && now_us >= trimmer->trim_due_us)
+    if (!keeps && now_us >= trimmer->trim_due_us && is_trim_short(trimmer, data_bytes))
         trim(trimmer, data_bytes, now_us);
 }

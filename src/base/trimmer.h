@@ -6,7 +6,8 @@
  * Ends:      free(3) returns the end of an arena once that exceeds a threshold. malloc itself only ever raises its
  *            thresholds. The trimmer keeps them low.
  * Gaps:      malloc_trim(3) returns the gaps between blocks, every few seconds. It locks an arena meanwhile. So it is
- *            left out while the process has much more memory than its data take. scavenger.h is for that case.
+ *            left out while the process has much more memory than its data take, and for some minutes after the
+ *            data have shrunk. scavenger.h is for these cases.
  * Load:      a returned page costs a page fault when it is needed again. After a second with many faults, the process
  *            keeps all memory for a while.
  * Threads:   one thread of a program. The library has no trimmer, because malloc's settings belong to its user. */
@@ -25,6 +26,7 @@ struct trimmer {
     int64_t faults;        /* the process's page faults until then */
     int64_t keep_until_us; /* the thresholds are high until then, and no gaps are returned */
     int64_t trim_due_us;   /* the earliest time for the next malloc_trim() */
+    uint64_t peak_bytes;   /* of the data since the last trim; it slowly sinks to their present size */
 };
 
 /* Does what is due. Call it about once a period, or more often. data_bytes: memory that is known to be in use. */

@@ -3,8 +3,9 @@
  *
  * main.c knows the service only by these functions.
  * Threads:   the main thread makes these calls. mailraft/machine.h says which threads call the machine.
- * Order:     service_new(), service_start(), node_run(), service_stop(), node_free(), service_free(). The service is
- *            freed after the node, because the node's letters refer to its piles and credits.
+ * Order:     service_new(), service_start(), node_run(), service_stop(), node_free(), and service_free() or
+ *            service_abandon(). The service ends after the node, because the node's letters refer to its piles and
+ *            credits.
  * Ownership: the machine belongs to the service. It borrows the node and the log from start to stop. */
 #ifndef MAILRAFTD_SERVICE_H
 #define MAILRAFTD_SERVICE_H

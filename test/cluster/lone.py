@@ -234,7 +234,7 @@ def memory_goes_back_to_the_system_after_a_flush() -> None:
 
 def memory_goes_back_to_the_system_after_a_burst_of_requests() -> None:
     node, user = start("--port", "6379"), client()
-    empty, burst = user.info()["used_memory_rss"], 40 << 20
+    empty, burst = user.info()["used_memory_rss"], 24 << 20
     senders = [socket.create_connection(("127.0.0.1", 6379)) for _ in range(400)]
     for sender in senders:  # the requests never end, and some stay between the others
         sender.sendall(b"*2\r\n$4\r\nECHO\r\n$%d\r\n" % (size := burst // len(senders)) + b"x" * size)

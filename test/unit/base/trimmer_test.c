@@ -16,7 +16,7 @@
 #define BLOCKS      (BURST_BYTES / BLOCK_BYTES)
 #define HOUR_US     3600000000
 
-static struct trimmer trimmer = {.stall_us_max = 1000000};
+static struct trimmer trimmer = {.stall_us_max = 25000};
 static int64_t now_us;
 static uint64_t first_bytes;
 static void *blocks[BLOCKS];
@@ -74,6 +74,16 @@ Test(trimmer, returns_a_gap_unless_that_could_stall_the_other_threads)
     trimmer.stall_us_max = 25000;
     step_after(HOUR_US);
     cr_assert_not(is_kept());
+}
+
+Test(trimmer, leaves_the_gaps_alone_for_some_minutes_after_the_data_have_shrunk)
+{
+    trimmer_step(&trimmer, first_bytes + BURST_BYTES, now_us += HOUR_US);
+    burst(BLOCKS - 1);
+    int steps = 0;
+    for (; steps < 1000 && is_kept(); steps++)
+        step_after(HOUR_US);
+    cr_assert(steps > 120 && steps < 1000, "%d", steps);
 }
 
 Test(trimmer, keeps_memory_for_a_while_after_many_page_faults)
