@@ -166,8 +166,9 @@ static void write_some(struct log *log)
         log->used = 0;
         return;
     }
-    log->start = (start + (size_t)written) % RING_BYTES;
     log->used -= (size_t)written;
+    /* An empty ring begins anew, so that most of its pages are never touched. */
+    log->start = log->used == 0 ? 0 : (start + (size_t)written) % RING_BYTES;
     if (log->dropped > 0 && put_warning(log, "Dropped %" PRIu64 " lines", log->dropped))
         log->dropped = 0;
 }
