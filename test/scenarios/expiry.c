@@ -157,22 +157,26 @@ static bool passes_unless_entries_of_the_deposed(struct sim *sim, const struct m
     return parcel->channel != CHANNEL_BULK || (from->id != deposed && parcel->to != deposed);
 }
 
-/* The leader's heartbeats confirm the read, but its entries reach nobody, and those of its successor never reach it. */
+/* The leader's heartbeats confirm the read, but its entries reach nobody, and those of its successor never reach it.
+ * A session recalls a plain read by itself (redis/queue/local_reads.h), but not the query of a WATCH. */
 Test(expiry, a_leader_that_cannot_commit_returns_the_read_to_its_node)
 {
     struct sim *sim = served_cluster_patient(1, 3, 30 * SECOND);
     raft_id leader = sim_leader(sim);
-    struct caller *reader = caller_open(sim, leader);
+    struct caller *reader = caller_open(sim, leader), *other = caller_open(sim, leader);
     make_due(sim, reader);
     deposed = leader;
     sim->lets_pass = passes_unless_entries_of_the_deposed;
     caller_say(reader, "GET due");
+    caller_say(other, "WATCH due");
     sim_run_us(sim, 20 * MS);
     cr_assert_not(caller_has_answer(reader), "%s", caller_take(reader));
     sim_isolate(sim, leader);
     sim_run_us(sim, SECOND);
     sim_heal(sim);
     cr_assert_str_eq(caller_wait(reader), "nil", "the read stays with the old leader");
+    cr_assert_str_eq(caller_wait(other), "OK", "the read stays with the old leader");
+    caller_close(other);
     caller_close(reader);
     sim_free(sim);
 }
