@@ -4,7 +4,8 @@
 
 TestSuite(soak, .timeout = 300);
 
-#define TOOLS          "ip link set lo up && iptables -A INPUT -p tcp -j REJECT --reject-with tcp-reset"
+#define TOOLS                                                                                                          \
+    "PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && iptables -A INPUT -p tcp -j REJECT --reject-with tcp-reset"
 #define SCRIPTED(Name) TEST_DOES(soak, Name, isolated_run_with("test/soak/soak_test.py", #Name, TOOLS, "iptables"))
 
 SCRIPTED(one_fault_of_each_kind_loses_no_write)

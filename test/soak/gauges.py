@@ -1,7 +1,8 @@
 """gauges.py - measures what the nodes of a soak hold, and decides whether that levels off.
 
-The *level* of a gauge is its upper quartile, because faults take threads and connections away for a while. The first
-third of a run fills the caches. The level of the last third may exceed that of the second only by a slack."""
+The *level* of a gauge is its upper quartile, because faults take threads and connections away for a while. For
+memory it is the median, because a scrub or a snapshot needs 3 MiB more for about a quarter of the time. The first third
+of a run fills the caches. The level of the last third may exceed that of the second only by a slack."""
 import contextlib
 import os
 import threading
@@ -47,9 +48,9 @@ class Gauges(threading.Thread):
                 self.series["disk", id].append(disk_bytes(f"data{id}"))
 
 
-def levels(values, count):
+def levels(gauge, values, count):
     parts = [sorted(values[len(values) * part // count:len(values) * (part + 1) // count]) for part in range(count)]
-    return [part[len(part) * 3 // 4] for part in parts]
+    return [part[len(part) // 2 if gauge == "memory" else len(part) * 3 // 4] for part in parts]
 
 
 def show(gauge, value):
@@ -57,12 +58,13 @@ def show(gauge, value):
 
 
 def table(series):
-    return "\n".join(f"{gauge:8}of node {id}" + "".join(f"{show(gauge, value):>12}" for value in levels(values, 6))
+    return "\n".join(f"{gauge:8}of node {id}" +
+                     "".join(f"{show(gauge, value):>12}" for value in levels(gauge, values, 6))
                      for (gauge, id), values in series.items())
 
 
 def growths(series):
     """Returns a sentence for each gauge that does not level off."""
-    thirds = {key: levels(values, 3) for key, values in series.items()}
+    thirds = {(gauge, id): levels(gauge, values, 3) for (gauge, id), values in series.items()}
     return [f"{gauge} of node {id} grew from {show(gauge, second)} to {show(gauge, last)}"
             for (gauge, id), (_, second, last) in thirds.items() if last > second + SLACK[gauge]]

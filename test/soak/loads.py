@@ -9,15 +9,20 @@ import urllib.request
 
 import redis
 from nodes import IDS, connect
-from processes import failures
+from processes import failures, wait_for
 
 STEPS_PER_CONNECTION = 50
+REMOVALS_MAX = 128 * 1024  # as in src/data/keyspace.h
+
+
+class Missed(Exception):
+    """Ends a step whose message or page has not come. After the last fault, steps must succeed again."""
 
 
 def is_allowed(error):
     if isinstance(error, redis.ResponseError):
         return re.search("CLUSTERDOWN|UNCERTAIN|MASTERDOWN", str(error)) is not None
-    is_broken = isinstance(error, (redis.ConnectionError, redis.TimeoutError))
+    is_broken = isinstance(error, (redis.ConnectionError, redis.TimeoutError, Missed))
     return is_broken and not isinstance(error, redis.AuthenticationError)
 
 
@@ -162,26 +167,32 @@ class Cache(Load):
 
 
 class Subscribers(Load):
-    """Subscribes to new names, tracks a new key, and leaves without a word. A fault may cost a message."""
+    """Subscribes to new names, tracks new keys, and leaves without a word. A fault may cost a message."""
     pause_s = 0.02
-    heard = 0
+
+    @staticmethod
+    def hear(listener):
+        if message := listener.get_message(timeout=1):
+            return message["data"]
+        raise Missed
 
     def step(self, server):
-        name = f"channel:{next(self.serials)}"
-        with anywhere().pubsub() as listener, anywhere() as tracker:
-            listener.subscribe(name)
+        name, id = f"channel:{next(self.serials)}", random.choice(IDS)
+        with connect(id) as subscriber, connect(id) as tracker, subscriber.pubsub() as listener:
+            target = subscriber.client_id()  # the listener takes this connection over
+            listener.subscribe(name, "__redis__:invalidate")
             listener.psubscribe(name + "*")
-            if not all(listener.get_message(timeout=1) for _ in range(2)):
-                return
-            tracker.execute_command("CLIENT TRACKING ON")
-            tracker.get(name)
+            assert [self.hear(listener) for _ in range(3)] == [1, 2, 3]
             server.publish(name, name * 20)
-            if message := listener.get_message(timeout=1):
-                assert message["data"] == name * 20, message
-                self.heard += 1
-
-    def is_done(self):
-        return self.heard > 0
+            assert [self.hear(listener) for _ in range(2)] == [name * 20] * 2
+            try:
+                tracker.execute_command("CLIENT TRACKING ON REDIRECT", target)
+            except redis.ResponseError as error:
+                raise Missed from error  # a fault has closed the listener
+            tracker.mget(name, name + ":unchanged")
+            server.set(name, "x", px=100)
+            while self.hear(listener) not in ([name], None):  # None: all keys. A full table also drops the other key
+                pass
 
 
 class Users(Load):
@@ -210,8 +221,15 @@ class Operator(Load):
             server.execute_command(*words.split())
         try:
             urllib.request.urlopen(f"http://127.0.0.1:{7200 + random.choice(IDS)}/metrics", timeout=3).read()
-        except OSError:
-            self.errors += 1
+        except OSError as error:
+            raise Missed from error
+
+
+def fill_removals():
+    """Fills the nodes' ring of removed keys, which no setting makes smaller. The loads would take many minutes."""
+    server, keys = anywhere(), {f"removed:{number}": "" for number in range(1024)}
+    for _ in range(REMOVALS_MAX // len(keys)):
+        wait_for("removed keys", lambda: server.mset(keys) and server.delete(*keys))
 
 
 def make():

@@ -1,6 +1,7 @@
 """main.py MINUTES FOLDER [SEED] - runs a mixed load with faults on three nodes. See test/soak.md.
 
 The script is the first process of its own namespaces, so all that it has started ends with it."""
+import ctypes
 import os
 import random
 import shutil
@@ -18,6 +19,7 @@ import nodes
 from processes import failures, wait_for
 
 MINUTES_MIN = 6  # a third of that fills all caches
+PR_SET_THP_DISABLE = 41
 ALARMS = ("Our data is wrong", "Sanitizer", "Assertion")
 
 
@@ -48,9 +50,14 @@ def finish(clients):
 
 def soak(seconds, seed):
     """Works in the present folder. Fails if a write is lost. Returns what was measured."""
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    os.environ["no_proxy"] = "*"
+    ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0)  # one huge page is more than the slack for memory
     subprocess.run("ip link set lo up", shell=True, check=True)
     os.environ["XTABLES_LOCKFILE"] = os.path.abspath("xtables.lock")
     nodes.found()
+    if seconds:
+        loads.fill_removals()
     clients, meter, caused = loads.make(), gauges.Gauges(), Counter()
     for thread in *clients, meter:
         thread.start()
@@ -81,6 +88,7 @@ def main(minutes, folder, seed=None):
     os.makedirs(folder)
     os.chdir(folder := os.path.abspath(folder))
     series = soak(60 * int(minutes), seed)
+    nodes.check_roles()
     print(f"The level in each sixth of the run:\n{gauges.table(series)}", flush=True)
     if growths := gauges.growths(series):
         sys.exit("FAILED: " + "; ".join(growths))

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import redis
 from processes import end, spawn, wait_for
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 MAILRAFTD = os.path.abspath(os.environ["MAILRAFTD"])
 IDS = (1, 2, 3)
@@ -25,7 +27,9 @@ running = {}
 
 
 def connect(id, **options):
-    return redis.Redis("127.0.0.1", 7000 + id, decode_responses=True, socket_timeout=3, **options)
+    """Returns a client that never repeats a command, as newer versions of the library would."""
+    return redis.Redis("127.0.0.1", 7000 + id, decode_responses=True, socket_timeout=3, retry=Retry(NoBackoff(), 0),
+                       **options)
 
 
 def start(id):
@@ -54,6 +58,13 @@ def await_service():
         check_alive()
         return all(connect(id).dbsize() >= 0 for id in IDS)
     wait_for("answers of all nodes", serves)
+
+
+def check_roles():
+    """Checks that the elder has had both roles. Only a long run is sure of that."""
+    log = Path(f"{ELDER}.log").read_text(errors="replace")
+    for event in "Leader!", "Following leader":
+        assert event in log, f"node {ELDER} has never logged: {event}"
 
 
 def stop(id):
