@@ -225,6 +225,13 @@ class Operator(Load):
             raise Missed from error
 
 
+def fill_cache(id):
+    """Writes until this node has evicted a key. On a slow machine, the flood would take minutes for that."""
+    server, serials = connect(id, db=Cache.database), itertools.count()
+    wait_for("a full cache", lambda: server.mset({f"ballast:{next(serials)}": "." * 40000 for _ in range(10)}) and
+             server.info("stats")["evicted_keys"])
+
+
 def fill_removals():
     """Fills the nodes' ring of removed keys, which no setting makes smaller. The loads would take many minutes."""
     server, keys = anywhere(), {f"removed:{number}": "" for number in range(1024)}

@@ -56,6 +56,7 @@ def soak(seconds, seed):
     subprocess.run("ip link set lo up", shell=True, check=True)
     os.environ["XTABLES_LOCKFILE"] = os.path.abspath("xtables.lock")
     nodes.found()
+    loads.fill_cache(nodes.ELDER)
     if seconds:
         loads.fill_removals()
     clients, meter, caused = loads.make(), gauges.Gauges(), Counter()
