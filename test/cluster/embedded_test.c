@@ -455,7 +455,7 @@ Test(embedded, a_program_sees_the_members_and_why_the_leader_has_changed)
     struct mailraft_buffer text = {0};
     char expected[100];
     AWAIT(has_state(old, follower, "ok"));
-    cr_assert(mailraft_node_member(hosts[old].node, follower, &info));
+    AWAIT(mailraft_node_member(hosts[old].node, follower, &info) && info.lag != -1); /* it has answered a heartbeat */
     cr_assert(info.id == follower && info.is_voter && info.is_connected && info.priority == 50);
     cr_assert(info.lag >= 0 && info.round_trip_us > 0);
     cr_assert_str_eq(info.zone, "here");
