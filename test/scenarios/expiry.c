@@ -93,8 +93,8 @@ Test(expiry, a_later_read_does_not_come_from_an_older_state)
     sim_run_us(sim, 15 * MS);
     caller_say(reader, "GET due");
     caller_say(reader, "GET stays");
-    cr_assert_str_eq(caller_wait(reader), "\"new\"");
-    cr_assert_str_eq(caller_wait(reader), "\"new\"", "a later read comes from an older state");
+    for (int i = 0; i < 2; i++) /* a session that sees the second answer first gives up the first read */
+        cr_assert_str_eq(caller_wait(reader), "\"new\"", "a later read comes from an older state");
     caller_close(reader);
     caller_close(writer);
     sim_free(sim);

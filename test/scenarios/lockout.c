@@ -38,6 +38,8 @@ Test(lockout, the_store_refuses_a_stranger_whose_node_has_never_heard_of_users)
     sim_disk_hang(sim, follower, true);
     lock(sim);
     struct caller *stranger = caller_open(sim, follower);
+    caller_say(stranger, "SET a 1"); /* first, because the node hears of the users while a local read waits */
+    cr_assert_str_eq(caller_wait(stranger), NOAUTH);
     caller_say(stranger, "GET a");
     cr_assert_str_eq(caller_wait(stranger), NOAUTH);
     caller_close(stranger);
