@@ -20,6 +20,7 @@
 #include "storage/identity.h"
 #include "store/feature.h"
 #include "store/operations.h"
+#include "store/request.h"
 #include "store/store.h"
 #include "store/users/user_bulletin.h"
 
@@ -992,9 +993,12 @@ static void make_stores(void)
         put(bytes.bytes, bytes.size);
         buffer_fini(&bytes);
     }
+    /* A settled request without watches, and with one operation that no program knows. */
+    static const uint8_t UNKNOWN[] = {
+        STORE_SETTLED, [1 + STORE_SETTLED_BYTES + 4] = 1, 0, 0, 0, 0xff, 0x7f, 0, 0, 0, 0, 0};
     put_u8(3);
-    put_u16(1);
-    put_u8(128); /* a flag that no program knows */
+    put_u16(sizeof UNKNOWN);
+    put(UNKNOWN, sizeof UNKNOWN);
     save("store", "raw_requests");
 }
 
