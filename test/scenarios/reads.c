@@ -253,3 +253,20 @@ Test(reads, a_late_answer_to_a_heartbeat_of_an_earlier_term_confirms_no_read)
     cr_assert_str_eq(stage_reply(sim), "3 READ 0 5");
     stage_close(sim);
 }
+
+/* The follower may have voted for another leader after that answer, and before the read. */
+Test(reads, an_answer_to_a_heartbeat_from_before_a_read_does_not_confirm_it)
+{
+    struct sim *sim = stage_open(3);
+    stage_leader(sim);
+    sim_run_us(sim, 60 * MS);
+    struct message answer = stage_acknowledgement(sim, 3, CHANNEL_URGENT, 1);
+    answer.round = stage_server(sim)->heartbeats.round;
+    stage_ask_query(sim, 1, "get", false);
+    sim_deliver(sim, 1, &answer);
+    cr_assert_str_eq(stage_reply(sim), "", "an earlier round has confirmed the read");
+    answer.round = stage_server(sim)->heartbeats.round;
+    sim_deliver(sim, 1, &answer);
+    cr_assert_str_eq(stage_reply(sim), "1 READ 0 0");
+    stage_close(sim);
+}
