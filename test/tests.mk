@@ -3,7 +3,7 @@
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs sim-programs \
-        promised-programs test-promises run-unit run-unit_sim run-scenarios
+        test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -102,10 +102,15 @@ packages:
 test:
 	@bin/install-packages $(TEST_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) tests
-	@$(MAKE_ALL) test-threads
+	@$(MAKE_ALL) test-threads test-alerts
 	@$(MAKE_ALL) -j2 --output-sync=target quick-cluster quick-simulator
 	@echo 'Left to make test-all: old releases, the libraries of others, chaos, the chart, slow suites and more seeds'
 	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster)
+
+test-alerts:
+	@test/cluster/unpack-tools .build/tools
+	@echo '== alert rules'
+	@.build/tools/promtool test rules test/cluster/alerts_test.yml
 
 quick-cluster:
 	@test/cluster/unpack-tools .build/tools

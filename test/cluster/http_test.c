@@ -397,13 +397,6 @@ Test(http, idle_connections_and_slow_readers_take_no_room_from_probes_or_files)
 
 /* ---- Prometheus and HAProxy ---- */
 
-Test(http, the_alert_rules_pass_their_tests)
-{
-    struct cluster *cluster = cluster_new(0, NULL);
-    shell(cluster, TOOLS "promtool test rules test/cluster/alerts_test.yml");
-    cluster_free(cluster);
-}
-
 Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
 {
     struct cluster *cluster =
