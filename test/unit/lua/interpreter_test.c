@@ -323,8 +323,8 @@ Test(interpreter, the_settings_of_cjson_work_as_in_redis_but_for_one_script)
         "return {cjson.encode_max_depth(1), pcall(cjson.encode, {{}})}",
         "return {cjson.decode_max_depth(1), pcall(cjson.decode, '[[]]')}",
         "return {cjson.encode_number_precision(3), cjson.encode(math.pi)}",
-        "return {cjson.encode_invalid_numbers('null'), cjson.encode(1/0), cjson.encode_invalid_numbers(true), "
-        "cjson.encode(1/0)}",
+        ("return {cjson.encode_invalid_numbers('null'), cjson.encode(1/0), cjson.encode_invalid_numbers(true), "
+         "cjson.encode(1/0)}"),
         "return {cjson.decode_invalid_numbers(false) or 0, pcall(cjson.decode, '0x1')}",
         "return {cjson.encode_keep_buffer(), cjson.encode({1}), cjson.encode_keep_buffer(false) or 0}",
         "cjson.encode_number_precision(15)",
