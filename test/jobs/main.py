@@ -14,7 +14,7 @@ import changes
 from runner import Job, Runner
 
 LOGS = Path(".build/jobs")
-ALL_PASSED = Path("test/jobs/all-passed")  # names a commit at which all suites have passed
+ALL_PASSED = Path("test/jobs/all-passed")  # each suite has passed at this commit or a later one
 CHANGED_BUDGET_S = 500                     # for the suites whose files have changed since
 VARIANTS = {"plain": "WERROR=1", "address": "SANITIZE=address,undefined", "thread": "SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
