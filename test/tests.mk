@@ -317,7 +317,7 @@ $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 $(B)/preloaded/%.o: %.c $(B)/flags
 	$(call compile,$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
 
-$(B)/bench: $(call objects,$(filter-out test/bench/library.c,$(call c_files,test/bench))) $(LIBRARY)
+$(B)/bench: $(call objects,$(filter-out %/library.c %/slow_disk.c,$(call c_files,test/bench))) $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
 
 $(B)/library-bench: $(call objects,test/bench/library.c) $(B)/lib/libmailraft.a
