@@ -13,7 +13,8 @@
 
 #define FAULTS_PER_S_MAX  5000 /* these take about 1 % of a core */
 #define TRIM_PAUSE_US_MIN 4000000
-#define TRIM_PAUSE_FACTOR 2000 /* the pause after a trim is at least this many times as long as the trim */
+#define TRIM_PAUSE_FACTOR 2000       /* the pause after a trim is at least this many times as long as the trim */
+#define OVERRUN_PAUSE_US  3600000000 /* after a trim that took too long, because the next one would, too */
 
 /* How fast malloc_trim() is: for gaps of a few pages, and for small blocks that malloc has not sorted yet. Removed keys
  * leave those behind, and later allocations sort them. */
@@ -56,7 +57,8 @@ static void trim(struct trimmer *trimmer, uint64_t data_bytes, int64_t now_us)
     int64_t began_us = thread_cpu_us();
     malloc_trim(0);
     int64_t took_us = thread_cpu_us() - began_us;
-    trimmer->trim_due_us = now_us + MAX(TRIM_PAUSE_US_MIN, took_us * TRIM_PAUSE_FACTOR);
+    int64_t pause_us_min = took_us > trimmer->stall_us_max ? OVERRUN_PAUSE_US : TRIM_PAUSE_US_MIN;
+    trimmer->trim_due_us = now_us + MAX(pause_us_min, took_us * TRIM_PAUSE_FACTOR);
 }
 
 void trimmer_step(struct trimmer *trimmer, uint64_t data_bytes, int64_t now_us)

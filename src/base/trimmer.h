@@ -7,7 +7,8 @@
  *            thresholds. The trimmer keeps them low.
  * Gaps:      malloc_trim(3) returns the gaps between blocks, every few seconds. It locks an arena meanwhile. So it is
  *            left out while the process has much more memory than its data take, and for some minutes after the
- *            data have shrunk. scavenger.h is for these cases.
+ *            data have shrunk. scavenger.h is for these cases. Very many small gaps can still make a trim take too
+ *            long. Then the next one waits for an hour.
  * Load:      a returned page costs a page fault when it is needed again. After a second with many faults, the process
  *            keeps all memory for a while.
  * Threads:   one thread of a program. The library has no trimmer, because malloc's settings belong to its user. */

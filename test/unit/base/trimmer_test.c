@@ -86,6 +86,21 @@ Test(trimmer, leaves_the_gaps_alone_for_some_minutes_after_the_data_have_shrunk)
     cr_assert(steps > 120 && steps < 1000, "%d", steps);
 }
 
+Test(trimmer, waits_for_an_hour_after_a_trim_that_took_too_long)
+{
+    burst(BLOCKS - 1);
+    trimmer.stall_us_max = 1;
+    trimmer_step(&trimmer, first_bytes + 2 * BURST_BYTES, now_us += HOUR_US); /* with that much data, it looks short */
+    cr_assert_not(is_kept());
+
+    trimmer.stall_us_max = HOUR_US;
+    burst(BLOCKS - 1);
+    step_after(HOUR_US - TRIMMER_PERIOD_US);
+    cr_assert(is_kept());
+    step_after(TRIMMER_PERIOD_US);
+    cr_assert_not(is_kept());
+}
+
 Test(trimmer, keeps_memory_for_a_while_after_many_page_faults)
 {
     for (int i = 0; i < 10; i++) /* enough for pages of 64 KiB */
