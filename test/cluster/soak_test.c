@@ -10,4 +10,6 @@ TestSuite(soak, .timeout = 300);
 
 SCRIPTED(one_fault_of_each_kind_loses_no_write)
 SCRIPTED(a_lost_write_is_noticed)
+SCRIPTED(a_node_that_died_before_it_was_killed_is_noticed)
+SCRIPTED(a_load_has_not_recovered_while_one_node_fails_it)
 SCRIPTED(only_a_gauge_that_keeps_growing_fails)

@@ -20,6 +20,7 @@ SUBJECTS = {
     "release": ["src/store/feature.h", "src/*/configuration.*", "src/mail/hello.*", "src/storage/identity.*"],
     "slips": ["src/tool/*"],
     "snapshots": ["src/*/snapshot*", "src/*/compaction.*", "src/raft/machine/install.*"],
+    "soak": ["test/soak/*"],
     "strangers": ["src/mail/*"],
     "tool": ["src/tool/*"],
     "tool_elsewhere": ["src/tool/*"],

@@ -99,7 +99,7 @@ def a_suite_owns_its_file_its_scripts_and_its_module():
                             ("test/cluster/healing_test.c", "src/raft/repair/healing.h", 1),
                             ("test/cluster/healing_test.c", "src/move/copy.c", None)]:
         assert changes.age_of(changes.own_files(Path(test)), {path: 1}) == age, (test, path)
-    tree = {str(path): 1 for path in [Path("README.md"), *Path().glob("[cis]*/**/*")]}
+    tree = {str(path): 1 for path in [Path("README.md"), *Path().glob("[cist]*/**/*")]}
     for patterns in changes.SUBJECTS.values():
         for pattern in patterns:
             assert changes.age_of([pattern], tree) == 1, f"no file matches {pattern}"

@@ -12,6 +12,7 @@ from nodes import IDS, connect
 from processes import failures, wait_for
 
 STEPS_PER_CONNECTION = 50
+CALM_STEPS = 30  # must succeed in a row after the last fault
 REMOVALS_MAX = 128 * 1024  # as in src/data/keyspace.h
 
 
@@ -37,27 +38,36 @@ class Load(threading.Thread):
     def __init__(self):
         super().__init__(daemon=True, name=type(self).__name__.lower())
         self.ends = threading.Event()
+        self.is_calm = False  # the faults are over. Each step goes to the next node, so that none is left out
         self.steps = self.errors = 0
+        self.calm_steps = 0  # since the last error
         self.serials = itertools.count(1)
 
     def run(self):
         server = None
         while not self.ends.wait(self.pause_s):
-            if server is None or self.steps % STEPS_PER_CONNECTION == 0:
+            if is_calm := self.is_calm:
+                server = connect(IDS[self.steps % len(IDS)], db=self.database)
+            elif server is None or self.steps % STEPS_PER_CONNECTION == 0:
                 server = anywhere(db=self.database)
             try:
                 self.step(server)
                 self.steps += 1
+                self.calm_steps += is_calm
             except Exception as error:
                 if not is_allowed(error):
                     failures.append(f"{self.name}: {error!r}")
                     raise
                 self.errors += 1
+                self.calm_steps = 0
                 server = None
                 self.ends.wait(0.02)
 
+    def has_recovered(self):
+        return self.calm_steps >= CALM_STEPS
+
     def is_done(self):
-        """Says whether all that was acknowledged has been seen."""
+        """Says whether the load has seen what it has written."""
         return True
 
 
@@ -151,6 +161,7 @@ class Cache(Load):
     """Floods a cache with new keys of all sizes, and reads recent ones, which the node tracks."""
     database = 1
     pause_s = 0.01
+    hits = 0
 
     @staticmethod
     def value(serial):
@@ -164,6 +175,10 @@ class Cache(Load):
         recent = [serial - random.randrange(3000) for serial in serials]
         for serial, value in zip(recent, pipeline.mget(recent).execute()[-1]):
             assert value in (None, self.value(serial)), f"the key {serial} has another value"
+            self.hits += value is not None
+
+    def is_done(self):
+        return self.hits > 0
 
 
 class Subscribers(Load):
@@ -223,6 +238,14 @@ class Operator(Load):
             urllib.request.urlopen(f"http://127.0.0.1:{7200 + random.choice(IDS)}/metrics", timeout=3).read()
         except OSError as error:
             raise Missed from error
+
+
+def await_recovery(clients):
+    """Checks that the errors have ended with the faults, at every node."""
+    for load in clients:
+        load.is_calm = True
+    for load in clients:
+        wait_for(f"{CALM_STEPS} steps of {load.name} without an error", load.has_recovered)
 
 
 def fill_cache(id):

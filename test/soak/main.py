@@ -20,20 +20,23 @@ from processes import failures, wait_for
 
 MINUTES_MIN = 6  # a third of that fills all caches
 PR_SET_THP_DISABLE = 41
-ALARMS = ("Our data is wrong", "Sanitizer", "Assertion")
+ALARMS = ("Our data is wrong", "hold different data", "Found damage", "Passed over damage", "Sanitizer", "Assertion")
+
+
+def count_evicted():
+    return wait_for("evicted keys", lambda: nodes.connect(nodes.ELDER).info("stats")["evicted_keys"])
 
 
 def finish(clients):
     """Checks after the last fault that every load goes on, and that nothing acknowledged is missing."""
-    before = [load.steps for load in clients]
-    wait_for("a step of each load", lambda: all(load.steps > steps + 1 for load, steps in zip(clients, before)))
+    loads.await_recovery(clients)
     workers = [load for load in clients if isinstance(load, loads.ListWorker)]
     for group in [load for load in clients if load not in workers], workers:
         for load in group:
             load.ends.set()
         for load in group:
             load.join()
-            wait_for(f"all that {load.name} had acknowledged", load.is_done)
+            wait_for(f"what {load.name} has written", load.is_done)
     for id in nodes.IDS:
         nodes.stop(id)
     for id in nodes.IDS:
@@ -57,6 +60,7 @@ def soak(seconds, seed):
     os.environ["XTABLES_LOCKFILE"] = os.path.abspath("xtables.lock")
     nodes.found()
     loads.fill_cache(nodes.ELDER)
+    evicted_before = count_evicted()
     if seconds:
         loads.fill_removals()
     clients, meter, caused = loads.make(), gauges.Gauges(), Counter()
@@ -72,7 +76,7 @@ def soak(seconds, seed):
                 break
     meter.ends.set()
     meter.join()
-    evicted = wait_for("a full cache", lambda: nodes.connect(nodes.ELDER).info("stats")["evicted_keys"])
+    evicted = wait_for("an eviction under load", lambda: count_evicted() - evicted_before)
     finish(clients)
     print("Faults:", ", ".join(f"{count} {fault}" for fault, count in sorted(caused.items())))
     print("Steps:", ", ".join(f"{load.steps} {load.name} ({load.errors} errors)" for load in clients))

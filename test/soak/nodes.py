@@ -1,6 +1,6 @@
 """nodes.py - the three nodes of a soak, and their faults.
 
-A restart would hide a leak. So one node, the elder, is paused and cut off like the others, but never ends."""
+A restart would hide a leak. So one node, the elder, is paused and loses its links like the others, but never ends."""
 import json
 import os
 import random
@@ -82,8 +82,13 @@ def mortal(dice):
     return dice.choice([id for id in IDS if id != ELDER])
 
 
+def crash(id):
+    status = end(running.pop(id))
+    assert status == -signal.SIGKILL, f"node {id} has ended by itself, with status {status}"
+
+
 def kill(dice):
-    end(running.pop(id := mortal(dice)))
+    crash(id := mortal(dice))
     time.sleep(dice.uniform(0, 4))  # often so long that it needs a snapshot
     start(id)
 
@@ -96,7 +101,7 @@ def restart(dice):
 def outage(dice):
     others = [id for id in IDS if id != ELDER]
     for id in others:
-        end(running.pop(id))
+        crash(id)
     time.sleep(dice.uniform(0, 3))
     for id in others:
         start(id)
@@ -110,7 +115,7 @@ def pause(dice):
 
 
 def cut(dice):
-    """Loses the packets at the ports for peers of one or two nodes, or answers them with a reset."""
+    """Loses the packets that peers send to one or two nodes, or answers them with a reset. Those nodes still send."""
     target = dice.choice([["DROP"], ["REJECT", "--reject-with", "tcp-reset"]])
     for id in dice.sample(IDS, dice.choice([1, 2])):
         subprocess.run(["iptables", "-A", "INPUT", "-p", "tcp", "--dport", str(7100 + id), "-j", *target], check=True)
@@ -120,10 +125,8 @@ def cut(dice):
 
 def hand_over(dice):
     """Lets each node lead, because some faults need that, and a leader has other leaks than a follower."""
-    try:
-        connect(ELDER).execute_command("RAFT", "TRANSFER", dice.choice(IDS))
-    except redis.RedisError:
-        pass  # the node may lead already, or be behind
+    id = dice.choice(IDS)  # it may be behind at first
+    wait_for(f"a hand-over to node {id}", lambda: connect(ELDER).execute_command("RAFT", "TRANSFER", id))
 
 
 FAULTS = (kill, restart, outage, pause, cut, hand_over)
