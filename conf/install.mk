@@ -69,7 +69,7 @@ deb:
 	    >$(DEB_TREE)/debian/changelog
 	cd $(DEB_TREE) && MAKEFLAGS= dpkg-buildpackage --build=binary --no-sign
 
-# The packages are built from the archive. So they hold nothing that the commit lacks, and the archive is known to build.
+# The packages are built from the archive. So they hold only what the commit has, and the archive is known to build.
 DIST_NAME := mailraft-$(VERSION)
 DIST_WORK := .build/dist.tmp
 

@@ -2,8 +2,8 @@
 
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
-        soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs sim-programs \
-        test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios
+        soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs \
+        sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 

@@ -247,7 +247,8 @@ def memory_goes_back_to_the_system_after_a_burst_of_requests() -> None:
 
 
 def a_process_that_ends_spends_no_time_on_freeing_its_keys() -> None:
-    watched = {"LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "no_cleanup", "PRELOAD_ARMED": "out"}
+    watched = {"LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "no_cleanup",
+               "PRELOAD_ARMED": "out"}
     node, user = start("--port", "6379", **watched), client()
     for batch in range(20):
         user.mset({f"{batch}:{key}": "v" * 1000 for key in range(500)})
