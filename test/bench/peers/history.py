@@ -61,11 +61,7 @@ def main():
         wait_for(lambda: all(info['raft_feature_level'] > 1 for info in cluster.infos().values()))
         with idle_workers(f'{arguments.clients}/node_modules', cluster.clients):
             logs = [Log(f'{cluster.folder}/{node}') for node in NODES]
-            deadline = time.monotonic() + 300 * (arguments.files + 2)
-            while not all([log.has_repacked(arguments.files) for log in logs]):
-                if time.monotonic() > deadline:
-                    raise TimeoutError('The history has not got its repacked files')
-                time.sleep(0.2)
+            wait_for(lambda: all([log.has_repacked(arguments.files) for log in logs]), 300 * (arguments.files + 2), 0.2)
         print('| node | MB per day: log | history |\n|---|---|---|')
         for node, log in zip(NODES, logs):
             print('| {} | {:.0f} | {:.0f} |'.format(node, *log.megabytes_per_day(arguments.files)))

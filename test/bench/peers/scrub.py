@@ -15,6 +15,7 @@ from servers import Mailraft, free_port, wait_for
 KEYS = 1000000
 FIRST_PASS_S = 60  # after the start of a node
 PATIENCE_S = 1800
+PAUSE_S = 10  # between requests for the metrics, because they cost the node processor time
 
 
 def pass_seconds(admin: str) -> float:
@@ -33,10 +34,7 @@ def measure(bench: Bench) -> list[str]:
         if time.monotonic() > began + FIRST_PASS_S:
             sys.exit('The pass has begun before the nodes were filled, because this machine is too slow.')
         cpu_before = node.cpu_seconds() - twin.cpu_seconds()
-        while not (seconds := pass_seconds(admin)):
-            if time.monotonic() > began + PATIENCE_S:
-                sys.exit(f'No pass has ended within {PATIENCE_S} seconds.')
-            time.sleep(10)
+        seconds = wait_for(lambda: pass_seconds(admin), PATIENCE_S, PAUSE_S)
         cpu = node.cpu_seconds() - twin.cpu_seconds() - cpu_before
         memory = next(iter(node.infos().values()))['used_memory']
         files = sum(map(os.path.getsize, filter(os.path.isfile, glob.glob(f'{node.folder}/1/**', recursive=True))))

@@ -28,17 +28,17 @@ def free_port():
                 continue
 
 
-def wait_for(question):
+def wait_for(question, patience_s=PATIENCE_S, pause_s=0.01):
     """Returns the first true answer of the function. A server that does not answer yet is asked again."""
-    deadline, error = time.monotonic() + PATIENCE_S, None
+    deadline, error = time.monotonic() + patience_s, None
     while time.monotonic() < deadline:
         try:
             if answer := question():
                 return answer
         except (OSError, redis.RedisError) as raised:
             error = raised
-        time.sleep(0.01)
-    raise TimeoutError(f'Waited {PATIENCE_S} seconds for {question.__qualname__}') from error
+        time.sleep(pause_s)
+    raise TimeoutError(f'Waited {patience_s} seconds for {question.__qualname__}') from error
 
 
 class Server:
