@@ -23,8 +23,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: mailraft-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: mailraft-0.5.0
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: mailraft}}
@@ -39,8 +39,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: mailraft-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: mailraft-0.5.0
 data:
   # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
   option: "--"
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: mailraft-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: mailraft-0.5.0
 spec:
   type: ClusterIP
   selector: {app: mailraft}
@@ -115,8 +115,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: mailraft-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: mailraft-0.5.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # the nodes must find each other before any of them is ready
@@ -138,8 +138,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: mailraft-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: mailraft-0.5.0
   annotations:
     checksum/pod: e9acbb82d05244eb
 spec:

@@ -20,10 +20,11 @@
 #define FEATURE_COMPACT     7 /* keys count less memory (data/count.h); sorted sets and streams have shorter items */
 #define FEATURE_ACTIVITY    7 /* a stream's consumer is seen at each attempt, and active only if it gets entries */
 #define FEATURE_TRANSCRIPTS 7 /* the leader tells a client's node which commands its script has called */
+#define FEATURE_NEXT        8 /* not released yet: all new behaviour goes here */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST
-#define FEATURE_HIGHEST FEATURE_LISTPACKS
+#define FEATURE_HIGHEST FEATURE_NEXT
 #endif
 
 #endif

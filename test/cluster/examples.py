@@ -9,7 +9,6 @@ from lone import SOURCE, WAIT_S, main, run
 from processes import end, spawn, wait_for
 
 PREFIX = SOURCE / os.environ["MAILRAFT_PREFIX"]
-RELEASED = (SOURCE / os.environ["MAILRAFTD_9e989cb7"]).parent / "library"
 KEYS = 900
 programs = {}
 
@@ -123,8 +122,12 @@ def the_store_lasts_through_a_failover_a_restart_a_lost_majority_and_a_restore()
 
 # ---- An earlier release ----
 
-def build_released(source):
-    subprocess.run(["cc", "-o", "counter", source, f"-I{RELEASED}/include", RELEASED / "libmailraft.so.0"], check=True)
+def library_of(commit):
+    return (SOURCE / os.environ[f"MAILRAFTD_{commit}"]).parent / "library"
+
+
+def build_with(released, source, program="counter"):
+    subprocess.run(["cc", "-o", program, source, f"-I{released}/include", released / "libmailraft.so.0"], check=True)
 
 
 def assert_mailraftd_refuses(*options):
@@ -132,18 +135,18 @@ def assert_mailraftd_refuses(*options):
     assert refusal.returncode == 3 and "to another state machine" in refusal.stderr, refusal
 
 
-def a_program_of_the_last_release_runs_with_this_library():
-    build_released(RELEASED / "examples/counter.c")
+def upgrade_the_counter(released):
+    build_with(released, released / "examples/counter.c")
     subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", f"-I{PREFIX}/include",
-                    *(RELEASED / "examples").iterdir()], check=True)
+                    *(released / "examples").iterdir()], check=True)
     configure()
-    start("./counter", 1, 2, 3, library=RELEASED)
+    start("./counter", 1, 2, 3, library=released)
     assert ask(1, "5")[0].startswith("sum 5 ")
     assert all(ask(id, "get")[0].startswith("sum 5 ") for id in programs)
     stop(1)
     assert_mailraftd_refuses("--force-new-cluster", "--yes")
     assert_mailraftd_refuses()
-    start("./counter", 1, library=RELEASED)
+    start("./counter", 1, library=released)
     for id in 1, 2, 3:
         stop(id)
         start("./counter", id)
@@ -155,13 +158,45 @@ def a_program_of_the_last_release_runs_with_this_library():
 
     for id in 1, 2, 3:  # at one of mailraftd's levels, only the commands show whose log it is
         shutil.rmtree(f"data{id}")
-    source = (RELEASED / "examples/counter.c").read_text()
+    source = (released / "examples/counter.c").read_text()
     Path("high.c").write_text(source.replace("options.machine =", "options.feature_level = 6, options.machine ="))
-    build_released("high.c")
-    start("./counter", 1, 2, 3, library=RELEASED)
+    build_with(released, "high.c")
+    start("./counter", 1, 2, 3, library=released)
     assert ask(1, "5")[0].startswith("sum 5 ")
     stop(1, 2, 3)
     assert_mailraftd_refuses("--force-new-cluster", "--yes")
+
+
+def v0_3_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("9e989cb7"))
+
+
+def v0_4_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("9fef401d"))
+
+
+def v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored():
+    released = library_of("9fef401d")
+    build_with(released, released / "examples/kv.c", "kv")
+    configure(format_max=4)
+    start("./kv", 1, 2, 3, library=released)
+    assert [ask(id, "get key0") for id in programs] == [["key0 = (none)"]] * 3
+    set_all(1, "saved")
+    assert ask(2, "backup the backup") == ["saved"]
+    for library in PREFIX / "lib", released:
+        for id in 1, 2, 3:
+            stop(id)
+            start("./kv", id, library=library)
+            set_all(id % 3 + 1, f"turn{id}")
+            assert_all(id, f"turn{id}")
+
+    kill(1, 2, 3)
+    configure()
+    shutil.rmtree("data1")
+    recover(1, "--restore", "the backup")
+    regrow(1)
+    assert_all(3, "saved")
+    stop(1, 2, 3)
 
 
 if __name__ == "__main__":

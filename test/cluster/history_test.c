@@ -39,3 +39,8 @@ Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_3)
 {
     repack_and_read("MAILRAFTD_9e989cb7", 6);
 }
+
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_4)
+{
+    repack_and_read("MAILRAFTD_9fef401d", 7);
+}

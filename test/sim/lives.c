@@ -230,24 +230,25 @@ static void node_main(void *context)
         serving_end(life);
 }
 
-/* Returns the highest level that the operator allows in the whole run. Some keep the way back to version 0.2 or 0.3
- * open. The seed's hash decides, because that is the same for all lives, and independent of all else.
- * Evictions need the newest level. */
+/* Returns the highest level that the operator allows in the whole run. Some keep the way back to a release open. The
+ * seed's hash decides, because that is the same for all lives, and independent of all else. */
 static uint32_t level_held(const struct sim *sim)
 {
+    static const uint32_t RELEASED[] = {FEATURE_ANSWERS, FEATURE_QUIET, FEATURE_EVICTION};
     uint8_t seed[8];
 
-    if (sim->evictions != NULL)
-        return FEATURE_HIGHEST;
     bytes_put_u64(seed, sim->seed);
     uint64_t lot = bytes_checksum(seed, sizeof seed) % 6;
-    return lot == 0 ? FEATURE_ANSWERS : lot == 1 ? FEATURE_QUIET : FEATURE_HIGHEST;
+    uint32_t level = lot < sizeof RELEASED / sizeof *RELEASED ? RELEASED[lot] : FEATURE_HIGHEST;
+    return sim->evictions != NULL && level < FEATURE_EVICTION ? FEATURE_HIGHEST : level;
 }
 
 static uint32_t format_of_level(uint32_t level)
 {
-    if (level > FEATURE_QUIET)
+    if (level > FEATURE_EVICTION)
         return FORMAT_HIGHEST;
+    if (level == FEATURE_EVICTION)
+        return FORMAT_READS;
     return level == FEATURE_QUIET ? FORMAT_MARKS : level == FEATURE_ANSWERS ? FORMAT_HEALING : 0;
 }
 

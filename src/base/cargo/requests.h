@@ -6,7 +6,7 @@
  *     Request     0  u32  kind (enum request_kind)
  *                 4  u32  size of the command or query in bytes
  *                 8  u64  number, chosen by the sender; the reply repeats it
- *                16  u64  REQUEST_REPLICAS: index of the entry. Otherwise 0. But from FORMAT_NEXT on, a query has its
+ *                16  u64  REQUEST_REPLICAS: index of the entry. Otherwise 0. But from FORMAT_READS on, a query has its
  *                         client here (letter.h), and any other request may have the bit REQUEST_AWAITS_ENTRY
  *                24       the command or query
  *
@@ -49,7 +49,7 @@ enum request_kind {
     REQUEST_TAGGED = 6,        /* LETTER_PROPOSE; the leader logs the command with a tag (tag.h) */
     REQUEST_TAGGED_LOGGED = 7, /* likewise, and its trial must leave an entry, even if it only reads */
     REQUEST_FENCE = 8,         /* asks for an index, behind which no earlier request of the sender can be logged */
-    /* The next one needs FORMAT_NEXT. */
+    /* The next one needs FORMAT_READS. */
     REQUEST_READ_INDEX = 9, /* LETTER_BARRIER. Its bytes are none, or a time (i64) for which a query needs an entry */
     REQUEST_KIND_LAST = REQUEST_READ_INDEX
 };

@@ -39,7 +39,8 @@
 #define FORMAT_TAGS    1 /* forwarded commands have tags, and trials may have parts (base/cargo/tag.h) */
 #define FORMAT_HEALING 2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
 #define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
-#define FORMAT_NEXT    4 /* not released yet: all new kinds of entries, requests and files go here */
+#define FORMAT_READS   4 /* a follower asks for a read index, and answers queries itself (requests/barriers.h) */
+#define FORMAT_NEXT    5 /* not released yet: all new kinds of entries, requests and files go here */
 #define FORMAT_HIGHEST FORMAT_NEXT
 
 enum suffrage {

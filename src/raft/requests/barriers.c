@@ -78,7 +78,7 @@ void barriers_fini(struct server *server)
 
 static bool should_ask_leader(const struct server *server)
 {
-    return server->format >= FORMAT_NEXT && server->applied_index >= server->barriers.missed_index &&
+    return server->format >= FORMAT_READS && server->applied_index >= server->barriers.missed_index &&
            !healing_has_debt(server) && !server_loads(server);
 }
 
@@ -86,7 +86,7 @@ static bool should_ask_leader(const struct server *server)
 static void ask_patiently(struct server *server, const struct proposer *proposer)
 {
     const struct peer *leader = &server->peers[server_find(server, server->leader_id)];
-    if (server->format >= FORMAT_NEXT || leader->hello.format_allowed >= FORMAT_NEXT)
+    if (server->format >= FORMAT_READS || leader->hello.format_allowed >= FORMAT_READS)
         forward_ask_index(server, proposer, 0);
     else
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, NULL);

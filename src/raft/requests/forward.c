@@ -83,7 +83,7 @@ static void gather(struct server *server, struct request request, struct mailraf
 
 static uint64_t index_for(const struct server *server, const struct letter *letter)
 {
-    if (server->format < FORMAT_NEXT || (letter->kind != LETTER_READ && letter->kind != LETTER_PROPOSE))
+    if (server->format < FORMAT_READS || (letter->kind != LETTER_READ && letter->kind != LETTER_PROPOSE))
         return letter->index;
     return (letter->kind == LETTER_READ ? letter->client : 0) |
            (letter->proposer.awaits_entry ? REQUEST_AWAITS_ENTRY : 0);

@@ -7,4 +7,6 @@ TestSuite(examples, .timeout = 300);
 #define SCRIPTED(Name) TEST_DOES(examples, Name, isolated_run("test/cluster/examples.py", #Name))
 
 SCRIPTED(the_store_lasts_through_a_failover_a_restart_a_lost_majority_and_a_restore)
-SCRIPTED(a_program_of_the_last_release_runs_with_this_library)
+SCRIPTED(v0_3_has_built_a_program_that_runs_with_this_library)
+SCRIPTED(v0_4_has_built_a_program_that_runs_with_this_library)
+SCRIPTED(v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored)

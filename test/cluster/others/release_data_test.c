@@ -46,6 +46,16 @@ static const struct archive OF_9E989CB7 = {
     .last_logged = "2026-12-29T01:23:46.043910Z index=129 wrote db=0",
 };
 
+/* Database 7 is a full cache, and the log has evictions. */
+static const struct archive OF_9FEF401D = {
+    .path = "test/cluster/releases/9fef401d.tar.gz",
+    .level = FEATURE_EVICTION,
+    .rows = 55,
+    .voters = {1, 2, 3},
+    .first_logged = "2026-12-31T01:27:57.794251Z index=234 wrote db=0",
+    .last_logged = "2026-12-31T01:27:59.287913Z index=503 wrote db=0",
+};
+
 static const struct archive *archive; /* the one that this test has unpacked */
 
 /* ---- Nodes ---- */
@@ -327,6 +337,15 @@ Test(release_data, the_history_of_9e989cb7_reaches_back_behind_its_snapshot)
     cluster_free(cluster);
 }
 
+Test(release_data, the_history_of_9fef401d_reaches_back_behind_its_snapshot)
+{
+    struct cluster *cluster = unpack(&OF_9FEF401D);
+    for (int id = 1; id <= VOTER_COUNT; id++)
+        check_change(cluster, id, "s:expired", "2026-12-31T01:27:56.420451Z index=6 expired db=0");
+    check_going_back(cluster, "233", 24, "17");
+    cluster_free(cluster);
+}
+
 /* In the end, a new snapshot has moved the release's own snapshot and log into the history. */
 Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_its_own_level_at_the_highest_and_after_restarts)
 {
@@ -341,6 +360,14 @@ Test(release_data, of_9e989cb7_is_whole_with_users_and_history_at_its_own_level_
     struct cluster *cluster = unpack(&OF_9E989CB7);
     upgrade(cluster, check_rows_users_and_history);
     check_going_back(cluster, "129", 44, "32");
+    cluster_free(cluster);
+}
+
+Test(release_data, of_9fef401d_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+{
+    struct cluster *cluster = unpack(&OF_9FEF401D);
+    upgrade(cluster, check_rows_users_and_history);
+    check_going_back(cluster, "503", 48, "34");
     cluster_free(cluster);
 }
 
@@ -361,4 +388,9 @@ Test(release_data, a_backup_of_c5c7137e_is_restored_whole)
 Test(release_data, a_backup_of_9e989cb7_is_restored_whole)
 {
     check_backup(&OF_9E989CB7);
+}
+
+Test(release_data, a_backup_of_9fef401d_is_restored_whole)
+{
+    check_backup(&OF_9FEF401D);
 }
