@@ -1,7 +1,7 @@
 #include "relay/connection.h"
 
 #include <errno.h>
-#include <linux/filter.h>
+#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -83,13 +83,13 @@ void relay_connection_break(struct relay_connection *connection)
 }
 
 /* Makes the kernel drop everything that arrives for a socket, and send nothing by itself: neither probes whether the
- * other end is there, nor an RST if it is not. */
+ * other end is there, nor an RST if it is not. The socket demands the highest TTL, and Linux sends with 64. A socket
+ * filter would drop the packets, too, but newer kernels refuse one on TCP to an ordinary user. */
 static void fall_silent(struct relay_watch *side)
 {
-    struct sock_filter nothing = {.code = BPF_RET | BPF_K, .k = 0};
-    const struct sock_fprog filter = {.len = 1, .filter = &nothing};
     relay_watch_set(side, 0);
-    (void)setsockopt(side->fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter);
+    (void)setsockopt(side->fd, IPPROTO_IP, IP_MINTTL, &(int){UINT8_MAX}, sizeof(int));
+    (void)setsockopt(side->fd, IPPROTO_IPV6, IPV6_MINHOPCOUNT, &(int){UINT8_MAX}, sizeof(int));
     (void)setsockopt(side->fd, SOL_SOCKET, SO_KEEPALIVE, &(int){0}, sizeof(int));
     (void)setsockopt(side->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int));
 }
