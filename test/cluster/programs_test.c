@@ -12,6 +12,7 @@
 #include "bad_configs.h"
 #include "check.h"
 #include "cluster/lib/bad_machine.h"
+#include "cluster/lib/serving.h"
 
 /* ---- mailraftd: arguments ---- */
 
@@ -561,6 +562,26 @@ Test(programs, cluster_shows_the_logs_and_goes_on_when_its_input_ends)
     process_expect(&script, EVENT_STOPPED);
     cr_assert_eq(process_await_end(&script), 0, "%s", printed(&script, 1));
     process_fini(&script);
+}
+
+Test(programs, cluster_says_who_leads_and_what_to_type_after_the_log_of_the_first_election)
+{
+    struct cluster *cluster = serving_new(3, STEADY);
+    struct process script = {0};
+    char path[CLUSTER_PATH_MAX], expected[40];
+    cluster_path(cluster, "", path);
+    START_SCRIPT(&script, "--conf", path);
+    char leader = process_expect(&script, EVENT_LEADER)[1]; /* the line begins with "[id]" */
+    snprintf(expected, sizeof expected, "Node %c leads in term ", leader);
+    process_expect(&script, expected);
+    process_expect(&script, "redis-cli -p ");
+    snprintf(expected, sizeof expected, "Type \"kill %c\" ", leader);
+    process_expect(&script, expected);
+    process_write(&script, "quit\n");
+    cr_assert_eq(process_await_end(&script), 0, "%s", printed(&script, 1));
+    cr_assert_null(strstr(strstr(printed(&script, 0), " leads in term "), EVENT_BORN));
+    process_fini(&script);
+    cluster_free(cluster);
 }
 
 Test(programs, cluster_cuts_off_a_leader_and_heals)
