@@ -10,7 +10,7 @@ import redis
 from eviction import (VALUE, await_agreement, configure, error_of, flood, follower, kill, leader, member, metric,
                       nodes, policy_of, run_nodes)
 from lone import MAILRAFT, WAIT_S, client, main, meaning, refused, start, stop
-from processes import wait_for
+from processes import error_text, wait_for
 from slips import tool
 
 LIMIT = 8 << 20
@@ -280,7 +280,7 @@ def a_full_cache_leaves_database_0_as_much_room_as_an_empty_one():
             pipeline.set(f"job:{i}", VALUE * 4)
         answers = pipeline.execute(raise_on_error=False)
         stored = answers.count(True)
-        assert all(answer is True for answer in answers[:stored]) and "OOM" in str(answers[-1])
+        assert all(answer is True for answer in answers[:stored]) and "OOM" in error_text(answers[-1])
         assert client().dbsize() == stored and client().flushdb()
         return stored
 

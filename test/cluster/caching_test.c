@@ -38,7 +38,7 @@ static void cache_through_a_failover(const char *library)
     char path[CLUSTER_PATH_MAX];
     snprintf(path, sizeof path, "%s/node_modules/%s", getenv("CLIENTS") != NULL ? getenv("CLIENTS") : "", library);
     if (access(path, F_OK) != 0)
-        cr_skip_test("skipped: %s is not installed (Node.js, or the registry of npm, was not there)", library);
+        cr_skip_test("skipped: %s is not installed (make test-cluster gets it with npm)", library);
     struct cluster *cluster = serving_start(3, STEADY);
     struct process clients = {0};
     serving_await_feature_level(cluster, FEATURE_HIGHEST);

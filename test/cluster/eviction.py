@@ -10,7 +10,7 @@ import redis
 
 from lone import (MAILRAFT, MAILRAFTD, MOVER, WAIT_S, client, main, meaning, refused, run, start, start_redis, stop,
                   stop_redis)
-from processes import end, spawn, wait_for
+from processes import end, error_text, spawn, wait_for
 from slips import start_alone, tool
 
 POLICIES = ["noeviction", "volatile-ttl", *(f"{keys}-{rule}" for keys in ("allkeys", "volatile")
@@ -37,7 +37,7 @@ def error_of(call, *arguments, **options):
     try:
         call(*arguments, **options)
     except redis.ResponseError as error:
-        return str(error)
+        return error_text(error)
     raise AssertionError("there was no error")
 
 
@@ -435,7 +435,7 @@ def a_copy_waits_for_a_target_that_is_slow_to_elect_its_first_leader():
         try:
             return not member(1).ping()
         except redis.RedisError as error:
-            return "MASTERDOWN" in str(error)
+            return "MASTERDOWN" in error_text(error)
 
     start_source()
     client().set("key", "value")

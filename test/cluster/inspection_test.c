@@ -92,7 +92,7 @@ Test(inspection, redis_exporter_and_redis_cli_report_true_values)
     long bytes = strtol(serving_ask(client, "MEMORY USAGE big"), NULL, 10);
     cr_assert(bytes > 5000 && bytes < 6000);
     snprintf(dataset, sizeof dataset, "\nredis_memory_used_dataset_bytes %ld\n", bytes);
-    snprintf(biggest, sizeof biggest, "' has %ld bytes", bytes);
+    snprintf(biggest, sizeof biggest, "found big has %ld bytes", bytes);
     snprintf(address, sizeof address, "-redis.addr=127.0.0.1:%d", port);
     snprintf(web, sizeof web, "-web.listen-address=127.0.0.1:%d", web_port);
     struct process exporter = {0};
@@ -105,8 +105,9 @@ Test(inspection, redis_exporter_and_redis_cli_report_true_values)
                                    "\nredis_errors_total{err=\"WRONGTYPE\"} 1\n", "\nredis_memory_used_rss_bytes ",
                                    "\nredis_mem_fragmentation_ratio ", "\nredis_aof_current_size_bytes ", dataset,
                                    NULL});
-    assert_prints("redis-cli -p $0 --memkeys && redis-cli -p $0 --bigkeys", port, 0,
-                  (const char *[]){biggest, "' has 5000 bytes", NULL});
+    /* The quotes around a key depend on the version of redis-cli. */
+    assert_prints("said=$(redis-cli -p $0 --memkeys && redis-cli -p $0 --bigkeys) && echo \"$said\" | tr -d \\'\\\"",
+                  port, 0, (const char *[]){biggest, "found big has 5000 bytes", NULL});
     cr_assert(strstr(serving_ask(client, "MEMORY STATS"), "\"keys.count\", 1,") != NULL);
     process_fini(&exporter);
     close(holder);
@@ -119,7 +120,7 @@ Test(inspection, bullmq_counts_the_workers_of_all_nodes)
     char path[CLUSTER_PATH_MAX], ports[3][8];
     snprintf(path, sizeof path, "%s/node_modules/bullmq", getenv("CLIENTS"));
     if (access(path, X_OK) != 0)
-        cr_skip_test("skipped: BullMQ is not installed (Node.js, or the registry of npm, was not there)");
+        cr_skip_test("skipped: BullMQ is not installed (make test-cluster gets it with npm)");
     struct cluster *cluster = serving_start_upgraded(3, STEADY ",\"list_all_clients\":true");
     for (int i = 0; i < 3; i++)
         snprintf(ports[i], sizeof ports[i], "%d", cluster->nodes[i].client_port);

@@ -49,7 +49,7 @@ Test(partitions, writes_go_on_while_the_leader_and_a_follower_do_not_see_each_ot
     struct cluster *cluster = open(3);
     int leader = cluster->leader, follower = leader % 3 + 1, bridge = follower % 3 + 1;
     uint64_t term = cluster->leader_term;
-    char value[20];
+    char value[24];
     long n = 1;
     proxy_cut(proxy, leader, follower);
     for (int i = 0; i < 3; i++) {

@@ -26,6 +26,12 @@ def end(process, how=signal.SIGKILL):
     return process.wait(WAIT_S)
 
 
+def error_text(error):
+    """Returns the text of an error with its code. Newer versions of redis-py have classes in place of these codes."""
+    codes = {"OutOfMemoryError": "OOM ", "MasterDownError": "MASTERDOWN ", "ClusterDownError": "CLUSTERDOWN "}
+    return codes.get(type(error).__name__, "") + str(error)
+
+
 def poll(holds, seconds, pause_s=0.01):
     """Returns the first true result of holds(), or None at the deadline. A server or a file may not be there yet."""
     deadline = time.monotonic() + seconds

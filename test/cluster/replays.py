@@ -11,7 +11,7 @@ import redis
 
 from eviction import configure, follower, kill, leader, member, nodes, run_nodes
 from lone import CLIENTS, MAILRAFT, MAILRAFTD, WAIT_S, client, error_of, listens, main
-from processes import spawn, wait_for
+from processes import error_text, spawn, wait_for
 
 NAME = "cache"
 
@@ -109,7 +109,7 @@ def rueidis_gets_the_answers_that_it_needs_without_a_leader():
     start(present_as="replicas", client_timeout_ms=2000)
     alone = follower()
     kill(*set(nodes) - {alone})
-    wait_for("the outage", lambda: "MASTERDOWN" in str(converse(connect(7000 + alone), "PING")[0]))
+    wait_for("the outage", lambda: "MASTERDOWN" in error_text(converse(connect(7000 + alone), "PING")[0]))
     channels = "+sentinel +slave -sdown +sdown +switch-master +reboot"
     lines = ["HELLO 3", "CLIENT TRACKING ON OPTIN", "CLIENT SETINFO LIB-NAME rueidis", f"SUBSCRIBE {channels}",
              *(f"SENTINEL {word} {NAME}" for word in ("SENTINELS", "GET-MASTER-ADDR-BY-NAME", "REPLICAS")),

@@ -17,5 +17,5 @@ SCRIPTED(redis_cli_backs_up_a_cluster_but_no_replica_is_fed)
 Test(replays, the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard)
 {
     isolated_run_with("test/cluster/replays.py", "the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard",
-                      "test -x \"$CLIENTS/redis/bin/redis-server\"", "Redis 8");
+                      "test -x \"$CLIENTS/redis/bin/redis-server\"", "Redis 8.8 from conda-forge");
 }

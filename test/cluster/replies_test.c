@@ -5,9 +5,9 @@
 TestSuite(replies, .timeout = 300);
 
 #define SCRIPTED(Name)                                                                                                 \
-    TEST_DOES(                                                                                                         \
-        replies, Name,                                                                                                 \
-        isolated_run_with("test/cluster/replies.py", #Name, "test -x \"$CLIENTS/redis/bin/redis-server\"", "Redis 8"))
+    TEST_DOES(replies, Name,                                                                                           \
+              isolated_run_with("test/cluster/replies.py", #Name, "test -x \"$CLIENTS/redis/bin/redis-server\"",       \
+                                "Redis 8.8 from conda-forge"))
 
 SCRIPTED(every_field_of_redis_is_there_or_has_a_reason)
 SCRIPTED(the_commands_of_scripts_and_transactions_are_counted_and_shown_as_in_redis)

@@ -373,7 +373,7 @@ static void connect_before_the_birth(const char *library, const char *mode)
     const char *folder = getenv("CLIENTS") != NULL ? getenv("CLIENTS") : "";
     snprintf(path, sizeof path, "%s/node_modules/%s", folder, library != NULL ? library : "");
     if (library != NULL && access(path, F_OK) != 0)
-        cr_skip_test("skipped: %s is not installed (Node.js, or the registry of npm, was not there)", library);
+        cr_skip_test("skipped: %s is not installed (make test-cluster gets it with npm)", library);
     struct cluster *cluster = serving_new(3, SETTINGS);
     snprintf(port, sizeof port, "%d", cluster_node(cluster, 1)->client_port);
     cluster_start_node(cluster, 1, NULL);

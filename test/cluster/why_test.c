@@ -248,7 +248,7 @@ static void lose_packets(void)
 Test(why, blames_only_the_network_for_lost_packets, .timeout = 180)
 {
     if (unshare(CLONE_NEWNET) != 0 || !run("ip link set lo up && " LOSE_PACKETS " && " LOSE_NOTHING))
-        cr_skip_test("skipped: this needs a network of its own, with iptables");
+        cr_skip_test("skipped: this needs root, for a network of its own with iptables");
     attempt(lose_packets, "the network lost", "the network");
 }
 

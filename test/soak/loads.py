@@ -9,7 +9,7 @@ import urllib.request
 
 import redis
 from nodes import IDS, connect
-from processes import failures, wait_for
+from processes import error_text, failures, wait_for
 
 STEPS_PER_CONNECTION = 50
 CALM_STEPS = 30  # must succeed in a row after the last fault
@@ -22,7 +22,7 @@ class Missed(Exception):
 
 def is_allowed(error):
     if isinstance(error, redis.ResponseError):
-        return re.search("CLUSTERDOWN|UNCERTAIN|MASTERDOWN", str(error)) is not None
+        return re.search("CLUSTERDOWN|UNCERTAIN|MASTERDOWN", error_text(error)) is not None
     is_broken = isinstance(error, (redis.ConnectionError, redis.TimeoutError, Missed))
     return is_broken and not isinstance(error, redis.AuthenticationError)
 

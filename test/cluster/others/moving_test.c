@@ -108,7 +108,7 @@ static void need_servers(void)
 
 static void need_bullmq(void)
 {
-    need("CLIENTS", "/node_modules/bullmq", "BullMQ is not installed (Node.js, or the registry of npm, was not there)");
+    need("CLIENTS", "/node_modules/bullmq", "BullMQ is not installed (make test-cluster gets it with npm)");
 }
 
 static void need_first_release(void)

@@ -172,7 +172,7 @@ static void skip_without_library(const char *name)
     struct stat status;
     snprintf(path, sizeof(path), "%s/node_modules/%s/package.json", clients_folder(), name);
     if (stat(path, &status) != 0)
-        cr_skip_test("skipped: %s is not installed (Node.js, or the registry of npm, was not there)", name);
+        cr_skip_test("skipped: %s is not installed (make test-cluster gets it with npm)", name);
 }
 
 /* ports: of the nodes that the program knows. */

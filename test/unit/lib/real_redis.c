@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,12 +22,18 @@ static void become_redis(const struct real_redis *redis, int output)
     _exit(127);
 }
 
+/* Redis 7.0 writes "ready", and Redis 8 "Ready". */
+static bool is_ready(const char *text)
+{
+    return strcasestr(text, "ready to accept connections") != NULL;
+}
+
 /* Reads what Redis prints until it takes connections, or ends. */
 static void read_start(int output, char *text, size_t room)
 {
     size_t got = 0;
     text[0] = '\0';
-    while (strstr(text, "ready to accept connections") == NULL && got < room - 1) {
+    while (!is_ready(text) && got < room - 1) {
         await_readable(output);
         ssize_t more = read(output, text + got, room - 1 - got);
         if (more <= 0)
@@ -51,11 +58,11 @@ void real_redis_start(struct real_redis *redis)
     close(ends[1]);
     read_start(ends[0], text, sizeof text);
     if (strstr(text, "Redis version=7.0.") != NULL) {
-        cr_assert(strstr(text, "ready to accept connections") != NULL, "it did not start: %s", text);
+        cr_assert(is_ready(text), "it did not start: %s", text);
         return;
     }
     real_redis_stop(redis);
-    cr_skip_test("skipped: no redis-server 7.0 here (redis-check-rdb of Debian's redis-tools)");
+    cr_skip_test("skipped: this compares with Redis 7.0, and redis-tools is missing or has another version");
 }
 
 int real_redis_connect(const struct real_redis *redis)

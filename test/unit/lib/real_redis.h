@@ -10,7 +10,8 @@ struct real_redis {
     char folder[64], path[96]; /* path: of its socket */
 };
 
-/* Skips the test if there is no such program or its version is not 7.0. */
+/* Skips the test if there is no such program or its version is not 7.0. Later versions answer in other words, and
+ * print numbers in another way. */
 void real_redis_start(struct real_redis *redis);
 int real_redis_connect(const struct real_redis *redis); /* returns a connected socket */
 void real_redis_stop(struct real_redis *redis);
