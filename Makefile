@@ -7,8 +7,8 @@
 #
 # conf/install.mk has the targets that install, and test/tests.mk those that test and measure.
 #
-# Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1. All products are in
-# .build/<compiler>-<variant>/. Only those of the plain variant are copied to bin/.
+# Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, WERROR=1, and V=1, which shows the
+# commands. All products are in .build/<compiler>-<variant>/. Only those of the plain variant are copied to bin/.
 
 VERSION := 0.5.0
 PREFIX  ?= /usr/local
@@ -48,22 +48,30 @@ RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
 c_files   = $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*/*.c,$(1)))
 
+# $(call step,WORD) begins the main command of a recipe, and prints the word and the target instead of the command.
+# $(Q) begins the other commands. V=1 shows all commands, and make -s nothing.
+Q        := $(if $(filter 1,$(V)),,@)
+SILENT   := $(findstring s,$(firstword -$(MAKEFLAGS)))
+step      = $(Q)$(if $(Q),$(if $(SILENT),,printf '  %-4s%s\n' $(1) $(@:$(B)/%=%); ))
+
 # $(call compile,COMPILER AND FLAGS) is the recipe of an object. -Werror changes no code, so it is not among the
 # flags that rebuild everything. An object that was made without it has a file *.lax, and WERROR=1 remakes only those.
 define compile
 @mkdir -p $(@D) && touch $@.lax
-$(HERE) $(CCACHE) $(1) $(if $(WERROR),-Werror) -frandom-seed=$< -MMD -MP -c -o $@ $<
+$(call step,CC)$(HERE) $(CCACHE) $(1) $(if $(WERROR),-Werror) -frandom-seed=$< -MMD -MP -c -o $@ $<
 $(if $(WERROR),@rm $@.lax)
 endef
 
-# All code except the programs' main() is in two archives: the Raft half in libmailraft.a, and the rest in
-# libmailraftd.a. The linker takes an object from an archive only for functions that are still missing. So a program can
-# replace a part of the library by linking its own objects first. For example,
+# All code except the programs' main() is in three archives: the Raft half in libmailraft.a, the rest of a node in
+# libmailraftd.a, and all else in libtools.a. The linker takes an object from an archive only for functions that are
+# still missing. So a program can replace a part of the library by linking its own objects first. For example,
 # test/sim/sim_disk.c has all functions of src/base/disk.h, and src/base/disk.c stays out of the simulator.
 MAINS    := src/mailraftd/main.c src/tool/main.c src/move/main.c src/relay/main.c
 SOURCES  := $(filter-out src/library/examples/%,$(call c_files,src/*))
 RAFT_C   := $(call c_files,$(addprefix src/,raft mail storage net base))
-LIBRARY  := $(B)/libmailraftd.a $(B)/libmailraft.a
+TOOLS_C  := $(filter $(patsubst %,src/%/%,tool move relay library),$(SOURCES))
+NODE_A   := $(B)/libmailraftd.a $(B)/libmailraft.a
+LIBRARY  := $(B)/libtools.a $(NODE_A)
 PROTO_O  := $(B)/generated/raft_message.pb-c.o
 LUA_O    := $(B)/generated/lua.o
 LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
@@ -71,8 +79,8 @@ PROGRAMS := $(B)/mailraftd $(B)/mailraft $(B)/mailraft-move $(B)/mailraft-relay
 
 # Debian packages for building and running.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
-                 protobuf-c-compiler libxxhash-dev libsodium-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
-                 lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev zlib1g-dev util-linux
+                 protobuf-compiler protobuf-c-compiler libxxhash-dev libsodium-dev liblua5.1-0-dev lua-cjson-dev \
+                 libmd-dev lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev zlib1g-dev util-linux
 
 # Targets that install packages run a second make for the rest, because make must not look at other files before the
 # packages are installed. The second make uses all cores, unless -j was given.
@@ -99,14 +107,15 @@ endif
 
 run:
 	@bin/install-packages $(RUN_PACKAGES) redis-tools
-	@$(MAKE_ALL) $(JOBS) programs
+	@$(MAKE_ALL) $(JOBS) programs PROGRAMS='$(B)/mailraftd $(B)/mailraft-relay'
 	@MAILRAFTD=$(B)/mailraftd exec bin/cluster --conf conf
 
 $(B)/libmailraft.a: $(call objects,$(RAFT_C)) $(PROTO_O)
-$(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C),$(SOURCES))) $(LUA_O)
+$(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C) $(TOOLS_C),$(SOURCES))) $(LUA_O)
+$(B)/libtools.a: $(call objects,$(filter-out $(MAINS),$(TOOLS_C)))
 $(LIBRARY):
 	@rm -f $@
-	ar qcs $@ $^
+	$(call step,AR)ar qcs $@ $^
 
 # The library for users' programs is one object, in which only the public names are global. The static and the shared
 # library are both made from it. Its parts are the same objects as mailraftd's, so they are position-independent. The
@@ -120,47 +129,48 @@ library: $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
 
 $(B)/lib/mailraft.o: $(PUBLIC_O) $(B)/libmailraft.a
 	@mkdir -p $(@D)
-	$(LD) -r -o $@ $^
-	objcopy -R '.gnu.lto_*' -R '.gnu.debuglto_*' --wildcard -G 'mailraft_[a-z]*' -G 'MAILRAFT_*' $@
+	$(call step,LD)$(LD) -r -o $@ $^
+	$(Q)objcopy -R '.gnu.lto_*' -R '.gnu.debuglto_*' --wildcard -G 'mailraft_[a-z]*' -G 'MAILRAFT_*' $@
 
 $(B)/lib/libmailraft.a: $(B)/lib/mailraft.o
 	@rm -f $@
-	ar qcs $@ $^
+	$(call step,AR)ar qcs $@ $^
 
 # The library stays loaded after dlclose(), because a thread that waits for a name server may outlive its node.
 $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
-	$(CC) $(LDFLAGS) -shared -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
+	$(call step,LD)$(CC) $(LDFLAGS) -shared -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
 	    $(if $(SANITIZE),,-Wl$(comma)--no-undefined) -o $@ $< $(PUBLIC_LIBS)
 
 # A node's threads have stacks of 256 KiB (base/thread.c). The tool and the mover run on their main threads.
 $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
-$(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
-	$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
+$(B)/mailraftd: $(B)/src/mailraftd/main.o $(NODE_A)
+	$(call step,LD)$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
 
 $(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/mailraft-move: $(B)/src/move/main.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(B)/mailraft-relay: $(B)/src/relay/main.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+$(B)/mailraft-relay: $(call objects,$(call c_files,src/relay)) $(B)/libmailraft.a
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	@mkdir -p $(@D)
-	protoc-c --c_out=$(@D) --proto_path=src/mail $<
+	$(call step,GEN)protoc --c_out=$(@D) --proto_path=src/mail $<
 
 # Generated code is compiled without warnings.
 $(PROTO_O): $(B)/generated/raft_message.pb-c.c $(B)/flags
-	$(HERE) $(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
+	$(call step,CC)$(HERE) $(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
 
 # Debian's Lua, as one object with the libraries that scripts get. Its calls of two functions lead to
 # src/lua/interning.h. Its code has a section of its own, by which src/lua/ticker.c recognizes it.
 $(LUA_O): $(LUA_A)
 	@mkdir -p $(@D)
-	$(LD) -r -o $@ $(addprefix -u luaopen_,base string table math) --wrap=luaS_newlstr --wrap=luaS_resize $<
-	objcopy --rename-section .text=lua_code $@
+	$(call step,LD)$(LD) -r -o $@ $(addprefix -u luaopen_,base string table math) \
+	    --wrap=luaS_newlstr --wrap=luaS_resize $<
+	$(Q)objcopy --rename-section .text=lua_code $@
 
 # The assembler embeds the files of the status page. Link-time optimisation would lose its labels.
 $(B)/src/admin/status_page.o: $(addprefix src/admin/status_page.,html css js)
@@ -187,6 +197,7 @@ clean:
 help: help-install help-tests
 	@echo
 	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'
+	@echo 'V=1 shows the commands of the build.'
 
 help-install: help-build
 help-tests: help-install

@@ -3,7 +3,7 @@
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs \
-        sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios
+        sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios test-new-user
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -56,7 +56,7 @@ CHECK_L  := $(if $(SANITIZE),,-lcriterion)
 
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl git \
-                 ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis python3-yaml \
+                 ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-predis python3-yaml \
                  golang-go golang-github-gomodule-redigo-dev
 RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
@@ -258,47 +258,47 @@ sim: $(B)/sim
 
 # This program does nothing. It links only if no object of the Raft half needs Lua or the other archive.
 $(B)/raft-alone: $(B)/libmailraft.a
-	echo 'int main(void) { return 0; }' | \
+	$(call step,LD)echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
 # The wrapper of the clock is in test/unit/lib/desk.c.
 $(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
              $(filter-out %/stage.c %/counting.c,$(wildcard test/unit/lib/*.c))) $(LIBRARY) $(CHECK_O)
-	$(CC) $(LDFLAGS) -Wl,--wrap=clock_now_us -o $@ $^ $(LIBS) $(CHECK_L)
+	$(call step,LD)$(CC) $(LDFLAGS) -Wl,--wrap=clock_now_us -o $@ $^ $(LIBS) $(CHECK_L)
 
 $(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/lib/stage.c test/unit/lib/counting.c test/counter.c) \
                $(SIM_O) $(LIBRARY) $(CHECK_O)
-	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
 
 # Scenarios run whole clusters on the simulator, or one node whose peers the test plays (test/unit/lib/stage.h).
 $(B)/scenarios: $(call objects,$(SCENARIOS) test/unit/lib/stage.c test/counter.c) $(SIM_O) $(LIBRARY) $(CHECK_O)
-	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
 
 # Simulated code must not use the real machine. Otherwise two runs of the same seed could differ.
 $(B)/sim: $(call objects,test/sim/main.c test/counter.c) $(SIM_O) $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS)
 	@! nm -u $@ | grep -wE 'socket|openat|fdatasync|getrandom|pthread_create' || \
 	    { echo "$@ calls the functions above, which the simulator must replace" >&2; exit 1; }
 
 $(B)/cluster: $(call objects,$(CLUSTER_TESTS)) $(LIBRARY) $(CHECK_O)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L) -lhiredis
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L) -lhiredis
 
 $(B)/chaos: $(CHAOS_O)
-	$(CC) $(LDFLAGS) -o $@ $^ -lxxhash -lhiredis -lssl -lcrypto
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ -lxxhash -lhiredis -lssl -lcrypto
 
 $(B)/chaos_parts/%.o: %.c $(B)/flags
 	$(call compile,$(CC) $(CPPFLAGS) -DCHECK_PLAIN_RUNNER=1 $(CFLAGS) -Itest)
 
 # A counter that uses the public library, for tests.
 $(B)/counterd: $(call objects,test/cluster/programs/counterd.c test/counter.c) $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
 # mailraftd as a version that knows only feature level 1, and one that applies a certain write wrongly.
 $(B)/old/mailraftd: $(B)/src/mailraftd/main.o $(B)/old/config.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/wrong/mailraftd: $(B)/src/mailraftd/main.o $(B)/test/cluster/programs/wrong_set.o $(B)/wrong/strings.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/old/config.o: src/mailraftd/config.c $(B)/flags
 	$(call compile,$(CC) $(CPPFLAGS) $(CFLAGS) -DFEATURE_HIGHEST=1)
@@ -312,16 +312,16 @@ $(B)/preload.so: $(B)/preloaded/test/cluster/programs/preload.o
 $(B)/resolver.so: $(B)/preloaded/test/cluster/clients/resolver.o
 $(B)/slow_disk.so: $(B)/preloaded/test/bench/peers/slow_disk.o
 $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
-	$(CC) -shared -o $@ $^
+	$(call step,LD)$(CC) -shared -o $@ $^
 
 $(B)/preloaded/%.o: %.c $(B)/flags
 	$(call compile,$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
 
 $(B)/bench: $(call objects,$(filter-out %/library.c %/slow_disk.c,$(call c_files,test/bench))) $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
 
 $(B)/library-bench: $(call objects,test/bench/library.c) $(B)/lib/libmailraft.a
-	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
 # FILES="path path" checks only these files.
 lint: $(B)/generated/raft_message.pb-c.c
@@ -339,6 +339,10 @@ test-package: deb
 test-dist:
 	@bin/install-packages $(DEB_PACKAGES) git redis-tools iproute2
 	test/dist
+
+test-new-user:
+	@bin/install-packages debootstrap debian-archive-keyring git
+	test/new-user $(or $(SUITE),trixie)
 
 $(call objects,$(call tests_of,*)): | $(B)/generated/raft_message.pb-c.c
 
@@ -381,6 +385,7 @@ help-tests:
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
 	@echo 'make test-dist            check that make dist gives the same files twice, and that its archive builds and runs'
+	@echo 'make test-new-user        try make run and make test in a fresh Debian 13, or in SUITE=name. Needs root.'
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
 	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. ELECTIONS=1: only elections.'

@@ -31,20 +31,20 @@ fuzz-seeds: $(F)/seeds
 
 $(F)/lib.a: $(FUZZ_LIBRARY_O) $(LUA_O)
 	@rm -f $@
-	ar qcs $@ $^
+	$(call step,AR)ar qcs $@ $^
 
 $(addprefix $(F)/,$(FUZZ_TARGETS)): $(F)/%: $(F)/test/fuzz/%_fuzz.o $(FUZZ_OWN_O) $(F)/lib.a
-	clang -fsanitize=fuzzer,address,undefined -pthread -o $@ $^ $(LIBS)
+	$(call step,LD)clang -fsanitize=fuzzer,address,undefined -pthread -o $@ $^ $(LIBS)
 
 $(F)/seeds: $(F)/test/fuzz/seeds.o $(FUZZ_OWN_O) $(F)/lib.a
-	clang -fsanitize=address,undefined -pthread -o $@ $^ $(LIBS)
+	$(call step,LD)clang -fsanitize=address,undefined -pthread -o $@ $^ $(LIBS)
 
 $(F)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	@mkdir -p $(@D)
-	protoc-c --c_out=$(@D) --proto_path=src/mail $<
+	$(call step,GEN)protoc --c_out=$(@D) --proto_path=src/mail $<
 
 $(F)/generated/raft_message.pb-c.o: $(F)/generated/raft_message.pb-c.c
-	clang $(FUZZ_FLAGS) -w -MMD -MP -c -o $@ $<
+	$(call step,CC)clang $(FUZZ_FLAGS) -w -MMD -MP -c -o $@ $<
 
 # These files handle very many numbers. Tracing them for the fuzzer would take most of the time and find nothing.
 $(addprefix $(F)/src/,base/bytes.o base/buffer.o): private FUZZ_FLAGS += -fno-sanitize=fuzzer-no-link

@@ -1,7 +1,10 @@
-"""jobs_test.py TEST - tests of the runner of jobs, for unit/project/jobs_test.c. Each runs in an empty folder."""
+"""jobs_test.py TEST - tests of the build and of the runner of jobs, for unit/project/jobs_test.c.
+
+Each runs in an empty folder."""
 import contextlib
 import io
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -15,6 +18,7 @@ SOURCE = Path.cwd()
 sys.path.append(str(SOURCE / "test/cluster"))
 from processes import wait_for
 
+NOBODY = 65534
 # Starts a process that has no parent, is in a session of its own, and ignores SIGTERM.
 DAEMON = """setsid -f sh -c 'trap "" TERM; echo $$ >new; mv new pid; exec sleep 600'
             until test -e pid; do sleep 0.01; done"""
@@ -105,16 +109,37 @@ def a_suite_owns_its_file_its_scripts_and_its_module():
             assert changes.age_of([pattern], tree) == 1, f"no file matches {pattern}"
 
 
+def make_object(*words):
+    return subprocess.run(["make", "-f", SOURCE / "Makefile", ".build/gcc-plain/a.o", *words],
+                          env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
+
+
 def werror_compiles_only_what_it_has_not_seen():
     def make(*words):
-        result = subprocess.run(["make", "-f", SOURCE / "Makefile", ".build/gcc-plain/a.o", *words],
-                                env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
+        result = make_object("V=1", *words)
         return "failed" if result.returncode != 0 else "compiled" if "a.c" in result.stdout else "kept"
 
     Path("a.c").write_text("static int unused;\n")
     assert [make(), make("WERROR=1"), make("WERROR=1")] == ["compiled", "failed", "failed"]
     Path("a.c").write_text("int used;\n")
     assert [make("WERROR=1"), make(), make("WERROR=1")] == ["compiled", "kept", "kept"]
+
+
+def a_build_prints_one_line_for_a_file_and_whole_warnings():
+    Path("a.c").write_text("static int unused;\n")
+    brief, verbose, silent = make_object(), make_object("-B", "V=1"), make_object("-B", "-s")
+    assert brief.stdout == "  CC  a.o\n" and " -Wall " in verbose.stdout and silent.stdout == ""
+    assert "static int unused;" in brief.stderr and brief.stderr == verbose.stderr == silent.stderr
+
+
+def no_package_can_ask_a_question_under_sudo():
+    for name, text in ("sudo", 'exec env -i PATH="$PATH" "$@"'), ("apt-get", 'echo "$DEBIAN_FRONTEND $*" >&2'):
+        Path(name).write_text(f"#!/bin/sh\n{text}\n")
+    shutil.copy(SOURCE / "bin/install-packages", ".")
+    shell("chmod -R 755 .")
+    said = subprocess.run(["./install-packages", "a-missing-package"], env={"PATH": ".:/usr/bin:/bin"}, check=True,
+                          user=NOBODY if os.geteuid() == 0 else None, capture_output=True, text=True).stderr
+    assert {"noninteractive", "Dpkg::Options::=--force-confold", "install"} <= set(said.splitlines()[-1].split()), said
 
 
 if __name__ == "__main__":

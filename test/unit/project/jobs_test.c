@@ -1,4 +1,4 @@
-/* Tests of the runner of CI's jobs. test/jobs/jobs_test.py has a function for each. Must run in the top folder. */
+/* Tests of the build and CI's jobs. test/jobs/jobs_test.py has a function for each. Must run in the top folder. */
 #include "check.h"
 
 #include <stdlib.h>
@@ -19,3 +19,5 @@ SCRIPTED(the_budget_goes_to_the_first_jobs_and_the_others_are_named)
 SCRIPTED(files_are_as_old_as_their_newest_change)
 SCRIPTED(a_suite_owns_its_file_its_scripts_and_its_module)
 SCRIPTED(werror_compiles_only_what_it_has_not_seen)
+SCRIPTED(a_build_prints_one_line_for_a_file_and_whole_warnings)
+SCRIPTED(no_package_can_ask_a_question_under_sudo)
