@@ -49,7 +49,7 @@ objects   = $(patsubst %.c,$(B)/%.o,$(1))
 c_files   = $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*/*.c,$(1)))
 
 # $(call step,WORD) begins the main command of a recipe, and prints the word and the target instead of the command.
-# $(Q) begins the other commands. V=1 shows all commands, and make -s nothing.
+# $(Q) begins the other commands. V=1 shows all commands, and make -s shows nothing.
 Q        := $(if $(filter 1,$(V)),,@)
 SILENT   := $(findstring s,$(firstword -$(MAKEFLAGS)))
 step      = $(Q)$(if $(Q),$(if $(SILENT),,printf '  %-4s%s\n' $(1) $(@:$(B)/%=%); ))

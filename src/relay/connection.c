@@ -83,8 +83,8 @@ void relay_connection_break(struct relay_connection *connection)
 }
 
 /* Makes the kernel drop everything that arrives for a socket, and send nothing by itself: neither probes whether the
- * other end is there, nor an RST if it is not. The socket demands the highest TTL, and Linux sends with 64. A socket
- * filter would drop the packets, too, but newer kernels refuse one on TCP to an ordinary user. */
+ * other end is there, nor an RST if it is not. The socket accepts only packets with a TTL of 255. Linux sends with 64,
+ * so all are dropped. A socket filter would do that, too, but newer kernels refuse one on TCP to an ordinary user. */
 static void fall_silent(struct relay_watch *side)
 {
     relay_watch_set(side, 0);

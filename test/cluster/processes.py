@@ -27,7 +27,7 @@ def end(process, how=signal.SIGKILL):
 
 
 def error_text(error):
-    """Returns the text of an error with its code. Newer versions of redis-py have classes in place of these codes."""
+    """Returns the text of an error with its code. Newer versions of redis-py remove these codes from the text."""
     codes = {"OutOfMemoryError": "OOM ", "MasterDownError": "MASTERDOWN ", "ClusterDownError": "CLUSTERDOWN "}
     return codes.get(type(error).__name__, "") + str(error)
 

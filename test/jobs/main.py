@@ -127,7 +127,7 @@ def release_parts() -> dict[str, list[Job]]:
                  test("plain", "cluster", f"test-cluster {only(slow)}", "build-releases")],
         "packaging": [build("plain", "programs"), test("plain", "chart", "test-chart QUICK=1"), DEB],
         "dist": [background("dist", "make test-dist")],
-        "new-user": [Job("new-user", "make test-new-user", ("clients",), deadline_s=1800)],
+        "new-user": [Job("new-user", "make test-new-user SUITE=trixie", ("packages",), deadline_s=1800)],
         "lint": [background("lint", "make lint"),
                  background("build-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests")],
         "thread": [build("thread", "tests-with-threads"), test("thread", "unit", "test-threads"),

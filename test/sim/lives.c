@@ -231,7 +231,8 @@ static void node_main(void *context)
 }
 
 /* Returns the highest level that the operator allows in the whole run. Some keep the way back to a release open. The
- * seed's hash decides, because that is the same for all lives, and independent of all else. */
+ * seed's hash decides, because that is the same for all lives, and independent of all else. Runs with evictions
+ * need FEATURE_EVICTION. */
 static uint32_t level_held(const struct sim *sim)
 {
     static const uint32_t RELEASED[] = {FEATURE_ANSWERS, FEATURE_QUIET, FEATURE_EVICTION};
