@@ -21,7 +21,8 @@
 #define GATHER_US           1000               /* answers leave after this time, if more work is left */
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
-#define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
+#define SNAPSHOT_SHARE      8    /* a snapshot gets at least this part of the time that a letter has taken */
+#define MACHINE_BYTES_MAX   4095 /* of struct mailraft_machine; no object has so low an address */
 
 #define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
 
@@ -73,7 +74,7 @@ struct applier {
     size_t bundle_count;
     struct credit *credit; /* for large answers */
     size_t gathered_bytes; /* of all letters in the bundles */
-    int64_t gathered_us;   /* when the first answer in them was ready */
+    int64_t gathered_us;   /* when the work on the first answer in them began */
 };
 
 /* Makes a reply in a letter that owns nothing. Takes over the bytes, which may be NULL. */
@@ -200,8 +201,6 @@ static void pack_answer(struct applier *applier, const struct wait *wait)
 static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome)
 {
     int64_t now_us = clock_now_us();
-    if (applier->gathered_bytes == 0)
-        applier->gathered_us = now_us;
     applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
     if (wait->is_own && applier->answer.size < LARGE_BYTES) {
         pack_answer(applier, wait);
@@ -214,6 +213,7 @@ static void send_reply(struct applier *applier, struct wait *wait, enum outcome 
     buffer_clear(&applier->answer);
     if (applier->gathered_bytes < GATHER_BYTES && now_us - applier->gathered_us < GATHER_US)
         return;
+    applier->gathered_us = now_us;
     send_off(applier);
     credit_await(applier->credit);
 }
@@ -521,13 +521,17 @@ static void begin_saving(struct applier *applier, struct letter *letter)
     snapshotter_begin(applier->snapshotter, snapshot);
 }
 
-static void write_if_due(struct applier *applier)
+/* Writes a portion of the snapshot if one is due. Writes several after a slow letter, because otherwise a snapshot
+ * would take hours beside slow queries. taken_us: when the applier took that letter. */
+static void write_if_due(struct applier *applier, int64_t taken_us)
 {
     if (!snapshotter_is_due(applier->snapshotter))
         return;
-    int64_t began_us = clock_now_us();
+    int64_t now_us = clock_now_us(), until_us = now_us + (now_us - taken_us) / SNAPSHOT_SHARE;
     send_off(applier);
-    snapshotter_write(applier->snapshotter, began_us);
+    do
+        snapshotter_write(applier->snapshotter, now_us);
+    while ((now_us = clock_now_us()) < until_us && snapshotter_due_us(applier->snapshotter) != CLOCK_NEVER);
 }
 
 static size_t memory_after_load(const struct mailraft_machine *machine, const struct snapshot *snapshot)
@@ -617,6 +621,7 @@ static void scavenge(struct applier *applier)
 static struct letter *await_next(struct applier *applier)
 {
     int64_t now_us, due_us = snapshotter_due_us(applier->snapshotter);
+    send_off(applier);
     if (due_us == 0)
         return try_next(applier);
     if (scavenger_due_us(&applier->scavenger) < due_us)
@@ -676,22 +681,30 @@ static void give_up(const struct letter *letter)
         applier_reply(&letter->waits[i].proposer, OUTCOME_UNCERTAIN, letter->waits[i].index, NO_ONE, NULL);
 }
 
+/* Handles a letter, if there is one, and does all else that is due. Nothing may wait for an empty pile, because under
+ * load there is none. The server hears of each batch at once, because the next letter may take a minute. */
+static void work(struct applier *applier, struct letter *letter)
+{
+    int64_t taken_us = clock_now_us();
+    if (applier->gathered_bytes == 0)
+        applier->gathered_us = taken_us;
+    size_t entry_bytes = letter != NULL ? handle(applier, letter) : 0;
+    if (entry_bytes > 0 || applier->loads > 0)
+        say_applied(applier, entry_bytes);
+    if (applier->ends)
+        return;
+    write_if_due(applier, taken_us);
+    scavenge(applier);
+}
+
 static void applier_main(void *context)
 {
     struct applier *applier = context;
     struct letter *letter;
     while (!applier->ends) {
-        size_t entry_bytes = 0;
-        send_off(applier);
-        scavenge(applier);
-        for (letter = await_next(applier); letter != NULL; letter = try_next(applier)) {
-            entry_bytes += handle(applier, letter);
-            write_if_due(applier);
-        }
-        if (entry_bytes > 0 || applier->loads > 0)
-            say_applied(applier, entry_bytes);
-        if (!applier->ends)
-            write_if_due(applier);
+        work(applier, await_next(applier));
+        while ((letter = try_next(applier)) != NULL)
+            work(applier, letter);
     }
     refuse_deferred(applier);
     snapshotter_end(applier->snapshotter);

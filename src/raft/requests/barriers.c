@@ -22,8 +22,8 @@ static void drop(const struct proposer *proposer)
     applier_reply(proposer, OUTCOME_DROPPED, 0, NO_ONE, NULL);
 }
 
-/* The applier reports only when it has no more mail, which under load may be never. Another node can then turn to the
- * leader. The leader cannot, so its queries take their turn behind the entries. */
+/* A node whose applier is slow can turn to the leader. The leader cannot, so its queries take their turn behind the
+ * entries. */
 static bool has_reached(const struct server *server, raft_index index)
 {
     return (server->role == LEADER ? server->handed_index : server->applied_index) >= index && !server->digests.parted;

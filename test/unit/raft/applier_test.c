@@ -411,17 +411,14 @@ Test(applier, answers_queries_in_their_order_even_if_something_is_due)
 
 static void apply_together(struct scene *scene)
 {
-    size_t bytes = 0;
-    for (raft_index i = 1; i <= 50; i++) { /* the applier's thread does not run in between */
-        struct batch *entries = BATCH(i, "add 1");
-        bytes += entries->bytes;
-        applier_apply(scene->applier, entries, NULL, 0);
-    }
-    expect_applied(scene, 50, bytes);
+    for (raft_index i = 1; i <= 50; i++) /* the applier's thread does not run in between */
+        applier_apply(scene->applier, BATCH(i, "add 1"), NULL, 0);
+    for (raft_index i = 1; i <= 50; i++)
+        expect_applied(scene, i, ENTRY_HEAD_BYTES + strlen("add 1"));
     cr_assert_eq(scene->counter.value, 50);
 }
 
-Test(applier, reports_once_for_all_batches_that_had_gathered)
+Test(applier, reports_each_batch_although_others_wait)
 {
     play(apply_together);
 }
