@@ -99,6 +99,13 @@ static bool fill_standard_descriptors(struct mailraft_error *err)
     return true;
 }
 
+/* Lets malloc(3) merge small blocks as they are freed. Otherwise it merges millions at once after a long script, and
+ * locks the arena for 300 ms. Other threads need that lock, too, so the leader would miss its heartbeats. */
+static void avoid_fast_bins(void)
+{
+    mallopt(M_MXFAST, 0);
+}
+
 /* Lets all threads share one arena of malloc(3) if the process's address space is limited (ulimit -v). Otherwise each
  * thread would reserve 64 MiB of it for an arena of its own. */
 static void save_addresses(void)
@@ -350,6 +357,7 @@ static int serve(struct config *config)
     complete_config(config);
     config_disable_commands(config);
     signals_prepare();
+    avoid_fast_bins();
     save_addresses();
     stream_raise_file_limit();
     bool good = run(config, takeover, &err);
