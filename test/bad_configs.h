@@ -263,8 +263,8 @@ static const struct bad_config {
     {WITH(",'disk_stall_ms':60001"), "disk_stall_ms: 60001 is not right; write a whole number from 10 to 60000"},
 
     /* Clients. */
-    {WITH(",'script_timeout_ms':5001"),
-     "script_timeout_ms: 5001 is too long; with machine_stall_ms at 10000 it must be at most 5000"},
+    {WITH(",'script_timeout_ms':300001"),
+     "script_timeout_ms: 300001 is not right; write a whole number from 1 to 300000"},
     {WITH(",'client_timeout_ms':0"), "client_timeout_ms: 0 is not right; write a whole number from 1 to 3600000"},
     {WITH(",'client_stall_ms':3600001"),
      "client_stall_ms: 3600001 is not right; write a whole number from 1 to 3600000"},

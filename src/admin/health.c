@@ -55,7 +55,7 @@ static struct checks check(const struct facts *facts)
         {"loop", LIVE | READY | HEALTHY, published_us == 0 || clock_now_us() - published_us < LOOP_STALL_US,
          "the server's loop stands still"},
         {"machine", LIVE | READY | HEALTHY, !status->vitals.machine_hangs,
-         "a command has taken longer than machine_stall_ms"},
+         "a command has made no progress for machine_stall_ms"},
         {"disk", LIVE | READY | HEALTHY, status->vitals.disk_owes_us < DISK_STALL_US, "the disk does not answer"},
         {"started", READY | HEALTHY, published_us != 0, "the node still reads its log"},
         {"port", READY, facts->clients_max > 0, "the node has no address for clients"},

@@ -114,6 +114,7 @@ void databases_merge(struct databases *databases, const struct former *newest, u
 {
     struct journal *journal = databases->journal;
     for (struct former **link = &journal->newest, *former; (former = *link) != newest;) {
+        databases_count_step(databases);
         if (former->key == NULL || former->was_absent || former->key->version < version) {
             link = &former->earlier;
             continue;
@@ -143,6 +144,7 @@ void databases_accept_journal(struct databases *databases)
         databases_note_removal(databases, *(const struct removal *)(const void *)(journal->removals.bytes + at));
     buffer_fini(&journal->removals);
     for (struct former *former; (former = journal->newest) != NULL; memory_free(former)) {
+        databases_count_step(databases);
         journal->newest = former->earlier;
         if (former->key == NULL)
             tidy_add_waste(&former->cleared, keyspace_number(former->keyspace));

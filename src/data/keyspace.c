@@ -83,6 +83,7 @@ void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct
     for (size_t i = 0; i < twins.count && link == NULL; i++)
         link = text_equals(key_name(twins.links[i]), name) ? &twins.links[i] : NULL;
     bool found = link != NULL;
+    databases_count_step(keyspace->databases);
     if (keyspace->databases->uses.sketch != NULL)
         count_use(keyspace, hash, found);
     const struct journal *journal = keyspace->databases->journal;
@@ -333,6 +334,16 @@ size_t databases_waste(const struct databases *databases)
 size_t databases_tree_bytes(const struct databases *databases)
 {
     return databases->forest.bytes;
+}
+
+void databases_set_steps(struct databases *databases, _Atomic uint64_t *steps)
+{
+    databases->forest.steps = steps;
+}
+
+void databases_count_step(const struct databases *databases)
+{
+    forest_count_step(&databases->forest);
 }
 
 void databases_set_observer(struct databases *databases, struct observer observer)
@@ -607,6 +618,7 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
         if (!more && hash >> PLACE_SHIFT != place)
             return place + 1;
         place = hash >> PLACE_SHIFT;
+        databases_count_step(keyspace->databases);
         struct twins twins = twins_in(at);
         for (size_t i = 0; i < twins.count; i++)
             more &= each(context, twins.links[i]);

@@ -110,6 +110,11 @@ struct observer {
 };
 void databases_set_observer(struct databases *databases, struct observer observer);
 
+/* Lets the databases raise *steps for each key or piece of a tree that they work on. By that count, another thread can
+ * tell a long command from one that hangs. A long loop that touches neither calls databases_count_step() itself. */
+void databases_set_steps(struct databases *databases, _Atomic uint64_t *steps);
+void databases_count_step(const struct databases *databases);
+
 /* Returns a copy of a key's collection. If the key is NULL or has another type, returns an empty one. */
 struct collection databases_collection(struct databases *databases, enum value_type type, const struct key *key);
 

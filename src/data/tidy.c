@@ -52,6 +52,7 @@ static size_t remove_expired(struct databases *databases, size_t most)
             uint64_t hash;
             dues_first(keyspace->dues, &time_ms, &hash);
             remove_gone(keyspace, hash);
+            databases_count_step(databases);
         }
         if (keyspace_first_expiry_ms(keyspace) < databases->soonest_ms)
             databases->soonest_ms = keyspace_first_expiry_ms(keyspace);
@@ -110,6 +111,7 @@ void tidy_free_waste(struct databases *databases, size_t most)
 {
     struct waste *waste;
     for (; (waste = databases->waste) != NULL && most > 0; most--) {
+        databases_count_step(databases);
         if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_key(databases, waste))
             continue;
         databases->waste = waste->next;

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/board.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
@@ -185,8 +186,15 @@ static size_t piece_size(const struct tree *tree)
     return sizeof *tree->root + (tree->height == 0 ? tree->tally.bytes : tree->width * sizeof *tree);
 }
 
+void forest_count_step(const struct forest *forest)
+{
+    if (forest->steps != NULL)
+        figure_add(forest->steps, 1);
+}
+
 static void *new_piece(struct forest *forest, struct tree *tree)
 {
+    forest_count_step(forest);
     forest->bytes += piece_size(tree);
     tree->root = memory_resize(NULL, piece_size(tree));
     tree->root->references = 1;
@@ -195,6 +203,7 @@ static void *new_piece(struct forest *forest, struct tree *tree)
 
 static void free_piece(struct forest *forest, const struct tree *tree)
 {
+    forest_count_step(forest);
     forest->bytes -= piece_size(tree);
     memory_free(tree->root);
 }

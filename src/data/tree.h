@@ -65,7 +65,10 @@ struct forest {
     struct mailraft_buffer dead; /* a stack of struct tree: dropped trees that are not freed yet ... */
     size_t dead_bytes;           /* ... and the size of their items */
     bool is_compact;             /* new items may have the forms of FEATURE_COMPACT (store/feature.h) */
+    _Atomic uint64_t *steps;     /* see databases_set_steps() in keyspace.h; NULL: they are not counted */
 };
+
+void forest_count_step(const struct forest *forest);
 
 struct tree tree_hold(const struct tree *tree); /* returns a copy, which shares all pieces */
 

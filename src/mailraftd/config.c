@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <json-c/json.h>
 
@@ -69,7 +70,7 @@ static const struct config_key TAKE_OVER[] = {
 /* The whole file. If a default depends on another setting or on the machine, complete() sets it. */
 static const struct config_key TOP[] = {
     NODE_KEYS,
-    {"script_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.script_timeout_us), 1, CONFIG_TIMEOUT_MS_MAX / 2},
+    {"script_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.script_timeouts.total_us), 1, CONFIG_SCRIPT_MS_MAX},
     {"lua_time_limit_ms", KEY_WHOLE, TO(service.sessions.lua_limit_ms), 0, INT64_MAX, LUA_LIMIT_MS_USUAL},
     {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
     {"client_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
@@ -191,8 +192,6 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
     const struct config_limit limits[] = {
         {"max_request_bytes", (int64_t)config->service.sessions.request_bytes_max, entry_bytes - REQUEST_HEADS_BYTES,
          "large", "max_entry_bytes", entry_bytes},
-        {"script_timeout_ms", config->service.sessions.script_timeout_us / 1000, node->machine_stall_us / 2000, "long",
-         "machine_stall_ms", node->machine_stall_us / 1000},
     };
     return node_config_check_numbers(node, err) &&
            node_config_check_limits(limits, sizeof limits / sizeof *limits, err);
@@ -246,6 +245,22 @@ static uint32_t format_of_level(uint32_t level)
     return level == FEATURE_ANSWERS ? FORMAT_HEALING : 0;
 }
 
+/* Returns the timeouts of scripts. A script_timeout_ms that the user has set holds for every script. Otherwise a longer
+ * lua-time-limit raises the defaults, because its user probably has slow scripts, which Redis lets run for ever. */
+static struct script_timeouts script_timeouts_of(const struct sessions_settings *sessions,
+                                                 const struct node_settings *node)
+{
+    struct script_timeouts timeouts = SCRIPT_TIMEOUTS_ALL(sessions->script_timeouts.total_us);
+    if (timeouts.total_us == 0) {
+        int64_t limit_ms = sessions->lua_limit_ms == 0 ? CONFIG_SCRIPT_MS_USUAL
+                                                       : at_most(CONFIG_SCRIPT_MS_MAX, sessions->lua_limit_ms);
+        timeouts.total_us = 1000 * MAX(limit_ms, CONFIG_SCRIPT_MS_USUAL);
+        timeouts.idle_us = 1000 * MAX(limit_ms, CONFIG_SCRIPT_MS_IDLE);
+    }
+    timeouts.older_us = at_most(timeouts.idle_us, node->machine_stall_us / 2);
+    return timeouts;
+}
+
 /* Fills in what follows from other settings. */
 static void complete(struct config *config)
 {
@@ -266,8 +281,7 @@ static void complete(struct config *config)
         clients->listen_sentinel = self->sentinel;
     if (sessions->request_bytes_max == 0)
         sessions->request_bytes_max = node->entry_bytes_max / 2;
-    if (sessions->script_timeout_us == 0)
-        sessions->script_timeout_us = at_most(CONFIG_SCRIPT_MS_USUAL * INT64_C(1000), node->machine_stall_us / 2);
+    sessions->script_timeouts = script_timeouts_of(sessions, node);
     sessions->id = node->id;
     sessions->first.is_set = true;
     sessions->first.is_alone = node->members.count == 1;

@@ -165,6 +165,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
     config->node.held_bytes = service_held_bytes(service);
+    config->node.machine_steps = service_steps(service);
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;

@@ -92,6 +92,11 @@ const _Atomic uint64_t *service_held_bytes(const struct service *service)
     return &store_figures(service->store)->held_bytes;
 }
 
+const _Atomic uint64_t *service_steps(const struct service *service)
+{
+    return store_steps(service->store);
+}
+
 const struct mailraft_machine *service_machine(const struct service *service)
 {
     return &service->machine;
@@ -116,7 +121,7 @@ static bool start_clients(struct service *service, struct log *log, struct mailr
 
 bool service_start(struct service *service, struct node *node, struct log *log, struct mailraft_error *err)
 {
-    const struct script_settings scripts = {service->settings.sessions.script_timeout_us, log, command_for_script,
+    const struct script_settings scripts = {service->settings.sessions.script_timeouts, log, command_for_script,
                                             &ACL_SCRIPT_RIGHTS, command_name_for_script};
     store_enable_scripts(service->store, &scripts);
     if (service->settings.data_dir != NULL)

@@ -73,7 +73,7 @@ static bool may_stand(struct server *server)
                  (server->now_us - server->unsaved_since_us) / 1000);
     else if (server_machine_hangs(server))
         log_info(server->log, "Not standing cause=\"the state machine has not answered for %" PRId64 " ms\"",
-                 (server->now_us - server->machine.call_us) / 1000);
+                 (server->now_us - server->machine.alive_us) / 1000);
     else if (server_loads(server))
         log_info(server->log, "Not standing cause=\"the state machine loads a snapshot\"");
     else if (healing_has_debt(server))

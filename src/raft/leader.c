@@ -124,14 +124,13 @@ static bool check_disk(struct server *server)
     return false;
 }
 
-/* Steps down if the state machine hangs in one call, because the others' may not. While it applies a long log after a
- * start, each call is short. */
+/* Steps down if the state machine hangs in one call, because the others' may not. */
 static bool check_machine(struct server *server)
 {
     if (!server_machine_hangs(server))
         return true;
     server_transition(server, FOLLOWER, "the state machine has not answered for %" PRId64 " ms",
-                      (server->now_us - server->machine.call_us) / 1000);
+                      (server->now_us - server->machine.alive_us) / 1000);
     proposals_release_impatient(server);
     return false;
 }

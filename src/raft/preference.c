@@ -87,10 +87,11 @@ void preference_watch(struct server *server)
 
 static bool has_obstacle(const struct server *server)
 {
+    int64_t lag_max_us = LAG_TIMEOUTS * server->settings.election_timeout_max_us;
+    bool is_held_up = server_machine_is_busy(server) && server->now_us - server->machine.call_us >= lag_max_us;
     return server->probing.has_stuck || loss_has_lossy(server) || server->now_us < server->link_survey.wary_until_us ||
-           server_disk_hangs(server) || server_machine_hangs(server) || healing_has_debt(server) ||
-           catchup_lag_us(server) >= LAG_TIMEOUTS * server->settings.election_timeout_max_us ||
-           server->stop_phase != RUNNING;
+           server_disk_hangs(server) || server_machine_hangs(server) || is_held_up || healing_has_debt(server) ||
+           catchup_lag_us(server) >= lag_max_us || server->stop_phase != RUNNING;
 }
 
 bool preference_wants_padding(const struct server *server)

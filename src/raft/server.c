@@ -5,6 +5,8 @@
 
 #include "base/clock.h"
 
+#define STEPS_LOOK_US 1000 /* reading the machine's steps more often would slow down the thread that counts them */
+
 const char *const ROLE_NAMES[3] = {"FOLLOWER", "CANDIDATE", "LEADER"};
 
 /* ---- Role ---- */
@@ -103,17 +105,28 @@ bool server_disk_hangs(const struct server *server)
 
 void server_watch_machine(struct server *server)
 {
+    struct machine_news *machine = &server->machine;
+    const _Atomic uint64_t *steps = server->settings.machine_steps;
     uint64_t calls = applier_calls(server->applier);
-    if (calls == server->machine.calls)
-        return;
-    server->machine.calls = calls;
-    server->machine.call_us = server->now_us;
+    if (calls != machine->calls) {
+        machine->calls = calls;
+        machine->call_us = machine->alive_us = server->now_us;
+    } else if (steps != NULL && server->now_us - machine->alive_us >= STEPS_LOOK_US && *steps != machine->steps) {
+        machine->steps = *steps;
+        machine->alive_us = server->now_us;
+    }
 }
 
 bool server_machine_hangs(const struct server *server)
 {
     return server->machine.calls % 2 == 1 &&
-           server->now_us - server->machine.call_us >= server->settings.machine_stall_us;
+           server->now_us - server->machine.alive_us >= server->settings.machine_stall_us;
+}
+
+bool server_machine_is_busy(const struct server *server)
+{
+    return server->settings.machine_steps != NULL && server->machine.calls % 2 == 1 &&
+           server->now_us - server->machine.call_us >= server->settings.heartbeat_us && !server_machine_hangs(server);
 }
 
 bool server_loads(const struct server *server)

@@ -290,8 +290,11 @@ raft_index server_known_commit(const struct server *server);
 /* Returns whether our disk has owed an answer for longer than disk_stall_us. */
 bool server_disk_hangs(const struct server *server);
 
-/* Returns whether the state machine has been in the same call for longer than machine_stall_us. */
+/* Returns whether the state machine is in a call that has made no progress for machine_stall_us. */
 bool server_machine_hangs(const struct server *server);
+
+/* Returns whether the state machine has been in one call for a heartbeat or longer, and reports progress in it. */
+bool server_machine_is_busy(const struct server *server);
 void server_watch_machine(struct server *server); /* after each wait, so that a long call is noticed */
 
 /* Returns the position of a node in server->peers, or -1 if it is not known. */

@@ -55,7 +55,7 @@ struct node_settings {
     uint32_t format_level;    /* this machine has had no format below this feature level; 0: formats need none */
     uint32_t format_allowed;  /* the highest format that the operator allows (configuration.h) */
     size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
-    int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */
+    int64_t machine_stall_us; /* a leader whose state machine makes no progress in a call for this long steps down */
 
     enum birth birth;
     bool is_lone;        /* no peer can reach this node, so the folder of a larger cluster's member is refused */
@@ -68,6 +68,8 @@ struct node_settings {
                            * nobody watches */
     /* The memory that the machine's thread holds for it. NULL: what it frees is not given back (base/scavenger.h). */
     const _Atomic uint64_t *held_bytes;
+    /* A count that the machine raises while a call advances. NULL: only the end of a call is progress. */
+    const _Atomic uint64_t *machine_steps;
     _Atomic raft_index *applied_index; /* the applier keeps this up to date, before it answers; NULL: none */
     struct shortcut *shortcut;         /* node_new() sets this, if there is a state machine */
     struct board *board;               /* outlives the node; NULL: none */

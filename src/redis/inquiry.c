@@ -12,6 +12,8 @@
 #include "redis/waiting/subscriptions.h"
 #include "redis/transactions/transaction.h"
 
+#define ATTEMPT_US 250000 /* a DEMAND_ATTEMPT waits for a busy leader this long, and at most twice as long */
+
 /* ---- Which commands wait ---- */
 
 enum demand {
@@ -142,6 +144,22 @@ static void ask(struct session *session, void *context, const uint8_t *bytes, si
     if (!goes_without(session->sessions, question->demand))
         accounts_ask_now(session, (struct text){question->name.bytes, question->name.size}, take_answer, free_question,
                          context);
+}
+
+void inquiry_end_attempts(struct sessions *sessions, int64_t now_us)
+{
+    if (now_us < sessions->attempts_us)
+        return;
+    sessions->attempts_us = now_us + ATTEMPT_US;
+    struct session *session;
+    TAILQ_FOREACH (session, &sessions->all, in_all) {
+        struct exchange *exchange = session->blocking;
+        if (exchange != NULL && exchange->then.finish == take_answer && now_us - exchange->arrived_us >= ATTEMPT_US &&
+            ((const struct question *)exchange->then.context)->demand == DEMAND_ATTEMPT) {
+            queue_give_up(exchange, false, "the leader is busy"); /* the exchange is silent */
+            queue_send(session);
+        }
+    }
 }
 
 bool inquiry_begin(struct session *session, const struct command *command, const struct text *words, size_t count)

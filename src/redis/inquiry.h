@@ -24,4 +24,8 @@ bool inquiry_begin(struct session *session, const struct command *command, const
 /* Returns whether the command may run without a further inquiry. Otherwise puts an error. */
 bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count);
 
+/* Stops waiting for a busy leader on behalf of commands that can do without its answer, such as a login that this
+ * node accepts. Otherwise no user could log in during a long script, to kill it or to probe the node. */
+void inquiry_end_attempts(struct sessions *sessions, int64_t now_us);
+
 #endif

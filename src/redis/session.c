@@ -1,6 +1,7 @@
 #include "redis/session.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -25,6 +26,8 @@
 /* A client must log in within this many requests. An error is up to 30 times as long as its request, so a stranger
  * could otherwise cheaply fill the kernel's buffers and the thread's time. */
 #define EARLY_REQUESTS_MAX 256
+
+#define URGENT_BYTES_MAX 1024
 
 /* Each node has a range of ids of its own, so that an id never names another client by mistake, as in a REDIRECT to a
  * connection at another node. JavaScript's numbers hold all of them. */
@@ -240,10 +243,30 @@ static void break_off_browser(struct session *session)
 
 /* ---- Bytes ---- */
 
+/* Returns whether the input begins with a small request that a probe or SCRIPT KILL needs. Such a request does not
+ * stand in line, because the line does not move during a long script. A session has at most one of them at a time. */
+static bool is_urgent(const struct session *session, struct text input)
+{
+    static const char *const NAMES[] = {"auth",           "hello", "select",      "client|setinfo",
+                                        "client|setname", "ping",  "script|kill", "function|kill"};
+    if (session->queue.exchange_count > 0 || input.size > URGENT_BYTES_MAX)
+        return false;
+    struct resp_reader *reader = resp_reader_new(URGENT_BYTES_MAX);
+    size_t used, count = 0;
+    bool is_whole = resp_read(reader, input.bytes, input.size, &used) == RESP_WHOLE;
+    const struct text *words = is_whole ? resp_arguments(reader, &count) : NULL;
+    const struct command *command = count > 0 ? command_named(words, count) : NULL;
+    resp_reader_free(reader);
+    for (size_t i = 0; command != NULL && i < sizeof NAMES / sizeof *NAMES; i++)
+        if (strcmp(command->name, NAMES[i]) == 0)
+            return true;
+    return false;
+}
+
 /* Returns whether one more request may be read now. While the requests of all clients take too many bytes, sessions
  * stand in line. let_go_on() in sessions.c gives them their turn in order. A session leaves the line only when it finds
  * room. */
-static bool may_read(struct session *session)
+static bool may_read(struct session *session, struct text input)
 {
     struct sessions *sessions = session->sessions;
     bool is_full = queue_is_full(session);
@@ -254,8 +277,8 @@ static bool may_read(struct session *session)
         return false;
     }
     bool has_turn = session->has_turn || TAILQ_EMPTY(&sessions->waiting);
-    if (!has_turn || throttle_counted(sessions) >= sessions->settings.flight_bytes_max ||
-        sessions->startup.holds_requests) {
+    bool has_room = has_turn && throttle_counted(sessions) < sessions->settings.flight_bytes_max;
+    if ((!has_room && !is_urgent(session, input)) || sessions->startup.holds_requests) {
         pause(session);
         session->has_turn = false;
         stand_in(session, &sessions->waiting);
@@ -318,7 +341,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
     size_t done = 0, prefetched = 0, used;
     *wanted = 0;
     session->active_us = clock_now_us();
-    while (state != RESP_MORE && done < size && may_read(session)) {
+    while (state != RESP_MORE && done < size && may_read(session, (struct text){bytes + done, size - done})) {
         if (session->took_shortcut && done >= prefetched)
             prefetched = done + session_prefetch(session, bytes + done, size - done);
         resp_restrict(session->reader, session->must_log_in);

@@ -20,6 +20,8 @@
 #include "redis/waiting/blocked.h"
 #include "redis/queue/convoy.h"
 #include "redis/queue/errand.h"
+#include "redis/waiting/census.h"
+#include "redis/inquiry.h"
 #include "redis/statistics/latency.h"
 #include "redis/waiting/monitor.h"
 #include "redis/finding/announcer.h"
@@ -400,6 +402,13 @@ static void take_reply(struct sessions *sessions, struct letter *reply)
         outcomes_take_reply(sessions, reply);
 }
 
+static void take_progress(struct sessions *sessions)
+{
+    sessions->flowing_us = clock_now_us();
+    census_check_proof(sessions);
+    inquiry_end_attempts(sessions, sessions->flowing_us);
+}
+
 static void take_letter(void *context, struct letter *letter)
 {
     struct sessions *sessions = context;
@@ -419,7 +428,11 @@ static void take_letter(void *context, struct letter *letter)
     else if (letter->kind == LETTER_FETCHED)
         saving_take_part(sessions, letter);
     else if (letter->kind == LETTER_FLOWING)
-        sessions->flowing_us = clock_now_us();
+        take_progress(sessions);
+    else if (letter->kind == LETTER_BUSY)
+        sessions->busy_us = clock_now_us();
+    else if (letter->kind == LETTER_APPLYING)
+        sessions->busy_us = sessions->applying_us = clock_now_us();
     letter_pool_put(&sessions->letter_pool, letter);
     if (awaited_users && !sessions->awaits_users) {
         startup_end(sessions);

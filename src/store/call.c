@@ -409,6 +409,7 @@ static bool is_tiny(const struct store_call *call, size_t size)
 
 bool store_may_put(struct store_call *call, size_t size)
 {
+    databases_count_step(call->databases);
     size_t end = call->out->size + size;
     bool is_worth_it = call->dropped_bytes[call->is_read] / 2 < call->answer_bytes_max ||
                        end <= call->answer_began + SHORT_ANSWER_BYTES;

@@ -6,25 +6,25 @@
 #ifndef STORE_FEATURE_H
 #define STORE_FEATURE_H
 
-#define FEATURE_BASIS       1 /* elections, the log, strings and keys */
-#define FEATURE_DATABASES   2 /* databases 1 to 15 */
-#define FEATURE_SCRIPTS     3 /* scripts, and commands that compare a value before they change it */
-#define FEATURE_TYPES       4 /* collections, bits, HyperLogLog, blocking commands, messages, and leases */
-#define FEATURE_ANSWERS     5 /* a failover or a busy leader costs no answer; a blocked XREAD misses no entry */
-#define FEATURE_QUIET       6 /* staying blocked or subscribed causes no entries */
-#define FEATURE_USERS       6 /* each user is a record, and the store checks the user of each request */
-#define FEATURE_LISTPACKS   7 /* RESTORE reads the short form of listpacks (rdb/packed.h) */
-#define FEATURE_OWNERS      7 /* a waiter has a user, and leaves its lines when that user loses the right */
-#define FEATURE_READINGS    7 /* the leader tells a client with a cache which keys its script has read */
-#define FEATURE_EVICTION    7 /* maxmemory, its policy and the budgets are data, and keys can be evicted */
-#define FEATURE_COMPACT     7 /* keys count less memory (data/count.h); sorted sets and streams have shorter items */
-#define FEATURE_ACTIVITY    7 /* a stream's consumer is seen at each attempt, and active only if it gets entries */
-#define FEATURE_TRANSCRIPTS 7 /* the leader tells a client's node which commands its script has called */
-#define FEATURE_NEXT        8 /* not released yet: all new behaviour goes here */
+#define FEATURE_BASIS        1 /* elections, the log, strings and keys */
+#define FEATURE_DATABASES    2 /* databases 1 to 15 */
+#define FEATURE_SCRIPTS      3 /* scripts, and commands that compare a value before they change it */
+#define FEATURE_TYPES        4 /* collections, bits, HyperLogLog, blocking commands, messages, and leases */
+#define FEATURE_ANSWERS      5 /* a failover or a busy leader costs no answer; a blocked XREAD misses no entry */
+#define FEATURE_QUIET        6 /* staying blocked or subscribed causes no entries */
+#define FEATURE_USERS        6 /* each user is a record, and the store checks the user of each request */
+#define FEATURE_LISTPACKS    7 /* RESTORE reads the short form of listpacks (rdb/packed.h) */
+#define FEATURE_OWNERS       7 /* a waiter has a user, and leaves its lines when that user loses the right */
+#define FEATURE_READINGS     7 /* the leader tells a client with a cache which keys its script has read */
+#define FEATURE_EVICTION     7 /* maxmemory, its policy and the budgets are data, and keys can be evicted */
+#define FEATURE_COMPACT      7 /* keys count less memory (data/count.h); sorted sets and streams have shorter items */
+#define FEATURE_ACTIVITY     7 /* a stream's consumer is seen at each attempt, and active only if it gets entries */
+#define FEATURE_TRANSCRIPTS  7 /* the leader tells a client's node which commands its script has called */
+#define FEATURE_LONG_SCRIPTS 8 /* a script that keeps changing data gets more time, and its DEL logs fewer keys */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST
-#define FEATURE_HIGHEST FEATURE_NEXT
+#define FEATURE_HIGHEST FEATURE_LONG_SCRIPTS
 #endif
 
 #endif

@@ -51,6 +51,7 @@ struct store {
     size_t arguments_room;
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
+    _Atomic uint64_t steps;         /* store_steps(): other threads read it, but seldom */
     struct trial trial;
     struct news news;
     struct collection ready;    /* for waiters.h; empty between entries */
@@ -381,7 +382,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
     store->trial.notes_readings = (contents.flags & STORE_TRACKED) != 0;
-    scripts_begin(store->scripts, &contents);
+    scripts_begin(store->scripts, &contents, call.feature_level);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
     if (verdict == MAILRAFT_TRIED && store->trial.is_overworked) {
@@ -724,6 +725,7 @@ static int64_t try_read(void *context, const void *query, size_t size, int64_t t
     atomic_store_explicit(&store->figures.is_reading, true, memory_order_relaxed);
     run_query(store, (struct text){query, size}, time_us, true, reply);
     atomic_store_explicit(&store->figures.is_reading, false, memory_order_relaxed);
+    uses_answer(&store->memory, &store->uses);
     int64_t due_ms = foresight->due_ms;
     *foresight = (struct foresight){0, 0};
     if (due_ms != 0)
@@ -759,6 +761,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     databases_set_compact(databases, store->last.feature_level >= FEATURE_COMPACT);
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
+    databases_set_steps(databases, &store->steps);
     channels_load_events(databases, &store->news);
     known_users_load(store->users, databases);
     known_users_save(store->users, databases);
@@ -837,6 +840,11 @@ void store_report_changes(struct store *store, bool wanted)
 const struct store_figures *store_figures(const struct store *store)
 {
     return &store->figures;
+}
+
+const _Atomic uint64_t *store_steps(const struct store *store)
+{
+    return &store->steps;
 }
 
 void store_publish_to(struct store *store, struct client_stats *stats)

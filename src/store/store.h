@@ -152,6 +152,9 @@ struct store_figures {
 
 const struct store_figures *store_figures(const struct store *store);
 
+/* Returns a count that grows while a command advances. Any thread may read it. */
+const _Atomic uint64_t *store_steps(const struct store *store);
+
 /* Lets the store publish its figures about evictions. Call it before the node runs. stats: borrowed; NULL: none. */
 void store_publish_to(struct store *store, struct client_stats *stats);
 
@@ -177,9 +180,18 @@ struct script_rights {
 
 struct log;
 
+/* After how long the scripts of one request are undone. */
+struct script_timeouts {
+    int64_t total_us; /* from their start */
+    int64_t idle_us;  /* from their start, or from their last change of data */
+    int64_t older_us; /* replaces both below FEATURE_LONG_SCRIPTS, because older programs take a long call for a hang */
+};
+
+#define SCRIPT_TIMEOUTS_ALL(us) ((struct script_timeouts){(us), (us), (us)})
+
 struct script_settings {
-    int64_t timeout_us; /* for all scripts of one request together */
-    struct log *log;    /* borrowed; NULL: nothing is logged */
+    struct script_timeouts timeouts;
+    struct log *log; /* borrowed; NULL: nothing is logged */
 
     /* Returns the operation of a command that a script calls. If there is none, puts the reply and returns 0. SELECT
      * changes *database. */

@@ -32,6 +32,7 @@ bool store_op_is_costly(enum store_op op)
 
 void store_count_work(struct store_call *call, size_t items)
 {
+    databases_count_step(call->databases);
     *(call->is_read ? &call->visited : &call->worked) += items < WORK_MAX ? items : WORK_MAX;
 }
 

@@ -331,8 +331,8 @@ def a_value_that_has_another_effect_gets_a_warning() -> None:
 
 
 def a_printed_config_with_a_password_is_told_to_get_a_secret() -> None:
-    for limit, timeout in ("10", None), ("5000", None), ("8000", 8000), ("0", 30000), ("99999", 30000):
-        assert meaning("--lua-time-limit", limit).get("script_timeout_ms") == timeout
+    for limit in 10, 8000, 0, 999999:
+        assert meaning("--lua-time-limit", str(limit)) == meaning() | {"lua_time_limit_ms": limit}
     assert meaning("--acllog-max-len", "1k", "--tracking-table-max-keys", "-1") == meaning()
     assert "add cluster.secret" in run("--print-config", "--requirepass", "sesame").stderr
     assert run("--print-config").stderr == ""

@@ -453,7 +453,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         stores[i] = store_new(MEMORY_MAX, FEATURE_HIGHEST);
         machines[i] = store_machine(stores[i]);
     }
-    store_enable_scripts(stores[0], &(struct script_settings){.timeout_us = 1000000});
+    store_enable_scripts(stores[0], &(struct script_settings){.timeouts = SCRIPT_TIMEOUTS_ALL(1000000)});
     index_now = 0;
     time_us = INT64_C(1800000000000000);
     wall_offset_us = 0;

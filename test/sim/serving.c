@@ -47,6 +47,19 @@ static void leave(struct life *life)
     life->in_machine = NULL;
 }
 
+static void take_step(struct life *life)
+{
+    thread_work(SCRIPT_US_MAX);
+    life->steps += !life->hangs;
+}
+
+static void work_if_slow(struct life *life, const void *request, size_t size)
+{
+    if (life->slow_us > 0 && size > 0 && memmem(request, size, "slow", strlen("slow")) != NULL)
+        for (int64_t us = 0; us < life->slow_us; us += SCRIPT_US_MAX)
+            take_step(life);
+}
+
 bool serving_saves_users(const struct life *life)
 {
     return life != NULL && life->in_machine != NULL && life->in_machine->call != NULL;
@@ -97,6 +110,8 @@ static int64_t machine_try_read(void *context, const void *query, size_t size, i
     const struct mailraft_machine *store = enter(life);
 
     check_shortcut(life->machine, query);
+    ((struct store_figures *)store_figures(store->context))->is_reading = true; /* as if the store took this time */
+    work_if_slow(life, query, size);
     int64_t due_us = store->try_read(store->context, query, size, time_us, reply);
 
     if (due_us == 0 && the_sim->twin != NULL)
@@ -198,6 +213,7 @@ static bool machine_apply(void *context, const struct mailraft_entry *const *ent
     const struct mailraft_machine *store = enter(life);
 
     for (size_t i = 0; i < count; i++) {
+        work_if_slow(life, entries[i]->command, entries[i]->size);
         check_applying(life->machine, entries[i]);
         if (!apply_one(store, entries[i], standing, err))
             return false;
@@ -299,7 +315,7 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
 
     thread_work(sim_draw(the_sim, 0, SCRIPT_US_MAX));
     for (int64_t us = 0; us < the_sim->script_us && !*life->trial.cancelled; us += SCRIPT_US_MAX)
-        thread_work(SCRIPT_US_MAX);
+        take_step(life);
     if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
         thread_load(life->machine);
     enum mailraft_verdict verdict = store->trial_run(store->context, command, size, answer);
@@ -340,7 +356,7 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .client_timeout_us = the_sim->client_timeout_us,
                      .heartbeat_us = node->heartbeat_us,
                      .leader_timeout_us = 2 * node->election_timeout_max_us,
-                     .script_timeout_us = SCRIPT_US_MAX,
+                     .script_timeouts = SCRIPT_TIMEOUTS_ALL(SCRIPT_US_MAX),
                      .request_bytes_max = 2048,
                      .connections_max = 100,
                      .flight_bytes_max = 16 * 1024,
@@ -406,6 +422,7 @@ void serving_begin(struct life *life)
                                               .trial_end = machine_trial_end,
                                               .trial_assume = machine_trial_assume};
     node->machine = &life->serving;
+    node->machine_steps = &life->steps;
     node->watcher = service_pile(life->service);
 }
 

@@ -83,6 +83,9 @@ struct life {
     bool abandoned; /* a thread was left running at the end (thread_abandon) */
     bool paused;
     bool has_led;
+    int64_t slow_us;        /* the store takes this long for an entry or a query that has the word "slow" ... */
+    bool hangs;             /* ... and makes no progress meanwhile */
+    _Atomic uint64_t steps; /* for node_settings.machine_steps; the store's own take no simulated time */
     struct events postponed_threads, postponed_mail;
     /* After a pause, waiting mail arrives until this time. Later mail must not overtake it. */
     int64_t mail_in_us;

@@ -489,20 +489,16 @@ static void translate_count(struct translation *work, const char *name)
         warn(work, name, "is no count, and is ignored");
 }
 
-/* Redis lets a script run for ever. A user who has raised its limit probably has slow scripts, which need time. */
 static void translate_script_limit(struct translation *work)
 {
-    const int64_t most_ms = CONFIG_TIMEOUT_MS_MAX / 2, limit_ms = strtoll(value_of(work, "lua-time-limit"), NULL, 10);
-    int64_t timeout_ms = limit_ms <= 0 || limit_ms > most_ms ? most_ms : limit_ms;
+    int64_t limit_ms = strtoll(value_of(work, "lua-time-limit"), NULL, 10);
     if (limit_ms != LUA_LIMIT_MS_USUAL)
         put(work, "lua_time_limit_ms", json_object_new_int64(limit_ms > 0 ? limit_ms : 0));
-    if (timeout_ms <= CONFIG_SCRIPT_MS_USUAL)
-        return;
-    put(work, "script_timeout_ms", json_object_new_int64(timeout_ms));
-    put(work, "machine_stall_ms", json_object_new_int64(2 * timeout_ms));
-    _Static_assert(CONFIG_TIMEOUT_MS_MAX / 2 == 30000, "the warning tells the truth");
-    if (timeout_ms != limit_ms)
-        warn(work, "lua-time-limit", "a script is undone after 30 seconds");
+    _Static_assert(CONFIG_SCRIPT_MS_USUAL == 60000 && CONFIG_SCRIPT_MS_MAX == 300000, "the warnings tell the truth");
+    if (limit_ms <= 0)
+        warn(work, "lua-time-limit", "a script is undone after a minute");
+    else if (limit_ms > CONFIG_SCRIPT_MS_MAX)
+        warn(work, "lua-time-limit", "a script is undone after 5 minutes");
 }
 
 static void translate_forbidden(struct translation *work)

@@ -363,8 +363,8 @@ struct replay *replay_new(const struct plan *plan, struct rdb_sink sink)
     replay->sink = sink;
     replay->store = store_new(UNLIMITED, FEATURE_HIGHEST);
     store_limit_work(replay->store, UNLIMITED);
-    store_enable_scripts(replay->store,
-                         &(struct script_settings){.timeout_us = LOADING_US, .resolve = command_for_script});
+    store_enable_scripts(replay->store, &(struct script_settings){.timeouts = SCRIPT_TIMEOUTS_ALL(LOADING_US),
+                                                                  .resolve = command_for_script});
     replay->machine = store_machine(replay->store);
     replay->proposal = (struct mailraft_proposal){
         .time_us = clock_wall_us(), .memory_bytes_max = UNLIMITED, .feature_level = FEATURE_HIGHEST};

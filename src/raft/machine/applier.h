@@ -4,8 +4,8 @@
  *            unless it has lent it for queries (shortcut.h).
  * Letters:   LETTER_APPLY: it applies the entries, and answers each proposer who waits for one with a LETTER_REPLY.
  *            Small answers to this node's own forwarded commands share a LETTER_OWN_ANSWERS instead. Then it tells the
- *            server how far it is: one LETTER_APPLIED for all that was on its pile. LETTER_QUERY: it asks the state
- *            machine, and answers with a LETTER_REPLY. LETTER_APPLIER_ENDED is its last letter, after applier_close().
+ *            server how far it is, with a LETTER_APPLIED. LETTER_QUERY: it asks the state machine, and answers with a
+ *            LETTER_REPLY. LETTER_APPLIER_ENDED is its last letter, after applier_close().
  * Snapshots: applier_save() begins a snapshot. The applier writes it in portions, with pauses while there are entries
  *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,
@@ -31,6 +31,8 @@ struct applier;
 struct machine_news {
     uint64_t calls;      /* applier_calls() */
     int64_t call_us;     /* when that number was seen first */
+    uint64_t steps;      /* settings.machine_steps */
+    int64_t alive_us;    /* when either number was last seen to change */
     int64_t deadline_us; /* cluster time at which the state machine wants an entry */
     size_t bytes;        /* memory of its state */
     unsigned loads;      /* how many snapshots the applier must still load; applied_index waits for them */

@@ -55,9 +55,23 @@ int64_t catchup_lag_us(const struct server *server)
     return server->now_us - (server->catchup.until_us - patience_us(server));
 }
 
+/* Does not count the time since the last look, if only a long command keeps this node from its goal. */
+static void excuse_long_command(struct server *server)
+{
+    struct catchup *catchup = &server->catchup;
+    int64_t passed_us = server->now_us - catchup->looked_us;
+    catchup->looked_us = server->now_us;
+    if (!server_machine_is_busy(server) || server->now_us >= catchup->until_us || !server->routing.route.open ||
+        !has_goal(server) || server->raft_log.durable_index < catchup->goal.index)
+        return;
+    catchup->goal.noted_us = MIN(catchup->goal.noted_us + passed_us, server->now_us);
+    catchup->until_us += passed_us;
+}
+
 void catchup_go_on(struct server *server)
 {
     struct catchup *catchup = &server->catchup;
+    excuse_long_command(server);
     note_own_goal(server);
     if (!has_reached_goal(server))
         return;

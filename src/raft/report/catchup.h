@@ -7,7 +7,8 @@
  *            that has not caught up raises each goal for the shortest election timeout, before it goes by it.
  * Patience:  5 seconds and 10 election timeouts. A node has caught up when it reaches a goal within a quarter of that.
  *            It has fallen behind when the last goal that it reached is older than all of that. So neither a failover
- *            nor a burst of writes changes the verdict, but being cut off does. */
+ *            nor a burst of writes changes the verdict, but being cut off does.
+ * Busy:      the time of a long command does not count. All nodes apply it together, so all would fail their probes. */
 #ifndef RAFT_CATCHUP_H
 #define RAFT_CATCHUP_H
 
@@ -24,6 +25,7 @@ struct catchup {
         bool is_fixed;    /* later messages do not raise it */
     } goal;
     int64_t own_due_us; /* leader: when to note the next goal */
+    int64_t looked_us;  /* the last call of catchup_go_on() */
     int64_t until_us;   /* until when the node counts as one that has caught up; 0: it never has */
 };
 

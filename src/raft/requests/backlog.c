@@ -2,8 +2,7 @@
 
 #include "raft/requests/dispatch.h"
 
-/* Returns whether the applier has worked without a break since the last look. It says nothing to the server
- * meanwhile. */
+/* Returns whether the applier has worked without a break since the last look. */
 static bool is_applier_busy(const struct server *server, const struct backlog *before)
 {
     return before->rests == server->backlog.rests && before->rests % 2 == 0 && !server_machine_hangs(server);
@@ -26,6 +25,12 @@ static bool do_own_clients_wait(const struct server *server, bool is_busy)
            server->trials.term != 0 || server->trials.waiting.first != NULL;
 }
 
+static void tell_busy(const struct server *server, bool is_applying)
+{
+    if (server->settings.watcher != NULL && server->settings.machine_steps != NULL)
+        pile_put(server->settings.watcher, LANE_INNER, letter_new(is_applying ? LETTER_APPLYING : LETTER_BUSY));
+}
+
 void backlog_report(struct server *server)
 {
     if (server->now_us < server->backlog.due_us)
@@ -42,6 +47,8 @@ void backlog_report(struct server *server)
     if (!is_busy && !has_applied && before.trials == server->trials.ended && !is_committing(server))
         return;
     server->forwarding.log_moved_us = server->now_us;
+    if (is_busy || before.parts < server->backlog.parts)
+        tell_busy(server, !is_busy || server->applied_index < server->handed_index);
     if (do_own_clients_wait(server, is_busy))
         route_tell_progress(server);
     if (server->role == LEADER)

@@ -152,7 +152,7 @@ static void get_lua_limit(const struct sessions *sessions, char text[VALUE_BYTES
 
 static void set_lua_limit(struct sessions *sessions, int64_t number)
 {
-    int64_t timeout_ms = sessions->settings.script_timeout_us / 1000;
+    int64_t timeout_ms = sessions->settings.script_timeouts.idle_us / 1000;
     if (number > timeout_ms && number != sessions->settings.lua_limit_ms)
         log_warn(sessions->log, "Scripts get less time than lua-time-limit script_timeout_ms=%" PRId64, timeout_ms);
     sessions->settings.lua_limit_ms = number;

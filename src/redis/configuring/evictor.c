@@ -10,6 +10,7 @@
 #include "redis/queue/errand.h"
 #include "redis/queue/throttle.h"
 #include "store/eviction/eviction.h"
+#include "store/eviction/uses.h"
 #include "store/feature.h"
 
 #define PAUSE_US 50000  /* after steps that have achieved nothing */
@@ -87,18 +88,21 @@ static void put_declaration(const struct sessions *sessions, struct store_reques
     store_request_op(request, STORE_DECLARE_SETTINGS, arguments, 2);
 }
 
-/* The uses are in the state machine. If the applier works on that, the errand has none, and is soon repeated. */
+/* The uses are in the state machine. If the applier works on that, it is asked for them, and the errand is soon
+ * repeated. */
 static void put_uses(struct sessions *sessions, struct store_request *request)
 {
     struct evictor *evictor = sessions->evictor;
     struct mailraft_buffer uses = {.bytes = NULL};
-    bool is_lent = shortcut_borrow(sessions->settings.shortcut), has_more = true;
+    struct memory_publisher *memory = store_figures(sessions->settings.store)->memory;
+    bool is_lent = !uses_collect(memory, &uses) && shortcut_borrow(sessions->settings.shortcut), has_more = true;
+    uses_ask(memory, uses.size == 0 && !is_lent ? errand_bytes_max(sessions) : 0);
     if (is_lent) {
         has_more = store_take_uses(sessions->settings.store, errand_bytes_max(sessions), &uses);
         shortcut_give_back(sessions->settings.shortcut);
     }
     sessions->local_reads.has_read = has_more || sessions->local_reads.handed.size > 0;
-    evictor->busy_us = is_lent ? 0 : clock_earlier(2 * evictor->busy_us + BUSY_US, USES_US);
+    evictor->busy_us = uses.size > 0 ? 0 : clock_earlier(2 * evictor->busy_us + BUSY_US, USES_US);
     evictor->uses_us = clock_now_us() + (has_more ? evictor->busy_us : TELL_US);
     store_request_op(request, STORE_COUNT_USES, (struct text[]){text_from_buffer(&uses)}, 1);
     buffer_fini(&uses);

@@ -1,6 +1,7 @@
 #include "redis/queue/errand.h"
 
 #include "base/clock.h"
+#include "redis/queue/queue.h"
 #include "store/waiting/leases.h"
 
 #define RETRY_US 20000 /* the wait before an errand goes over a route again that has failed it */
@@ -83,13 +84,6 @@ static struct letter *new_request(struct sessions *sessions, size_t kind, bool i
     return letter;
 }
 
-static void send_reminder(struct sessions *sessions, size_t kind)
-{
-    struct letter_list alone = {NULL, NULL};
-    letter_list_add(&alone, new_request(sessions, kind, true));
-    sessions->ask(sessions->ask_context, &alone);
-}
-
 static void send_errand(struct sessions *sessions, size_t kind)
 {
     struct errand *errand = &sessions->errands[kind];
@@ -109,7 +103,7 @@ void errands_send(struct sessions *sessions)
             continue;
         errand->sent_us = clock_now_us();
         if (errand->is_in_flight)
-            send_reminder(sessions, i);
+            queue_ask_alone(sessions, new_request(sessions, i, true));
         else
             send_errand(sessions, i);
     }

@@ -224,14 +224,28 @@ static bool is_in_doubt(const struct exchange *exchange)
            exchange->session->admin.stage != ADMIN_NEW;
 }
 
-/* Returns whether a request may wait longer than client_timeout_us. It may if there is a leader, and the request only
- * waits until the client reads, or until earlier answers have come, as long as they do come. The time that a script of
- * this session may take does not count, because a leader of an older version reports no progress. */
+/* Returns when this node's applier was last busy, if the exchange waits for it. Otherwise returns 0. */
+static int64_t applier_busy_us(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    if (exchange->needs == NEEDS_TICKET)
+        return session->sessions->applying_us;
+    bool reads_here = session->pipeline.queries_in_flight > 0 && session->pipeline.handed_flight != 0 &&
+                      slots_find(&session->sessions->flights, session->pipeline.handed_flight) != NULL;
+    return reads_here ? session->sessions->busy_us : 0;
+}
+
+/* Returns whether a request may wait longer than client_timeout_us. It may while it waits for this node's busy applier.
+ * It also may if there is a leader, and the request only waits until the client reads, or until earlier answers have
+ * come, as long as they do come. The time that a script of this session may take does not count, because a leader of an
+ * older version reports no progress. */
 static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
 {
     const struct session *session = exchange->session;
     const struct sessions *sessions = session->sessions;
-    int64_t since_us = now_us - sessions->settings.client_timeout_us;
+    int64_t since_us = now_us - sessions->settings.client_timeout_us, busy_us = applier_busy_us(exchange);
+    if (busy_us != 0 && busy_us > since_us)
+        return true;
     if (session->pipeline.has_sent_script && session->pipeline.commands_in_flight > 0 && sessions->status.open &&
         session->queue.script_due_us > since_us)
         return true;

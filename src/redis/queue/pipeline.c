@@ -22,12 +22,20 @@ static bool has_room(const struct session *session, size_t in_flight)
     return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
 }
 
+/* Returns whether the next request is a SCRIPT KILL whose user the leader checks. It cannot wait until the leader has
+ * named the users, because that answer waits for the script. */
+static bool is_kill_next(const struct session *session)
+{
+    return session->queue.unsent != NULL && session->queue.unsent->is_once &&
+           session->sessions->status.feature_level >= FEATURE_USERS;
+}
+
 bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
 {
     const struct sessions *sessions = session->sessions;
     size_t in_flight = session->pipeline.commands_in_flight + session->pipeline.queries_in_flight;
     if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
-        sessions->awaits_users)
+        (sessions->awaits_users && !is_kill_next(session)))
         return false;
     if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
         return session->queue.kept_bytes == 0 || STAILQ_FIRST(&session->queue.exchanges)->number == number ||

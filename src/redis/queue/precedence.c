@@ -168,6 +168,8 @@ static struct dependence dependence_of(const struct exchange *exchange)
     const struct precedence *precedence = exchange->session->sessions->precedence;
     struct dependence dependence = {0, false, false};
     struct store_contents contents;
+    if (exchange->is_once) /* SCRIPT KILL must not wait for anything that waits for the script */
+        return dependence;
     if (exchange->has_script)
         return (struct dependence){precedence->any, true, true};
     if ((exchange->needs != NEEDS_COMMAND && exchange->needs != NEEDS_QUERY) ||

@@ -238,6 +238,13 @@ bool queue_may_ask(const struct session *session)
     return session->queue.unsent == NULL && pipeline_may_send(session, NEEDS_QUERY, false, UINT64_MAX);
 }
 
+void queue_ask_alone(struct sessions *sessions, struct letter *letter)
+{
+    struct letter_list alone = {NULL, NULL};
+    letter_list_add(&alone, letter);
+    sessions->ask(sessions->ask_context, &alone);
+}
+
 static struct letter *new_request(const struct exchange *exchange, struct departure departure)
 {
     struct session *session = exchange->session;
@@ -282,7 +289,7 @@ static void send_request(struct exchange *exchange, bool is_tried)
     exchange->state = EXCHANGE_IN_FLIGHT;
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
     if (exchange->has_script)
-        session->queue.script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
+        session->queue.script_due_us = clock_now_us() + sessions->settings.script_timeouts.older_us;
     else if (is_tried)
         store_request_join(&letter->request);
     if (exchange->has_script && !TAILQ_EMPTY(&sessions->monitors))
@@ -296,7 +303,11 @@ static void send_request(struct exchange *exchange, bool is_tried)
                                          .awaits_entry = session->tracker != NULL};
     letter->is_once = exchange->is_once;
     letter->patience_us = sessions->settings.client_timeout_us;
-    if (departure.is_local)
+    /* The requests that wait for a script may fill the way to the leader, so SCRIPT KILL overtakes them. */
+    letter->overtakes = exchange->is_once && exchange == STAILQ_FIRST(&session->queue.exchanges);
+    if (letter->overtakes)
+        queue_ask_alone(sessions, letter);
+    else if (departure.is_local)
         local_reads_add(sessions, letter);
     else
         letter_list_add(&sessions->letters, letter);

@@ -126,9 +126,10 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number);
 /* Holds the query of a flight without waiting for its reply, if there still is such a query. */
 void queue_recall(struct sessions *sessions, uint64_t number);
 
-void queue_note_effect(struct exchange *exchange);             /* the leader may have carried out its request */
-void queue_hold(struct exchange *exchange);                    /* its request is to be sent again */
-void queue_wait_on(struct exchange *exchange, int64_t now_us); /* client_timeout_us counts anew */
+void queue_note_effect(struct exchange *exchange); /* the leader may have carried out its request */
+void queue_hold(struct exchange *exchange);        /* its request is to be sent again */
+void queue_ask_alone(struct sessions *sessions, struct letter *letter); /* gives it to the server at once */
+void queue_wait_on(struct exchange *exchange, int64_t now_us);          /* client_timeout_us counts anew */
 
 void queue_let_go(struct session *session); /* sends the first answer, even if it waits for invalidations */
 

@@ -435,8 +435,11 @@ struct sessions {
     struct evictor *evictor;         /* evictor.c */
     struct precedence *precedence;   /* precedence.c */
 
-    int64_t flowing_us; /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
-    bool has_new_route; /* a new route was such a sign, and nothing has been executed since */
+    int64_t flowing_us;  /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
+    int64_t busy_us;     /* when this node's applier was last reported busy; 0: never ... */
+    int64_t applying_us; /* ... and when it last had entries left to apply then */
+    int64_t attempts_us; /* when inquiry_end_attempts() looks next */
+    bool has_new_route;  /* a new route was such a sign, and nothing has been executed since */
 
     /* News wait here if one round has no time for them (sessions.c). */
     struct letter_list news;

@@ -8,6 +8,7 @@
 #include "mailraft/buffer.h"
 #include "net/clients.h"
 #include "store/eviction/view.h"
+#include "store/store.h"
 
 /* How the cluster presents itself to clients (roles.h). */
 enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
@@ -55,9 +56,9 @@ struct sessions_settings {
     bool refuse_without_leader; /* see outage.h */
     bool list_all_clients;      /* see roll_call.h */
     int64_t client_timeout_us;
-    int64_t script_timeout_us;
-    int64_t lua_limit_ms; /* only reported: in Redis, other clients get -BUSY after this time, and here they never do */
-    int64_t heartbeat_us; /* how long a follower waits for its own copy (local_reads.h) */
+    struct script_timeouts script_timeouts;
+    int64_t lua_limit_ms;      /* stops no script: in Redis, other clients get -BUSY after this time */
+    int64_t heartbeat_us;      /* how long a follower waits for its own copy (local_reads.h) */
     int64_t leader_timeout_us; /* an outage begins if no leader has answered this node for this long (outage.h) */
     size_t request_bytes_max;  /* of one request */
     size_t flight_bytes_max;   /* of the requests of all clients that have no answer yet; beyond it, nothing is read */

@@ -74,11 +74,10 @@ void census_await_reset(struct session *session)
 /* Returns how long a confirmation may take without any sign of progress. */
 static int64_t patience_us(const struct sessions_settings *settings)
 {
-    return settings->leader_timeout_us + settings->client_timeout_us + settings->script_timeout_us;
+    return settings->leader_timeout_us + settings->client_timeout_us + settings->script_timeouts.older_us;
 }
 
-/* Completes the proof that is under way, if this node has applied its entry. */
-static void check_proof(struct sessions *sessions)
+void census_check_proof(struct sessions *sessions)
 {
     struct census *census = sessions->census;
     if (census->proof.index == 0 || store_figures(sessions->settings.store)->applied_index < census->proof.index)
@@ -90,15 +89,21 @@ static void check_proof(struct sessions *sessions)
     errand_note_applied(&sessions->errands[ERRAND_SUBSCRIPTIONS]);
 }
 
+bool census_awaits_applier(const struct sessions *sessions, int64_t now_us)
+{
+    return sessions->applying_us != 0 && now_us - sessions->applying_us < sessions->settings.client_timeout_us;
+}
+
 bool census_gives_up(struct sessions *sessions, int64_t now_us)
 {
-    check_proof(sessions);
+    census_check_proof(sessions);
     if (now_us < sessions->census->overdue_us)
         return false;
     int64_t progress_us = errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS]);
     int64_t overdue_us = progress_us + patience_us(&sessions->settings);
     bool gives_up = progress_us == 0 || overdue_us <= now_us;
-    int64_t again_us = sessions->census->wants_proof ? now_us + patience_us(&sessions->settings) : CLOCK_NEVER;
+    bool looks_again = sessions->census->wants_proof || census_awaits_applier(sessions, now_us);
+    int64_t again_us = looks_again ? now_us + patience_us(&sessions->settings) : CLOCK_NEVER;
     sessions->census->overdue_us = gives_up ? again_us : overdue_us;
     return gives_up;
 }
@@ -311,11 +316,11 @@ static bool take_index(struct sessions *sessions, struct text answer)
         start_anew(sessions);
         forest_sweep(&census->forest, SIZE_MAX);
     }
-    check_proof(sessions);
+    census_check_proof(sessions);
     if (census->proof.index == 0 && answer.size == 1 + sizeof(uint64_t)) {
         census->proof = (struct proof){text_u64((struct text){answer.bytes + 1, answer.size - 1}, 0), census->asked_us};
         errand_note_answered(&sessions->errands[ERRAND_SUBSCRIPTIONS]);
-        check_proof(sessions);
+        census_check_proof(sessions);
     }
     return census->changes.tally.count > 0;
 }

@@ -91,6 +91,13 @@ void census_take_report(struct sessions *sessions, struct text subject); /* of a
 uint64_t census_take_gap(struct sessions *sessions);
 uint64_t census_find_gap(const struct sessions *sessions, struct text subject);
 
+/* Completes the proof that is under way, if this node has applied its entry. Until then, the progress of a busy leader
+ * does not count for confirmations (errand.h). */
+void census_check_proof(struct sessions *sessions);
+
+/* Returns whether this node's applier is working towards entries that it has got. Messages are only late then. */
+bool census_awaits_applier(const struct sessions *sessions, int64_t now_us);
+
 /* Returns whether messages have stopped reaching this node. Call it at overdue_us, which it moves on. */
 bool census_gives_up(struct sessions *sessions, int64_t now_us);
 

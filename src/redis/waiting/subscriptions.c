@@ -535,8 +535,9 @@ void subscriptions_time_out(struct sessions *sessions, int64_t now_us)
 {
     if (!census_gives_up(sessions, now_us))
         return;
-    disconnect_all(sessions, sessions->census->confirmed, "it has subscribed, and no messages reach this node");
-    tracking_invalidate_all(sessions);
+    if (!census_awaits_applier(sessions, now_us))
+        disconnect_all(sessions, sessions->census->confirmed, "it has subscribed, and no messages reach this node");
+    tracking_invalidate_all(sessions); /* a late invalidation leaves a cache stale, too */
 }
 
 /* ---- Messages ---- */

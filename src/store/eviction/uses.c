@@ -30,6 +30,30 @@ bool uses_take(struct memory_publisher *memory, struct use_sketch *sketch, size_
     return sketch_take_uses(sketch, numbers_max > LOOKUP_NUMBERS ? numbers_max - LOOKUP_NUMBERS : 1, argument);
 }
 
+void uses_ask(struct memory_publisher *memory, size_t bytes_max)
+{
+    memory->uses_wanted = bytes_max;
+}
+
+bool uses_collect(struct memory_publisher *memory, struct mailraft_buffer *argument)
+{
+    mutex_lock(&memory->mutex);
+    *argument = memory->uses;
+    memory->uses = (struct mailraft_buffer){.bytes = NULL};
+    mutex_unlock(&memory->mutex);
+    return argument->size > 0;
+}
+
+void uses_answer(struct memory_publisher *memory, struct use_sketch *sketch)
+{
+    if (memory->uses_wanted == 0)
+        return;
+    mutex_lock(&memory->mutex);
+    if (memory->uses.size == 0)
+        uses_take(memory, sketch, atomic_exchange(&memory->uses_wanted, 0), &memory->uses);
+    mutex_unlock(&memory->mutex);
+}
+
 void store_count_uses(struct store_call *call)
 {
     struct text numbers = call->arguments[0];

@@ -1,5 +1,7 @@
 #include "store/eviction/view.h"
 
+#include "base/buffer.h"
+
 _Static_assert(STATS_DATABASES == DATABASE_COUNT, "operators see each database");
 
 void memory_publisher_init(struct memory_publisher *publisher)
@@ -10,6 +12,7 @@ void memory_publisher_init(struct memory_publisher *publisher)
 
 void memory_publisher_fini(struct memory_publisher *publisher)
 {
+    buffer_fini(&publisher->uses);
     mutex_fini(&publisher->mutex);
 }
 

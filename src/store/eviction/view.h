@@ -17,7 +17,7 @@ struct memory_view {
 
 struct memory_publisher {
     _Atomic uint64_t version; /* that of `view` */
-    struct mutex mutex;       /* guards `view`, except for reads of the machine's thread */
+    struct mutex mutex;       /* guards `uses`, and `view` except for reads of the machine's thread */
     struct memory_view view;
 
     /* For the check of each request, which takes no lock. */
@@ -28,6 +28,8 @@ struct memory_publisher {
     struct cache_stats *caches; /* those of `stats`, or else the next ones */
     struct cache_stats own_caches[DATABASE_COUNT];
     struct lookups untold[DATABASE_COUNT]; /* of a follower (uses.h); only for the machine's thread */
+    _Atomic size_t uses_wanted;            /* uses_ask() has asked for this many bytes; 0: it has not */
+    struct mailraft_buffer uses;           /* its answer, until uses_collect() */
 };
 
 void memory_publisher_init(struct memory_publisher *publisher);

@@ -27,6 +27,8 @@
 #define EARLY_US    20000 /* a trial that has run for longer is not postponed for a long command */
 #define LONG_PLACES 251   /* for scripts with long commands */
 
+#define SLOW_US 5000000 /* the log names a script that runs for longer */
+
 #define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
 #define LINE_BYTES_SHOWN 500
 
@@ -41,7 +43,7 @@ struct parsed_rights {
     void *user; /* NULL: the place is empty */
 };
 
-enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, CANCELLED };
+enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, TIMED_OUT_IDLE, CANCELLED };
 
 struct scripts {
     struct script_settings settings;
@@ -55,9 +57,13 @@ struct scripts {
     size_t denial_count;
     struct transcript transcript;
     struct parsed_rights parsed[USERS_KEPT];
-    int64_t trial_began_us, deadline_us;
-    int64_t line_second; /* in which redis.log() has written ... */
-    int line_count;      /* ... this many lines */
+    int64_t trial_began_us;
+    struct script_timeouts timeouts; /* of the request, at its feature level */
+    int64_t began_us, changed_us;    /* when it began, and when it last changed data ... */
+    bool has_changed;                /* ... unless it has done so since the last look at the clock */
+    bool is_slow;                    /* the log has named it */
+    int64_t line_second;             /* in which redis.log() has written ... */
+    int line_count;                  /* ... this many lines */
 
     bool was_postponed;                 /* the first request of the last trial */
     bool is_protected;                  /* this trial follows such a one, so other writes wait for it */
@@ -79,14 +85,34 @@ static bool stop(struct scripts *scripts, enum script_state reason)
     return atomic_compare_exchange_strong(&scripts->state, &runs, reason);
 }
 
+static void log_if_slow(struct scripts *scripts, int64_t now_us)
+{
+    if (scripts->is_slow || now_us - scripts->began_us < SLOW_US || scripts->settings.log == NULL)
+        return;
+    scripts->is_slow = true;
+    log_warn(scripts->settings.log, "A slow script holds up all clients sha=%s running_ms=%" PRId64 " writes=%zu",
+             scripts->script.sha, (now_us - scripts->began_us) / 1000, scripts->trial->op_count);
+}
+
+/* A script that may go on counts as progress, because its timeouts bound it. One that ignores its stop does not. */
 static bool must_stop(void *context)
 {
     struct scripts *scripts = context;
+    int64_t now_us = clock_now_us();
+    if (scripts->has_changed)
+        scripts->changed_us = now_us;
+    scripts->has_changed = false;
     if (*scripts->trial->given.cancelled)
         stop(scripts, CANCELLED);
-    else if (clock_now_us() >= scripts->deadline_us)
+    else if (now_us - scripts->changed_us >= scripts->timeouts.idle_us)
+        stop(scripts, TIMED_OUT_IDLE);
+    else if (now_us - scripts->began_us >= scripts->timeouts.total_us)
         stop(scripts, TIMED_OUT);
-    return scripts->state != RUNS || scripts->trial->is_full;
+    if (scripts->state != RUNS || scripts->trial->is_full)
+        return true;
+    databases_count_step(scripts->trial->databases);
+    log_if_slow(scripts, now_us);
+    return false;
 }
 
 static bool may_call(const struct scripts *scripts, const struct store_operation *operation,
@@ -124,7 +150,9 @@ static void run_command(struct scripts *scripts, enum store_op op, struct store_
     bool gave_way = false;
     uint64_t items_before = call->visited + call->worked;
     call->gave_way = should_postpone(scripts) ? &gave_way : NULL;
+    size_t op_count = scripts->trial->op_count;
     trial_run(scripts->trial, op, scripts->database, call);
+    scripts->has_changed |= scripts->trial->op_count > op_count && !STORE_OPERATIONS[op].publishes;
     call->gave_way = NULL;
     scripts->has_long_command |= gave_way || call->visited + call->worked - items_before >= WORK_LONG;
     if (gave_way && scripts->state == IDLE) /* a request without a script; no other thread changes this state */
@@ -461,7 +489,7 @@ static void *user_of(struct scripts *scripts, struct text rights)
     return place->user;
 }
 
-void scripts_begin(struct scripts *scripts, const struct store_contents *request)
+void scripts_begin(struct scripts *scripts, const struct store_contents *request, uint32_t feature_level)
 {
     if (request->rights.size > 0 && scripts->settings.rights != NULL)
         scripts->user = user_of(scripts, request->rights);
@@ -471,7 +499,10 @@ void scripts_begin(struct scripts *scripts, const struct store_contents *request
         scripts->is_protected = scripts->was_postponed;
         scripts->was_postponed = false;
     }
-    scripts->deadline_us = now_us + scripts->settings.timeout_us;
+    struct script_timeouts timeouts = scripts->settings.timeouts;
+    scripts->timeouts = feature_level >= FEATURE_LONG_SCRIPTS ? timeouts : SCRIPT_TIMEOUTS_ALL(timeouts.older_us);
+    scripts->began_us = scripts->changed_us = now_us;
+    scripts->has_changed = scripts->is_slow = false;
     buffer_clear(&scripts->denials);
     scripts->denial_count = 0;
     transcript_begin(&scripts->transcript, (request->flags & STORE_MONITORED) != 0);
@@ -512,6 +543,8 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
 {
     scripts->user = NULL;
     enum script_state state = atomic_exchange(&scripts->state, IDLE);
+    if (state == RUNS) /* its last command may have been the slow one */
+        log_if_slow(scripts, clock_now_us());
     if (state == IDLE) /* a request without a script, which has not given way */
         state = RUNS;
     if (state == RUNS && !scripts->trial->is_full)
@@ -522,9 +555,9 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
         return MAILRAFT_POSTPONED;
     if (state == KILLED)
         reply_put_error(answer, "ERR Script killed by user with SCRIPT KILL... script: %s", scripts->script.sha);
-    else if (state == TIMED_OUT)
+    else if (state == TIMED_OUT || state == TIMED_OUT_IDLE)
         reply_put_error(answer, "ERR the script took too long, and was undone; script_timeout_ms is %" PRId64,
-                        scripts->settings.timeout_us / 1000);
+                        (state == TIMED_OUT ? scripts->timeouts.total_us : scripts->timeouts.idle_us) / 1000);
     else
         reply_put_error(
             answer,

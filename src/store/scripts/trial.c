@@ -46,12 +46,26 @@ static void watch(void *context, size_t database, struct text name, uint64_t id,
     }
 }
 
+/* Notes a key that the running deletion has removed. The argument is noted, because the key may be freed. */
+static void note_removed(struct trial *trial, struct text name)
+{
+    while (trial->deletion.next != trial->deletion.end) {
+        const struct text *argument = trial->deletion.next++;
+        if (text_equals(*argument, name)) {
+            mailraft_buffer_put(&trial->deletion.removed, argument, sizeof *argument);
+            return;
+        }
+    }
+}
+
 /* A stream counts even if nobody waits, because a reader may come before the effects do. */
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct trial *trial = context;
     if (event == KEY_CHANGED)
         return;
+    if (event == KEY_REMOVED || event == KEY_EXPIRED)
+        note_removed(trial, key_name(key));
     if (database < DATABASE_COUNT && key != NULL && key_type(key) == TYPE_STREAM)
         store_wake(&trial->ready, database, key_name(key), TYPE_STREAM);
     else
@@ -143,7 +157,12 @@ static void add_effect(struct trial *trial, enum store_op op, unsigned database,
     if (bytes > trial->bytes_peak)
         trial->bytes_peak = bytes;
     trial->ops.database = database;
-    store_request_op(&trial->ops, op, call->arguments, call->count);
+    struct mailraft_buffer *removed = &trial->deletion.removed;
+    if (removed->size > 0)
+        store_request_op(&trial->ops, op, (const void *)removed->bytes, removed->size / sizeof(struct text));
+    else
+        store_request_op(&trial->ops, op, call->arguments, call->count);
+    buffer_clear(removed);
     trial->op_count++;
     if (trial->notes_readings)
         table_clear(&trial->read);
@@ -157,12 +176,17 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
         return;
     trial->tried.watches_all |= operation->all_keys;
     trial->changes_users |= op == STORE_CHANGE_USER || op == STORE_DELETE_USERS;
+    if ((op == STORE_DEL || op == STORE_UNLINK) && call->feature_level >= FEATURE_LONG_SCRIPTS) {
+        trial->deletion.next = call->arguments;
+        trial->deletion.end = call->arguments + call->count;
+    }
     call->ready = &trial->ready;
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
     trial->is_reading = trial->notes_readings && operation->read;
     store_run(op, call);
     trial->is_reading = false;
+    trial->deletion.next = trial->deletion.end = NULL;
     if (trial->journal.changes != changes || (operation->publishes && call->out->bytes[call->answer_began] != '-'))
         add_effect(trial, op, database, call);
     trial->worked += call->worked - worked;
@@ -276,5 +300,6 @@ void trial_end(struct trial *trial, struct mailraft_buffer *effects)
     table_clear(&trial->watched);
     buffer_fini(&trial->watch_bytes);
     buffer_fini(&trial->op_bytes);
+    buffer_fini(&trial->deletion.removed);
     trial->databases = NULL;
 }

@@ -4,6 +4,8 @@
  * operation that changed something. The leader logs it. If no watched key has changed when the entry is applied, all
  * nodes repeat the operations, and get the same results as the trial. Otherwise nothing happens.
  *
+ * Deletions: from FEATURE_LONG_SCRIPTS on, DEL and UNLINK are logged with only the keys that they have removed. Job
+ *            queues name many keys that a job might have. With these, the effects could be larger than the data.
  * Time:      stands still during a trial, and the operations are repeated with the trial's time. So no key expires
  *            between two of them. If the trial has seen that a key is gone, its effects are logged even if it has only
  *            read. Otherwise a later query could still find the key.
@@ -38,12 +40,16 @@ struct trial {
     bool changes_users;
     bool evicts; /* any pool does */
     size_t tree_bytes_before, journal_bytes_before;
-    size_t bytes_before, bytes_peak;              /* of the data */
-    struct table watched;                         /* the ids of the watched keys; the values mean nothing */
-    bool is_reading;                              /* a read runs */
-    struct mailraft_buffer readings;              /* of the present command */
-    struct table read;                            /* the ids of the keys that it has read since the last effect */
-    struct collection ready;                      /* what the present command means for waiters (waiters.h) */
+    size_t bytes_before, bytes_peak;    /* of the data */
+    struct table watched;               /* the ids of the watched keys; the values mean nothing */
+    bool is_reading;                    /* a read runs */
+    struct mailraft_buffer readings;    /* of the present command */
+    struct table read;                  /* the ids of the keys that it has read since the last effect */
+    struct collection ready;            /* what the present command means for waiters (waiters.h) */
+    struct {                            /* the keys of the DEL or UNLINK that runs */
+        const struct text *next, *end;  /* those behind the last one that it has removed; equal: none runs */
+        struct mailraft_buffer removed; /* a row of struct text */
+    } deletion;
     struct store_request watches, ops;            /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
 };

@@ -257,8 +257,10 @@ static bool find_next(struct finder *finder, size_t *rank)
         bytes +=
             element.size == finder->element.size || element.size < TREE_LEAF_BYTES ? element.size : TREE_LEAF_BYTES;
         found = text_equals(element, finder->element);
-        if (finder->seen % LOOK_ELEMENTS == 0 &&
-            store_gives_way(call, store_work_of_passing(call, finder->seen - first)))
+        if (finder->seen % LOOK_ELEMENTS != 0)
+            continue;
+        databases_count_step(call->databases);
+        if (store_gives_way(call, store_work_of_passing(call, finder->seen - first)))
             break;
     }
     store_count_work(call, store_work_of_passing(call, finder->seen) - store_work_of_passing(call, first));

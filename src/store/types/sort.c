@@ -192,6 +192,7 @@ static int compare(const void *left, const void *right, void *context)
 {
     const struct sort *sort = context;
     const struct element *a = left, *b = right;
+    databases_count_step(sort->call->databases);
     int order = a->score < b->score ? -1 : a->score > b->score ? 1 : text_compare(text_of(sort, a), text_of(sort, b));
     if (order == 0)
         return (a->rank > b->rank) - (a->rank < b->rank);

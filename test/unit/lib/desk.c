@@ -54,6 +54,11 @@ int64_t wrapped_now_us(void)
     return desk_now_us != 0 ? desk_now_us++ : real_now_us();
 }
 
+void desk_use_clock(void)
+{
+    desk_now_us = real_now_us();
+}
+
 /* ---- The connections ---- */
 
 static bool on_send(struct connection *connection, struct mailraft_buffer *bytes)

@@ -64,4 +64,7 @@ int64_t desk_deadline_us(void);
 void desk_pass(int64_t us);  /* does what is due this much later than now */
 void desk_waits(int64_t us); /* moves the clock, and then does what is due */
 
+/* Gives this thread the clock of a desk without opening one. That clock moves by a microsecond each time it is read. */
+void desk_use_clock(void);
+
 #endif

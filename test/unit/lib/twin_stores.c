@@ -46,13 +46,18 @@ void twins_pass_time(int64_t us)
 
 void twins_open(int64_t script_timeout_us)
 {
+    twins_open_with(SCRIPT_TIMEOUTS_ALL(script_timeout_us));
+}
+
+void twins_open_with(struct script_timeouts timeouts)
+{
     twins = (struct twins){.leader = store_machine(store_new(LIMIT, FEATURE_HIGHEST)),
                            .follower = store_machine(store_new(LIMIT, FEATURE_HIGHEST)),
                            .proposal = {.memory_bytes_max = LIMIT,
                                         .feature_level = FEATURE_HIGHEST,
                                         .random = "8 bytes.and the secret....."}};
     store_enable_scripts(twins.leader.context,
-                         &(struct script_settings){.timeout_us = script_timeout_us, .resolve = command_for_script});
+                         &(struct script_settings){.timeouts = timeouts, .resolve = command_for_script});
     twins_pass_time(INT64_C(1800000000000000));
 }
 

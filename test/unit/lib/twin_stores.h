@@ -23,6 +23,7 @@ extern struct twins twins;
 #define TWINS_EFFECTS_BYTES (1024 * 1024)
 
 void twins_open(int64_t script_timeout_us);
+void twins_open_with(struct script_timeouts timeouts);
 void twins_close(void);
 
 /* Carries out a request (store.h) from beginning to end. */

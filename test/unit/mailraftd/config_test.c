@@ -209,6 +209,27 @@ Test(config, every_setting_is_taken)
     cr_assert(config_peers_exposed(config));
 }
 
+static void assert_script_ms(const char *text, int64_t total_ms, int64_t idle_ms, int64_t older_ms)
+{
+    struct script_timeouts timeouts = read_good(text, 0)->service.sessions.script_timeouts;
+    cr_assert_eq(timeouts.total_us, total_ms * 1000, "%s", text);
+    cr_assert_eq(timeouts.idle_us, idle_ms * 1000, "%s", text);
+    cr_assert_eq(timeouts.older_us, older_ms * 1000, "%s", text);
+}
+
+Test(config, a_script_timeout_holds_for_every_script_and_the_limit_of_redis_only_raises_the_defaults)
+{
+    assert_script_ms(WITH(""), 60000, 5000, 5000);
+    assert_script_ms(WITH(",'machine_stall_ms':2000"), 60000, 5000, 1000);
+    assert_script_ms(WITH(",'script_timeout_ms':5000,'lua_time_limit_ms':9000"), 5000, 5000, 5000);
+    assert_script_ms(WITH(",'script_timeout_ms':30000,'machine_stall_ms':60000"), 30000, 30000, 30000);
+    assert_script_ms(WITH(",'script_timeout_ms':120000"), 120000, 120000, 5000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':10"), 60000, 5000, 5000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':8000"), 60000, 8000, 5000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':0"), 60000, 60000, 5000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':9000000000000000"), 300000, 300000, 5000);
+}
+
 Test(config, the_level_of_a_release_holds_the_format_of_that_release)
 {
     cr_assert_eq(read_good(WITH(",'feature_level_max':4"), 0)->node.format_allowed, 0);

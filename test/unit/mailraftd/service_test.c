@@ -57,7 +57,7 @@ static void make_configs(void)
                      .client_timeout_us = (int64_t)WAIT_MS * 1000,
                      .heartbeat_us = 50000,
                      .leader_timeout_us = (int64_t)WAIT_MS * 1000,
-                     .script_timeout_us = (int64_t)WAIT_MS * 1000,
+                     .script_timeouts = SCRIPT_TIMEOUTS_ALL((int64_t)WAIT_MS * 1000),
                      .request_bytes_max = 32 * 1024,
                      .connections_max = 100,
                      .flight_bytes_max = 1024 * 1024},

@@ -78,10 +78,10 @@ Test(config_commands, the_client_timeout_can_be_changed)
 
 Test(config_commands, the_time_limit_of_lua_has_two_names_and_never_shortens_the_timeout)
 {
-    desk_sessions()->settings.script_timeout_us = 5000000;
+    desk_sessions()->settings.script_timeouts = SCRIPT_TIMEOUTS_ALL(5000000);
     check("CONFIG SET lua-time-limit 10\r\nCONFIG GET busy*\r\n",
           "+OK\r\n*2\r\n$20\r\nbusy-reply-threshold\r\n$2\r\n10\r\n");
-    cr_assert_eq(desk_sessions()->settings.script_timeout_us, 5000000);
+    cr_assert_eq(desk_sessions()->settings.script_timeouts.idle_us, 5000000);
     check("CONFIG SET busy-reply-threshold 5001\r\nCONFIG GET lua*\r\n",
           "+OK\r\n*2\r\n$14\r\nlua-time-limit\r\n$4\r\n5001\r\n");
     cr_assert_eq(desk_count_lines("less time than lua-time-limit"), 1);

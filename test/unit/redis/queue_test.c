@@ -735,7 +735,7 @@ Test(queue, clients_get_room_in_the_order_in_which_they_wait)
     cr_assert_eq(client_left(others[0]), 0);
     cr_assert_neq(client_left(others[1]), 0);
     struct client *late = client_open();
-    client_says(late, "PING\r\n");
+    client_says(late, "ECHO a\r\n");
     client_says(others[0], "PING\r\n");
     cr_assert(client_is_paused(late));
     cr_assert(client_is_paused(others[0]));
@@ -747,6 +747,16 @@ Test(queue, clients_get_room_in_the_order_in_which_they_wait)
     desk_applies(5, "+OK\r\n");
     cr_assert_eq(client_left(late), 0);
     cr_assert_neq(client_left(others[0]), 0);
+}
+
+Test(queue, a_probe_and_one_script_kill_do_not_wait_for_room)
+{
+    struct client *others[4];
+    wait_for_room(others, 4, 1);
+    struct client *late = client_open();
+    client_says(late, "PING\r\nSCRIPT KILL\r\nSCRIPT KILL\r\n");
+    cr_assert_eq(client_left(late), strlen("SCRIPT KILL\r\n"));
+    cr_assert_str_neq(desk_asked(), "");
 }
 
 Test(queue, a_client_that_finds_no_room_in_its_turn_keeps_its_place_in_line)

@@ -35,8 +35,8 @@ Test(functions, a_library_outlasts_flushes_and_the_leader)
     struct mailraft_machine former = twins.leader;
     twins.leader = twins.follower;
     twins.follower = former;
-    store_enable_scripts(twins.leader.context,
-                         &(struct script_settings){.timeout_us = 600000000, .resolve = command_for_script});
+    store_enable_scripts(twins.leader.context, &(struct script_settings){.timeouts = SCRIPT_TIMEOUTS_ALL(600000000),
+                                                                         .resolve = command_for_script});
     ask("fcall|aDD|1|n|5", ":5");
     ask("function|delete|l", "+OK");
     ask("fcall|add|1|n|5", "-ERR Function not found");

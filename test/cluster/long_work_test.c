@@ -1,0 +1,11 @@
+/* Tests of commands and scripts that take seconds. test/cluster/long_work.py has a function for each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(long_work, .timeout = 300);
+
+#define SCRIPTED(Name) TEST_DOES(long_work, Name, isolated_run("test/cluster/long_work.py", #Name))
+
+SCRIPTED(a_script_that_keeps_writing_outlasts_the_timeouts_and_is_only_a_pause)
+SCRIPTED(a_script_gets_no_more_time_while_the_cluster_is_held_at_level_7)
+SCRIPTED(a_user_can_log_in_and_kill_a_script_at_a_node_that_is_full_or_has_just_started)
