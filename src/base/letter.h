@@ -132,8 +132,8 @@ enum letter_kind {
     LETTER_STATUS,   /* the route to the leader has changed, or the watcher has asked [status] */
     LETTER_FETCHED,  /* the keeper's answer to LETTER_FETCH [number, fetch] */
     LETTER_NEWS,     /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
-    LETTER_BUSY,     /* this node's applier works without a break, and has applied all entries that it has got */
-    LETTER_APPLYING, /* likewise, but it has not applied them all yet */
+    LETTER_BUSY,     /* this node's applier runs queries or a trial without a break, and no entries wait for it */
+    LETTER_APPLYING, /* this node works without a break, and has committed entries left to apply */
     /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves
      * (raft/requests/backlog.h) */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */

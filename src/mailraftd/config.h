@@ -13,7 +13,7 @@
 #define CONFIG_CLIENT_MS_MAX   3600000
 #define CONFIG_SCRIPT_MS_IDLE  5000   /* by default, for a script that changes nothing ... */
 #define CONFIG_SCRIPT_MS_USUAL 60000  /* ... and for any script */
-#define CONFIG_SCRIPT_MS_MAX   300000 /* the store keeps the answer to a blocked client for only twice as long */
+#define CONFIG_SCRIPT_MS_MAX   300000 /* half the time for which the store keeps a blocked client's answer */
 #define CONFIG_CLIENTS_MAX     1000000
 #define CONFIG_BUDGETS_MAX     500  /* bytes of the text of cache_databases */
 #define CONFIG_COMMANDS_MAX    4000 /* bytes of the text of disabled_commands */

@@ -293,7 +293,7 @@ bool server_disk_hangs(const struct server *server);
 /* Returns whether the state machine is in a call that has made no progress for machine_stall_us. */
 bool server_machine_hangs(const struct server *server);
 
-/* Returns whether the state machine has been in one call for a heartbeat or longer, and reports progress in it. */
+/* Returns whether the state machine counts its steps, has been in one call for a heartbeat, and does not hang yet. */
 bool server_machine_is_busy(const struct server *server);
 void server_watch_machine(struct server *server); /* after each wait, so that a long call is noticed */
 

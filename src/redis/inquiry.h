@@ -8,7 +8,8 @@
  * Flagged:   CMD_ASKS_LEADER waits for a leader, too. If none comes, the users that the node knows decide, so that
  *            operators can still inspect it and save its data. The node has no data that are newer than those users.
  * Logins:    ask if there is a leader, so that a new password counts at once. One that would be refused waits for one.
- *            If none comes, it is not called wrong, unless the node knows no password but requirepass.
+ *            If none comes, it is not called wrong, unless the node knows no password but requirepass. One that would
+ *            be accepted waits only briefly for a busy leader, and then stays unconfirmed (login.h).
  * Threads:   the clients' thread. */
 #ifndef REDIS_INQUIRY_H
 #define REDIS_INQUIRY_H

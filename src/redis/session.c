@@ -1,7 +1,6 @@
 #include "redis/session.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -243,12 +242,11 @@ static void break_off_browser(struct session *session)
 
 /* ---- Bytes ---- */
 
-/* Returns whether the input begins with a small request that a probe or SCRIPT KILL needs. Such a request does not
- * stand in line, because the line does not move during a long script. A session has at most one of them at a time. */
+/* Returns whether the input begins with SCRIPT KILL, or with a small request that sets up a connection or probes the
+ * node. These do not stand in line, because the line does not move during a long script. A session has at most one of
+ * them at a time. */
 static bool is_urgent(const struct session *session, struct text input)
 {
-    static const char *const NAMES[] = {"auth",           "hello", "select",      "client|setinfo",
-                                        "client|setname", "ping",  "script|kill", "function|kill"};
     if (session->queue.exchange_count > 0 || input.size > URGENT_BYTES_MAX)
         return false;
     struct resp_reader *reader = resp_reader_new(URGENT_BYTES_MAX);
@@ -257,10 +255,8 @@ static bool is_urgent(const struct session *session, struct text input)
     const struct text *words = is_whole ? resp_arguments(reader, &count) : NULL;
     const struct command *command = count > 0 ? command_named(words, count) : NULL;
     resp_reader_free(reader);
-    for (size_t i = 0; command != NULL && i < sizeof NAMES / sizeof *NAMES; i++)
-        if (strcmp(command->name, NAMES[i]) == 0)
-            return true;
-    return false;
+    return command != NULL && command->run != run_exec &&
+           (store_op_kills(command->op) || (command->flags & (CMD_ALWAYS_OPEN | CMD_NO_AUTH)) != 0);
 }
 
 /* Returns whether one more request may be read now. While the requests of all clients take too many bytes, sessions

@@ -11,7 +11,8 @@
  *            every query. If a command may have been executed, the client gets -UNCERTAIN instead. It gets that earlier
  *            if the server cannot find the outcome in the log (raft/requests/tags.h).
  * Time:      client_timeout_us counts from the request's arrival, or from the last sign of progress if that is later.
- *            Such a sign is a LETTER_FLOWING, or the first new route since something was executed.
+ *            Such a sign is a LETTER_FLOWING, or the first new route since something was executed. For a request that
+ *            waits for this node's own applier, a LETTER_BUSY or LETTER_APPLYING is one, too.
  * Bounds:    the leader is asked for no more answers than a client is likely to read soon, judging by the size of the
  *            latest ones, and for none while it does not read. The time of such a wait does not count for
  *            client_timeout_us. */

@@ -102,12 +102,11 @@ static bool check_room(const struct store *store, const struct mailraft_proposal
 }
 
 /* Answers SCRIPT KILL and FUNCTION STATS, which cannot wait for the machine's thread, because that one is busy with the
- * script. Returns false for other requests. This thread cannot read a user's record, so any change makes a stamp
- * stale. */
+ * script. Returns false for other requests. This thread cannot read a user's record, so a stale answer has none. */
 static bool answer_beside_script(const struct store *store, const struct store_contents *contents,
                                  struct mailraft_buffer *answer)
 {
-    bool kills = store_op_kills(contents->script), is_stale = known_users_overtake(store->users, contents->stamp);
+    bool kills = store_op_kills(contents->script), is_stale = known_users_overtake_user(store->users, contents->stamp);
     if ((contents->flags & STORE_TRANSACTION) != 0 || (!kills && contents->script != STORE_FUNCTION_STATS))
         return false;
     if (!kills) /* with a stale stamp, it waits for its trial */

@@ -103,17 +103,18 @@ def a_script_gets_no_more_time_while_the_cluster_is_held_at_level_7():
 
 
 def flood_until_unread(id):
-    """Sends writes over new connections until the node reads no more. Returns the connections."""
+    """Sends more writes than the node holds, over new connections. Returns the connections."""
     connections = [send(id, "PING") for _ in range(200)]
     for each in connections:
         each.read_response()
     for each in connections:
         each.send_command("SET", "large", "v" * 100000)
+    wait_for("a full node", lambda: not send(id, "CLIENT", "ID").can_read(timeout=0.5))
     return connections
 
 
 def a_user_can_log_in_and_kill_a_script_at_a_node_that_is_full_or_has_just_started():
-    start()
+    start(max_request_bytes=200000)  # so a node holds 16 MiB of requests
     member(1).execute_command("ACL SETUSER admin on >secret +@all")
     first, other = leader(), follower()
     for id, restarts in (first, False), (other, False), (other, True):
@@ -161,7 +162,7 @@ def bullmq_removes_its_kept_jobs_in_one_script():
     assert term() == first_term
 
 
-def bullmq_removes_them_once_and_whole_if_the_leader_dies_while_it_logs_them():
+def bullmq_removes_them_once_and_whole_if_the_leader_dies_before_it_has_applied_them():
     def parts_logged():
         status = json.loads(page(first, "status"))
         return status["commit_index"] - status["applied_index"]

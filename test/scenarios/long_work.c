@@ -115,6 +115,42 @@ Test(long_work, a_script_has_its_effect_once_whenever_the_leader_dies)
     }
 }
 
+/* The follower has asked for the leader's index before the script, and reaches it only during the script. */
+Test(long_work, a_subscription_waits_for_a_script_at_a_follower_that_has_just_caught_up)
+{
+    begin(1);
+    caller_wait(say(follower, "SUBSCRIBE news"));
+    life_of(follower)->slow_us = 900 * MS;
+    say(leader, "INCR slow");
+    run_healthy(600 * MS);
+    sim->script_us = LONG_US;
+    say(leader, SLOW_SCRIPT);
+    run_healthy(100 * MS);
+    cr_assert_str_eq(caller_wait(say(follower, "SUBSCRIBE other")), "[\"subscribe\", \"other\", 1]");
+    end();
+}
+
+/* The kill finds no script, because the simulator lets the time pass before it. */
+Test(long_work, a_kill_passes_at_a_follower_that_lacks_a_change_of_users_unless_its_own_user_has_changed)
+{
+    begin(1);
+    cr_assert_str_eq(caller_wait(say(leader, "ACL SETUSER former on nopass +@all")), "OK");
+    struct caller *former = say(follower, "AUTH former any");
+    cr_assert_str_eq(caller_wait(former), "OK");
+    life_of(follower)->slow_us = LONG_US;
+    caller_wait(say(leader, "INCR slow"));
+    cr_assert_str_eq(caller_wait(say(leader, "ACL SETUSER former -script")), "OK");
+    sim->script_us = LONG_US;
+    say(leader, "EVAL \"return 1\" 0");
+    run_healthy(SECOND);
+    struct caller *admin = say(follower, "SCRIPT KILL");
+    run_healthy(100 * MS);
+    cr_assert(caller_has_answer(admin));
+    cr_assert_not_null(strstr(caller_take(admin), "-NOTBUSY"));
+    cr_assert_not_null(strstr(caller_ask(former, "SCRIPT KILL"), "-NOPERM"));
+    end();
+}
+
 Test(long_work, a_query_gets_its_answer_at_any_node)
 {
     begin(1);

@@ -21,8 +21,8 @@
 #define GATHER_US           1000               /* answers leave after this time, if more work is left */
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
-#define SNAPSHOT_SHARE      8    /* a snapshot gets at least this part of the time that a letter has taken */
-#define MACHINE_BYTES_MAX   4095 /* of struct mailraft_machine; no object has so low an address */
+#define SNAPSHOT_SHARE      8                  /* a snapshot gets an eighth of the time that each letter has taken */
+#define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
 #define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
 

@@ -55,7 +55,7 @@ int64_t catchup_lag_us(const struct server *server)
     return server->now_us - (server->catchup.until_us - patience_us(server));
 }
 
-/* Does not count the time since the last look, if only a long command keeps this node from its goal. */
+/* Moves the deadline on while a long command is all that keeps this node from its goal. */
 static void excuse_long_command(struct server *server)
 {
     struct catchup *catchup = &server->catchup;

@@ -22,8 +22,8 @@ static bool has_room(const struct session *session, size_t in_flight)
     return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
 }
 
-/* Returns whether the next request is a SCRIPT KILL whose user the leader checks. It cannot wait until the leader has
- * named the users, because that answer waits for the script. */
+/* Returns whether the next request is a SCRIPT KILL whose user the leader checks. It does not wait for
+ * the list of users, because the leader sends that only after the script. */
 static bool is_kill_next(const struct session *session)
 {
     return session->queue.unsent != NULL && session->queue.unsent->is_once &&

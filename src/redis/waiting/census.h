@@ -95,7 +95,7 @@ uint64_t census_find_gap(const struct sessions *sessions, struct text subject);
  * does not count for confirmations (errand.h). */
 void census_check_proof(struct sessions *sessions);
 
-/* Returns whether this node's applier is working towards entries that it has got. Messages are only late then. */
+/* Returns whether this node's applier still works on committed entries. Then messages are late, but not lost. */
 bool census_awaits_applier(const struct sessions *sessions, int64_t now_us);
 
 /* Returns whether messages have stopped reaching this node. Call it at overdue_us, which it moves on. */

@@ -18,11 +18,10 @@ void uses_count_lookups(const struct store_figures *figures, size_t database, st
 bool uses_take(struct memory_publisher *memory, struct use_sketch *sketch, size_t bytes_max,
                struct mailraft_buffer *argument);
 
-/* The evictor cannot borrow a state machine that is never idle. It then asks for the argument, and collects it later. A
- * bytes_max of 0 takes the question back. * uses_collect() fills an empty buffer, and returns whether there was an
- * argument. Any thread may call these two. */
-void uses_ask(struct memory_publisher *memory, size_t bytes_max);
-bool uses_collect(struct memory_publisher *memory, struct mailraft_buffer *argument);
-void uses_answer(struct memory_publisher *memory, struct use_sketch *sketch); /* call it after each query */
+/* The evictor cannot borrow a state machine that is never idle. So it lets the machine's thread call uses_take(), and
+ * collects the result later. Any thread may call the first two. */
+void uses_ask(struct memory_publisher *memory, size_t bytes_max);                     /* 0: cancels the request */
+bool uses_collect(struct memory_publisher *memory, struct mailraft_buffer *argument); /* false: it stays empty */
+void uses_answer(struct memory_publisher *memory, struct use_sketch *sketch);         /* after each query */
 
 #endif

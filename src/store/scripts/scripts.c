@@ -94,7 +94,8 @@ static void log_if_slow(struct scripts *scripts, int64_t now_us)
              scripts->script.sha, (now_us - scripts->began_us) / 1000, scripts->trial->op_count);
 }
 
-/* A script that may go on counts as progress, because its timeouts bound it. One that ignores its stop does not. */
+/* Returns whether the script must stop. Otherwise counts a step, so a script looks hung only if it cannot be
+ * stopped. */
 static bool must_stop(void *context)
 {
     struct scripts *scripts = context;

@@ -5,7 +5,7 @@
  * nodes repeat the operations, and get the same results as the trial. Otherwise nothing happens.
  *
  * Deletions: from FEATURE_LONG_SCRIPTS on, DEL and UNLINK are logged with only the keys that they have removed. Job
- *            queues name many keys that a job might have. With these, the effects could be larger than the data.
+ *            queues name many keys that a job might have. Those names can take more room than the job itself.
  * Time:      stands still during a trial, and the operations are repeated with the trial's time. So no key expires
  *            between two of them. If the trial has seen that a key is gone, its effects are logged even if it has only
  *            read. Otherwise a later query could still find the key.
@@ -47,7 +47,7 @@ struct trial {
     struct table read;                  /* the ids of the keys that it has read since the last effect */
     struct collection ready;            /* what the present command means for waiters (waiters.h) */
     struct {                            /* the keys of the DEL or UNLINK that runs */
-        const struct text *next, *end;  /* those behind the last one that it has removed; equal: none runs */
+        const struct text *next, *end;  /* the arguments that it has not passed yet; NULL: none runs */
         struct mailraft_buffer removed; /* a row of struct text */
     } deletion;
     struct store_request watches, ops;            /* each builds one part of the effects ... */

@@ -3,15 +3,20 @@
 #include <stdatomic.h>
 
 #include "base/buffer.h"
+#include "base/bytes.h"
 #include "base/memory.h"
 #include "base/thread.h"
 #include "store/users/stored_users.h"
 #include "store/users/users_file.h"
 
+#define BUCKETS  256
+#define CHANGING UINT64_MAX /* in a bucket, until the end of the entry */
+
 struct known_users {
     _Atomic uint64_t version;
-    _Atomic uint64_t record_version; /* likewise, but 0 while the users are a text */
-    _Atomic uint64_t goal;           /* UINT64_MAX: no leader has named a version yet */
+    _Atomic uint64_t record_version;   /* likewise, but 0 while the users are a text */
+    _Atomic uint64_t goal;             /* UINT64_MAX: no leader has named a version yet */
+    _Atomic uint64_t buckets[BUCKETS]; /* by the hash of a name: no such user has changed after this version */
 
     struct mutex mutex; /* guards the next two */
     struct mailraft_buffer copy;
@@ -54,6 +59,17 @@ bool known_users_overtake(const struct known_users *known, struct user_stamp sta
     return known->record_version > stamp.version;
 }
 
+static size_t bucket_of(struct text name)
+{
+    return bytes_checksum(name.bytes, name.size) % BUCKETS;
+}
+
+bool known_users_overtake_user(const struct known_users *known, struct user_stamp stamp)
+{
+    return known_users_overtake(known, stamp) &&
+           (stamp.name.size == 0 || known->buckets[bucket_of(stamp.name)] > stamp.version);
+}
+
 void known_users_set_goal(struct known_users *known, uint64_t version)
 {
     atomic_compare_exchange_strong(&known->goal, &(uint64_t){UINT64_MAX}, version);
@@ -76,6 +92,8 @@ void known_users_load(struct known_users *known, const struct databases *databas
 {
     struct mailraft_buffer all = {.bytes = NULL};
     uint64_t version = stored_users_version(databases);
+    for (size_t i = 0; i < BUCKETS; i++)
+        known->buckets[i] = version;
     known->version = version;
     known->record_version = stored_users_are_text(databases) ? 0 : version;
     known->file.size = 0;
@@ -96,6 +114,7 @@ void known_users_note(struct known_users *known, struct text key)
     if (!stored_users_own_key(key, &name))
         return;
     known->has_notes = true;
+    known->buckets[bucket_of(name)] = CHANGING;
     if (name.size == 0 || !users_file_may_append(&known->file))
         return;
     mailraft_buffer_put(&known->changed, name.bytes, name.size);
@@ -111,6 +130,9 @@ void known_users_follow(struct known_users *known, const struct databases *datab
         known_users_load(known, databases);
     else
         known->version = known->record_version = stored_users_version(databases);
+    for (size_t i = 0; i < BUCKETS; i++)
+        if (known->buckets[i] == CHANGING)
+            known->buckets[i] = known->version;
 }
 
 /* ---- The file ---- */

@@ -36,6 +36,9 @@ uint64_t known_users_version(const struct known_users *known); /* after the last
 /* Returns whether any record is newer than a stamp. */
 bool known_users_overtake(const struct known_users *known, struct user_stamp stamp);
 
+/* Returns whether the record of the stamp's own user may be newer than the stamp. Without a name: any record. */
+bool known_users_overtake_user(const struct known_users *known, struct user_stamp stamp);
+
 /* Appends the copy, if it is newer than a version. */
 void known_users_put_copy(struct known_users *known, uint64_t version, struct mailraft_buffer *out);
 

@@ -10,4 +10,4 @@ TestSuite(kept_jobs, .timeout = 300);
         isolated_run_with("test/cluster/long_work.py", #Name, "test -d \"$CLIENTS/node_modules/bullmq\"", "BullMQ"))
 
 SCRIPTED(bullmq_removes_its_kept_jobs_in_one_script)
-SCRIPTED(bullmq_removes_them_once_and_whole_if_the_leader_dies_while_it_logs_them)
+SCRIPTED(bullmq_removes_them_once_and_whole_if_the_leader_dies_before_it_has_applied_them)

@@ -735,7 +735,7 @@ Test(queue, clients_get_room_in_the_order_in_which_they_wait)
     cr_assert_eq(client_left(others[0]), 0);
     cr_assert_neq(client_left(others[1]), 0);
     struct client *late = client_open();
-    client_says(late, "ECHO a\r\n");
+    client_says(late, "TIME\r\n");
     client_says(others[0], "PING\r\n");
     cr_assert(client_is_paused(late));
     cr_assert(client_is_paused(others[0]));
