@@ -10,7 +10,7 @@ BASELINE = $(lastword $(RELEASES))
 
 bench:
 	@bin/install-packages $(BENCH_PACKAGES)
-ifneq ($(or $(PEERS),$(if $(BENCH_PARTS)$(EVICTION)$(MEMORY)$(ROWS)$(SUBMIT),,all)),)
+ifneq ($(or $(PEERS),$(if $(BENCH_PARTS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS)$(SUBMIT),,all)),)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/slow_disk.so
 	@test/cluster/clients/install .build/clients
 	/usr/bin/python3 -B test/bench/peers/main.py $(if $(QUICK),--quick) $(B) .build/clients $(if $(QUICK),$(B),test/bench)
@@ -28,7 +28,7 @@ ifneq ($(EVICTION),)
 	/usr/bin/python3 -B test/bench/peers/eviction.py $(if $(QUICK),--quick) $(if $(ONLY),--only=$(ONLY)) \
 	    $(B) .build/clients
 endif
-ifneq ($(or $(SUBMIT),$(if $(BENCH_PARTS)$(PEERS)$(EVICTION)$(MEMORY)$(ROWS),,all)),)
+ifneq ($(or $(SUBMIT),$(if $(BENCH_PARTS)$(PEERS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS),,all)),)
 	@$(MAKE_ALL) $(JOBS) $(B)/library-bench
 	rm -rf $(B)/library-data && $(B)/library-bench $(B)/library-data && rm -rf $(B)/library-data
 endif
@@ -37,7 +37,13 @@ ifneq ($(MEMORY),)
 	@test/cluster/clients/install .build/clients
 	/usr/bin/python3 -B test/bench/peers/memory.py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
 endif
-ifneq ($(or $(BENCH_PARTS),$(if $(PEERS)$(EVICTION)$(MEMORY)$(ROWS)$(SUBMIT),,all)),)
+ifneq ($(LARGE),)
+	$(if $(filter-out crowd,$(LARGE)),$(error LARGE must be crowd))
+	@$(MAKE_ALL) $(JOBS) programs
+	@test/cluster/clients/install .build/clients
+	/usr/bin/python3 -B test/bench/peers/$(LARGE).py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
+endif
+ifneq ($(or $(BENCH_PARTS),$(if $(PEERS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS)$(SUBMIT),,all)),)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(if $(RELEASED),release-program RELEASES=$(BASELINE))
 	$(B)/bench $(if $(QUICK),--quick) $(if $(ELECTIONS),--elections) $(if $(SERVICE),--service) \
 	    $(if $(SCRIPTS),--scripts) $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) \

@@ -91,10 +91,13 @@ class Server:
             raise RuntimeError(f'A process of {type(self).__name__} has ended')
         return {port: client.info() for port, client in self.clients.items()}
 
+    def process_at(self, port):
+        return self.processes[list(self.clients).index(port)]
+
     def cpu_seconds(self, port=None):
         """Returns the processor time of the node with this port, or else of all. The clock's number is that of
         clock_getcpuclockid(3)."""
-        processes = [self.processes[list(self.clients).index(port)]] if port else self.processes
+        processes = [self.process_at(port)] if port else self.processes
         return sum(time.clock_gettime(~process.pid << 3 | 2) for process in processes)
 
 
