@@ -361,6 +361,7 @@ static int serve(struct config *config)
     avoid_fast_bins();
     save_addresses();
     stream_raise_file_limit();
+    stream_reserve_descriptors(service_files_max(&config->service));
     bool good = run(config, takeover, &err);
     takeover_free(takeover);
     return good ? STATUS_STOPPED : die_of(&err);

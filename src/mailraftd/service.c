@@ -16,8 +16,9 @@
 #define LAST_WORDS_US 200000 /* how long the last replies may take, unless clients are still reading */
 
 /* File descriptors that clients may not use. The node needs some for its files, and some for each member. */
-#define NODE_FILES   32
-#define MEMBER_FILES 10
+#define NODE_FILES    32
+#define MEMBER_FILES  10
+#define OWN_FILES_MAX (NODE_FILES + MEMBER_FILES * MEMBERS_MAX + ARRIVALS_STRANGERS_MAX)
 
 struct service {
     struct service_settings settings;
@@ -36,8 +37,12 @@ struct service {
 static size_t reserved_files(const struct service *service, size_t limit)
 {
     size_t least = NODE_FILES + MEMBER_FILES * (size_t)service->settings.sessions.members.count;
-    size_t most = NODE_FILES + MEMBER_FILES * MEMBERS_MAX + ARRIVALS_STRANGERS_MAX;
-    return limit / 2 < least ? least : limit / 2 > most ? most : limit / 2;
+    return limit / 2 < least ? least : limit / 2 > OWN_FILES_MAX ? OWN_FILES_MAX : limit / 2;
+}
+
+size_t service_files_max(const struct service_settings *settings)
+{
+    return settings->clients.connections_max + OWN_FILES_MAX;
 }
 
 /* Lowers max_clients if this process may not open enough files. */

@@ -354,3 +354,13 @@ void stream_raise_file_limit(void)
     limit.rlim_cur = limit.rlim_max;
     setrlimit(RLIMIT_NOFILE, &limit);
 }
+
+void stream_reserve_descriptors(size_t count)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
+        return;
+    int fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)(count < limit.rlim_cur ? count : limit.rlim_cur) - 1);
+    if (fd >= 0)
+        close(fd);
+}

@@ -100,6 +100,10 @@ void stream_close(struct stream *stream);    /* NULL is fine */
 /* Allows the process as many open files as possible, because every connection is one. */
 void stream_raise_file_limit(void);
 
+/* Lets the kernel's table of descriptors grow to this size now, or as far as the limit allows. Call it before the first
+ * thread starts. In a process with threads, each doubling of the table blocks accept(2) for 10 ms or more. */
+void stream_reserve_descriptors(size_t count);
+
 /* Sets the options above on a TCP socket that is not a stream. */
 void stream_set_options(int fd);
 

@@ -150,12 +150,15 @@ void inquiry_end_attempts(struct sessions *sessions, int64_t now_us)
 {
     if (now_us < sessions->attempts_us)
         return;
-    sessions->attempts_us = now_us + ATTEMPT_US;
+    sessions->attempts_us = CLOCK_NEVER;
     struct session *session;
     TAILQ_FOREACH (session, &sessions->all, in_all) {
         struct exchange *exchange = session->blocking;
-        if (exchange != NULL && exchange->then.finish == take_answer && now_us - exchange->arrived_us >= ATTEMPT_US &&
-            ((const struct question *)exchange->then.context)->demand == DEMAND_ATTEMPT) {
+        if (exchange == NULL || exchange->then.drop != free_question ||
+            ((const struct question *)exchange->then.context)->demand != DEMAND_ATTEMPT)
+            continue;
+        sessions->attempts_us = now_us + ATTEMPT_US;
+        if (exchange->then.finish == take_answer && now_us - exchange->arrived_us >= ATTEMPT_US) {
             queue_give_up(exchange, false, "the leader is busy"); /* the exchange is silent */
             queue_send(session);
         }
@@ -175,6 +178,8 @@ bool inquiry_begin(struct session *session, const struct command *command, const
     struct question *question = memory_new(sizeof *question);
     struct exchange *exchange = queue_current(session);
     question->demand = demand;
+    if (demand == DEMAND_ATTEMPT)
+        sessions->attempts_us = clock_earlier(sessions->attempts_us, exchange->arrived_us + ATTEMPT_US);
     if (acl_is_name(name))
         mailraft_buffer_put(&question->name, name.bytes, name.size);
     session->inquiry = INQUIRY_UNANSWERED;

@@ -31,6 +31,18 @@ static long field_of(redisContext *client, const char *name)
     return strtol(found + strlen(name), NULL, 10);
 }
 
+Test(inspection, the_table_of_descriptors_has_room_for_all_clients_from_the_start)
+{
+    struct cluster *cluster = serving_start_upgraded(1, STEADY ",\"max_clients\":600");
+    char path[64], status[4096] = "";
+    snprintf(path, sizeof path, "/proc/%d/status", (int)cluster_node(cluster, 1)->process.pid);
+    FILE *file = fopen(path, "r");
+    cr_assert(file != NULL && fread(status, 1, sizeof status - 1, file) > 0);
+    fclose(file);
+    cr_assert_gt(strtol(strstr(status, "FDSize:") + strlen("FDSize:"), NULL, 10), 600);
+    cluster_free(cluster);
+}
+
 Test(inspection, info_reports_the_largest_buffers_and_the_mean_time_to_live)
 {
     static char value[300000];

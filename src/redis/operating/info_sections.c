@@ -88,28 +88,42 @@ static void put_server(struct info_report *report)
     put(report, "tls_cert_expires_in_seconds:%" PRId64, expiry_s - clock_wall_us() / 1000000);
 }
 
+/* Counts the clients by visiting them all. Some libraries send INFO on each new connection. So if there are many
+ * clients, the counts are reused for about twenty times as long as counting takes. */
+static const struct client_counts *count_clients(const struct session *session)
+{
+    enum { FEW_CLIENTS = 500, REUSED_US_PER_CLIENT = 2 };
+    struct client_counts *counts = &session->sessions->statistics->clients;
+    int64_t count = (int64_t)session->sessions->count;
+    if (count > FEW_CLIENTS && clock_now_us() < counts->counted_us + count * REUSED_US_PER_CLIENT)
+        return counts;
+    *counts = (struct client_counts){.largest = statistics_largest_buffers(session)};
+    const struct session *each;
+    TAILQ_FOREACH (each, &session->sessions->all, in_all) {
+        const struct exchange *blocking = each->blocking;
+        counts->blocked += blocking != NULL;
+        counts->timed +=
+            blocking != NULL && blocking->has_slept && blocking->wake_us != CLOCK_NEVER && blocking->is_repeatable;
+        counts->subscribers += each->subscriptions != NULL;
+        counts->watchers += watches_count(each->watches) > 0;
+    }
+    counts->counted_us = clock_now_us();
+    return counts;
+}
+
 static void put_clients(struct info_report *report)
 {
-    size_t blocked = 0, timed = 0, subscribers = 0, watchers = 0;
-    const struct session *each;
-    TAILQ_FOREACH (each, &report->sessions->all, in_all) {
-        blocked += each->blocking != NULL;
-        timed += each->blocking != NULL && each->blocking->has_slept && each->blocking->wake_us != CLOCK_NEVER &&
-                 each->blocking->is_repeatable;
-        subscribers += each->subscriptions != NULL;
-        watchers += watches_count(each->watches) > 0;
-    }
+    const struct client_counts *counts = count_clients(report->session);
     put(report, "connected_clients:%zu", report->sessions->count);
     put(report, "cluster_connections:0");
     put(report, "maxclients:%zu", report->sessions->settings.connections_max);
-    const struct largest_buffers largest = statistics_largest_buffers(report->session);
-    put(report, "client_recent_max_input_buffer:%zu", largest.input_bytes);
-    put(report, "client_recent_max_output_buffer:%zu", largest.output_bytes);
-    put(report, "blocked_clients:%zu", blocked);
+    put(report, "client_recent_max_input_buffer:%zu", counts->largest.input_bytes);
+    put(report, "client_recent_max_output_buffer:%zu", counts->largest.output_bytes);
+    put(report, "blocked_clients:%zu", counts->blocked);
     put(report, "tracking_clients:%zu", tracking_count(report->sessions).clients);
-    put(report, "pubsub_clients:%zu", subscribers);
-    put(report, "watching_clients:%zu", watchers);
-    put(report, "clients_in_timeout_table:%zu", timed);
+    put(report, "pubsub_clients:%zu", counts->subscribers);
+    put(report, "watching_clients:%zu", counts->watchers);
+    put(report, "clients_in_timeout_table:%zu", counts->timed);
 }
 
 /* The store's figures may change while they are read, so they are fitted to each other. */

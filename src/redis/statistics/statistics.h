@@ -32,6 +32,16 @@ struct traffic {
     uint64_t input_bytes, output_bytes;
 };
 
+struct largest_buffers {
+    size_t input_bytes, output_bytes; /* of any one client, now or in the last PEAK_SECONDS */
+};
+
+struct client_counts {
+    size_t blocked, timed, subscribers, watchers;
+    struct largest_buffers largest;
+    int64_t counted_us;
+};
+
 struct statistics {
     uint64_t input_bytes; /* of requests, without TLS. The queue counts sessions->output_bytes */
     uint64_t errors;
@@ -46,6 +56,7 @@ struct statistics {
         uint64_t count;
     } codes[ERROR_CODES_MAX];
     size_t code_count;
+    struct client_counts clients; /* as INFO has counted them last */
 };
 
 void statistics_count_request(struct session *session); /* whatever becomes of it */
@@ -68,10 +79,6 @@ uint64_t statistics_rate(const struct sessions *sessions); /* the requests of th
 
 /* Returns the traffic of the last one or two seconds. If there were no commands, it reaches back to the last ones. */
 struct traffic statistics_traffic(const struct sessions *sessions);
-
-struct largest_buffers {
-    size_t input_bytes, output_bytes; /* of any one client, now or in the last PEAK_SECONDS */
-};
 
 /* The next three take any session, because they need a connection to ask. */
 struct outer_counts statistics_outer(const struct session *session); /* since the last reset */

@@ -10,7 +10,7 @@
 #include "base/memory.h"
 #include "base/pile.h"
 
-#define CLIENTS_MAX   64
+#define CLIENTS_MAX   640
 #define QUESTIONS_MAX 8192
 #define TEXT_MAX      (256 * 1024)
 

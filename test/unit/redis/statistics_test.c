@@ -110,3 +110,15 @@ Test(statistics, clients_are_counted_by_what_they_do)
     const char *answer = info("INFO clients\r\n");
     cr_assert(strstr(answer, "pubsub_clients:1\r\nwatching_clients:1\r\nclients_in_timeout_table:1\r\n"), "%s", answer);
 }
+
+Test(statistics, many_clients_are_not_counted_anew_for_each_info)
+{
+    for (int i = 0; i < 600; i++)
+        client_open();
+    info("INFO clients\r\n");
+    client_says(client_open(), "SUBSCRIBE c\r\n");
+    const char *answer = info("INFO clients\r\n");
+    cr_assert(strstr(answer, "connected_clients:603\r\n") && strstr(answer, "pubsub_clients:0\r\n"), "%s", answer);
+    desk_waits(2000);
+    cr_assert(strstr(info("INFO clients\r\n"), "pubsub_clients:1\r\n"));
+}
