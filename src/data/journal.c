@@ -92,6 +92,9 @@ static void put_back(const struct former *former)
     void **link = keyspace_find_link(keyspace, former->hash, key_name(former->key));
     if (link != NULL)
         key_free(keyspace_unlink_key(keyspace, former->hash, link));
+    const struct observer *observer = &keyspace->databases->observer;
+    if (keyspace >= keyspace->databases->keyspaces + DATABASE_COUNT && observer->see != NULL)
+        observer->see(observer->context, KEY_RESTORED, keyspace_number(keyspace), former->key);
     if (former->was_absent)
         key_free(former->key);
     else

@@ -12,7 +12,9 @@ struct journal {
     void (*looked_up)(void *context, size_t database, struct text name, uint64_t id, bool is_there);
     void *context;
 
-    struct observer observer; /* takes the place of the databases' observer; also sees the changes being undone */
+    /* Takes the place of the databases' observer, and also sees the changes being undone. The databases' observer only
+     * gets KEY_RESTORED, for each key of a hidden keyspace that an undo puts back. */
+    struct observer observer;
 
     /* The caller passes this as the `index` of all changes, and raises it whenever it notes `newest` for a later
      * databases_undo(). A key is kept only once for each version. This version must be above those of all keys. */

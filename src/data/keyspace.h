@@ -100,7 +100,8 @@ enum key_event {
     KEY_EXPIRED,
     KEYS_CLEARED, /* the key is NULL */
     KEY_THINNED,  /* a change removes fields that are gone; KEY_CHANGED follows */
-    KEY_EVICTED
+    KEY_EVICTED,
+    KEY_RESTORED /* by an undo (journal.h). A key that is absent again shows as an empty string */
 };
 
 /* An observer learns when keys are added, changed or removed. `see` must not look up or change keys. */

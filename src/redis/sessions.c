@@ -94,7 +94,6 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->started_us = clock_now_us();
     sessions->outage.answered_us = sessions->started_us;
     sessions->outage.refuses = settings->refuse_without_leader;
-    sessions->timers_us = CLOCK_NEVER;
     sessions->status.leader_id = NO_ONE;
     random_bytes(&sessions->process_id, sizeof sessions->process_id);
     slots_init(&sessions->flights, sizeof(struct flight));
@@ -130,6 +129,7 @@ static void check_counted(const struct sessions *sessions)
         bytes += flight->bytes;
     assert(sessions->counted == bytes);
     assert(sessions->message_bytes == 0);
+    assert(sessions->sleeping_bytes == 0);
     assert(sessions->gathered == 0 && sessions->foremost == NULL);
     assert(sessions->status_awaited == 0);
     assert(sessions->count == 0);
@@ -363,7 +363,7 @@ static void take_report(struct sessions *sessions, const struct report *report)
         accounts_take_own(sessions, text_from(""));
     }
     if (report->kind == REPORT_WAKE)
-        blocked_wake(sessions, report->subject);
+        blocked_wake(sessions, report->subject, report->body);
     else if (report->kind == REPORT_USERS)
         accounts_take_own(sessions, report->body);
     else if (report->kind >= REPORT_CHANGED)
@@ -510,8 +510,8 @@ static int64_t deadline_us(void *context)
     const struct sessions *sessions = context;
     if (sessions->news.first != NULL)
         return sessions->backlog_us;
-    int64_t until_us =
-        clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
+    int64_t until_us = clock_earlier(clock_earlier(queue_timers_due_us(sessions), outage_due_us(sessions)),
+                                     gathering_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, time_out_us(sessions)), throttle_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, sessions->announcer.due_us), tracking_due_us(sessions));
@@ -523,27 +523,12 @@ static int64_t deadline_us(void *context)
     return clock_earlier(clock_earlier(until_us, errands_due_us(sessions)), startup_due_us(sessions));
 }
 
-static void wake_timers(struct sessions *sessions, int64_t now_us)
-{
-    if (now_us < sessions->timers_us)
-        return;
-    sessions->timers_us = CLOCK_NEVER;
-    struct exchange *exchange = TAILQ_FIRST(&sessions->timers), *next;
-    for (; exchange != NULL; exchange = next) {
-        next = TAILQ_NEXT(exchange, in_list);
-        if (exchange->wake_us <= now_us)
-            queue_finish(exchange, NULL, 0);
-        else
-            queue_wake_at(exchange, exchange->wake_us); /* keeps timers_us right */
-    }
-}
-
 static void due(void *context, int64_t now_us)
 {
     struct sessions *sessions = context;
     while (time_out_us(sessions) <= now_us)
         outcomes_time_out(TAILQ_FIRST(&sessions->unanswered), now_us);
-    wake_timers(sessions, now_us);
+    queue_wake_timers(sessions, now_us);
     if (sessions->status_asked_us != 0 && sessions->status_asked_us + STATUS_WAIT_US <= now_us) {
         sessions->status_asked_us = 0;
         finish_awaiting(sessions, NEEDS_STATUS);

@@ -24,8 +24,6 @@ struct blocking {
     const struct collection *kept; /* XREAD takes the entries of `ready` from here; NULL: from the key */
     size_t read_first, read_end;   /* the ranks of the entries that XREAD has found at `ready` */
 
-    size_t group_at; /* the argument that names the group of an XREADGROUP that waits */
-
     size_t first_key, key_count; /* these four: from store_block(); key_count 0: the command does not wait */
     enum value_type type;
     int64_t timeout_ms;
@@ -96,6 +94,7 @@ struct store_call {
     struct use_sketch *uses;           /* NULL: the uses of keys are not counted */
     struct use_sketch *followers_uses; /* gets the leader's uses from an entry; NULL: this node leads */
     struct leases *leases;             /* NULL except in a query, and in an entry that is applied for good */
+    struct line_index *lines;          /* NULL below FEATURE_LINE_INDEX */
 };
 
 /* The functions of all operations. */

@@ -21,6 +21,8 @@
 #define FEATURE_ACTIVITY     7 /* a stream's consumer is seen at each attempt, and active only if it gets entries */
 #define FEATURE_TRANSCRIPTS  7 /* the leader tells a client's node which commands its script has called */
 #define FEATURE_LONG_SCRIPTS 8 /* a script that keeps changing data gets more time, and its DEL logs fewer keys */
+#define FEATURE_LINE_INDEX   8 /* the lines of waiters are an index in memory, and their room grows with the limit */
+#define FEATURE_TIMEOUTS     8 /* one entry ends many waiters whose time is over */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

@@ -22,6 +22,7 @@
 #include "store/scripts/functions.h"
 #include "store/users/known_users.h"
 #include "store/waiting/leases.h"
+#include "store/waiting/lines.h"
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/scripts/scripts.h"
@@ -55,6 +56,7 @@ struct store {
     struct trial trial;
     struct news news;
     struct collection ready;    /* for waiters.h; empty between entries */
+    struct line_index *lines;   /* valid from FEATURE_LINE_INDEX on */
     struct maxmemory maxmemory; /* as of the last entry that was applied for good */
     bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
     uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
@@ -230,9 +232,19 @@ static void notify_expired(struct store *store, size_t database, const struct ke
     news_put_event(&store->news, EVENT_GENERIC, "del", database, key_name(key));
 }
 
+static struct line_index *lines_of(const struct store *store)
+{
+    return store->last.feature_level >= FEATURE_LINE_INDEX ? store->lines : NULL;
+}
+
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct store *store = context;
+    if (event == KEY_RESTORED) {
+        if (database == KEYSPACE_WAITERS)
+            lines_reindex(lines_of(store), key);
+        return;
+    }
     if (event == KEY_THINNED) {
         news_put_event(&store->news, EVENT_HASH, "hexpired", database, key_name(key));
         return;
@@ -328,6 +340,7 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                .news = &store->news,
                                .ready =
                                    !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
+                               .lines = lines_of(store),
                                .awaited = out != &store->scratch,
                                .answer_bytes_max = store->answer_bytes_max,
                                .work_max = store->work_max,
@@ -574,6 +587,11 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
         stored_users_convert(store->databases, entry->index);
         known_users_load(store->users, store->databases);
     }
+    if (store->last.feature_level < FEATURE_LINE_INDEX && entry->feature_level >= FEATURE_LINE_INDEX) {
+        lines_remove_stored(store->databases);
+        line_index_free(store->lines);
+        store->lines = lines_new_index(store->databases);
+    }
     store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
     databases_set_compact(store->databases, entry->feature_level >= FEATURE_COMPACT);
     uint64_t fields_before = databases_expired_fields(store->databases);
@@ -755,12 +773,14 @@ static void snapshot_end(void *context, void *snapshot)
 
 static void replace_databases(struct store *store, struct databases *databases)
 {
+    line_index_free(store->lines);
     databases_free(store->databases);
     store->databases = databases;
     databases_set_compact(databases, store->last.feature_level >= FEATURE_COMPACT);
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
     databases_set_steps(databases, &store->steps);
+    store->lines = store->last.feature_level >= FEATURE_LINE_INDEX ? lines_new_index(databases) : NULL;
     channels_load_events(databases, &store->news);
     known_users_load(store->users, databases);
     known_users_save(store->users, databases);
@@ -873,6 +893,7 @@ void store_free(struct store *store)
 {
     if (store == NULL)
         return;
+    line_index_free(store->lines);
     databases_free(store->databases);
     scripts_free(store->scripts);
     memory_free(store->arguments);

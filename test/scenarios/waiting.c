@@ -338,6 +338,134 @@ Test(waiting, a_lease_that_only_a_snapshot_holds_ends)
     finish();
 }
 
+/* ---- Many workers ---- */
+
+enum { CROWD = 90 }; /* their requests are larger than flight_bytes_max of a simulated node */
+
+static struct caller *crowd[CROWD];
+static int64_t began_us[CROWD], ended_us[CROWD];
+
+/* Notes the timeouts of the next millisecond. */
+static void take_timeouts(void)
+{
+    sim_run_us(sim, MS);
+    for (int i = 0; i < CROWD; i++) {
+        if (crowd[i] == NULL || !caller_has_answer(crowd[i]))
+            continue;
+        cr_assert_str_eq(caller_take(crowd[i]), "nil");
+        ended_us[i] = sim_now_us(sim);
+    }
+}
+
+/* Lets a worker begin to wait in each millisecond. */
+static void gather_crowd(raft_id node, const char *command)
+{
+    for (int i = 0; i < CROWD; i++) {
+        crowd[i] = caller_open(sim, node);
+        began_us[i] = sim_now_us(sim);
+        caller_say(crowd[i], "%s", command);
+        take_timeouts();
+    }
+    for (int i = 0; i < 5; i++) /* until the last one is in line */
+        take_timeouts();
+}
+
+static void check_timeouts(int64_t least_us, int64_t most_us)
+{
+    while (sim_now_us(sim) < began_us[CROWD - 1] + most_us)
+        take_timeouts();
+    for (int i = 0; i < CROWD; i++) {
+        cr_assert_geq(ended_us[i] - began_us[i], least_us, "worker %d times out early, or never", i);
+        cr_assert_leq(ended_us[i] - began_us[i], most_us, "worker %d times out late", i);
+    }
+}
+
+static void finish_crowd(void)
+{
+    for (int i = 0; i < CROWD; i++)
+        caller_close(crowd[i]);
+    finish();
+}
+
+static void begin_with_fast_disks(void)
+{
+    begin(NULL);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_sync_us(sim, id, 10, 20);
+}
+
+Test(waiting, timeouts_that_lie_close_together_share_an_entry)
+{
+    begin_with_fast_disks();
+    gather_crowd(a_follower(), "BRPOP p q 2");
+    raft_index before = last_index(sim_leader(sim));
+    check_timeouts(2 * SECOND, 2110 * MS);
+    cr_assert_leq(ended_us[0] - began_us[0], 2010 * MS, "the first timeout has waited for others");
+    cr_assert_leq(last_index(sim_leader(sim)) - before, 8);
+    expect("RPUSH q job", "1");
+    expect("LLEN q", "1");
+    finish_crowd();
+}
+
+Test(waiting, a_node_reads_a_push_however_many_workers_sleep)
+{
+    begin_with_fast_disks();
+    gather_crowd(sim_leader(sim), "BRPOP q 0");
+    for (int i = 0; i < CROWD; i++) {
+        expect("RPUSH q job", "1");
+        cr_assert_str_eq(caller_wait(crowd[i]), JOB);
+    }
+    finish_crowd();
+}
+
+Test(waiting, short_timeouts_stay_exact_in_a_crowd)
+{
+    begin_with_fast_disks();
+    gather_crowd(sim_leader(sim), "BRPOP q 0.1");
+    raft_index before = last_index(sim_leader(sim));
+    check_timeouts(100 * MS, 110 * MS); /* with the way to the node and back */
+    cr_assert_geq(last_index(sim_leader(sim)) - before, CROWD, "short timeouts have waited for each other");
+    finish_crowd();
+}
+
+Test(waiting, shared_timeouts_outlast_the_leader)
+{
+    begin_with_fast_disks();
+    gather_crowd(a_follower(), "BRPOP q 2");
+    while (sim_now_us(sim) < began_us[CROWD / 4] + 2 * SECOND)
+        take_timeouts();
+    sim_isolate(sim, sim_leader(sim));
+    check_timeouts(2 * SECOND, 3 * SECOND);
+    finish_crowd();
+}
+
+Test(waiting, a_worker_that_is_served_while_its_timeout_waits_gets_the_job)
+{
+    begin_with_fast_disks();
+    gather_crowd(a_follower(), "BRPOP q 2");
+    while (sim_now_us(sim) < began_us[CROWD / 4] + 2 * SECOND)
+        take_timeouts();
+    int first = 0;
+    while (ended_us[first] != 0)
+        first++;
+    cr_assert_lt(first, CROWD / 4);
+    expect("RPUSH q job", "1");
+    cr_assert_str_eq(caller_wait(crowd[first]), JOB);
+    finish_crowd();
+}
+
+Test(waiting, readers_get_a_small_answer_without_an_entry_of_their_own)
+{
+    begin_with_fast_disks();
+    gather_crowd(a_follower(), "XREAD BLOCK 0 STREAMS s $");
+    raft_index before = last_index(sim_leader(sim));
+    expect("XADD s 1-0 f v", "\"1-0\"");
+    for (int i = 0; i < CROWD; i++)
+        cr_assert_str_eq(caller_wait(crowd[i]), "[[\"s\", [[\"1-0\", [\"f\", \"v\"]]]]]");
+    cr_assert_leq(last_index(sim_leader(sim)) - before, 3);
+    finish_crowd();
+}
+
 /* ---- WAIT ---- */
 
 Test(waiting, wait_ends_when_the_last_follower_has_the_write)

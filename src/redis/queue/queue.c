@@ -1,6 +1,7 @@
 #include "redis/queue/queue.h"
 
 #include <assert.h>
+#include <endian.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -110,7 +111,8 @@ struct exchange *queue_put(struct session *session)
                                   .revision = session->login->account->revision,
                                   .claims = claims,
                                   .tracked.seen_index = session->sessions->known_index,
-                                  .arrived_us = session->active_us};
+                                  .arrived_us = session->active_us,
+                                  .wake_us = CLOCK_NEVER};
     STAILQ_INSERT_TAIL(&session->queue.exchanges, exchange, in_queue);
     session->queue.exchange_count++;
     queue_recount(exchange);
@@ -209,7 +211,7 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs)
     set_needs(exchange, needs);
     precedence_stamp(exchange);
     queue_recount(exchange);
-    exchange->wake_us = CLOCK_NEVER;
+    queue_wake_at(exchange, CLOCK_NEVER);
     exchange->state = EXCHANGE_WAITING;
     if ((is_timed || needs == NEEDS_TURN) && (blocking == NULL || blocking->number < exchange->number))
         exchange->session->blocking = exchange;
@@ -223,12 +225,40 @@ void queue_wait_on(struct exchange *exchange, int64_t now_us)
     move_to(exchange->list, exchange);
 }
 
+/* ---- Timers ---- */
+
+/* An item of sessions->by_wake_time has the time as its order, the arrival as its name, and the exchange's address as
+ * its value. */
 void queue_wake_at(struct exchange *exchange, int64_t wake_us)
 {
     struct sessions *sessions = exchange->session->sessions;
-    exchange->wake_us = wake_us;
-    if (wake_us < sessions->timers_us)
-        sessions->timers_us = wake_us;
+    if (wake_us == exchange->wake_us || (wake_us != CLOCK_NEVER && exchange->list != &sessions->timers))
+        return;
+    uint64_t arrival = htobe64(exchange->arrival), address = (uintptr_t)exchange;
+    struct text name = {(const uint8_t *)&arrival, sizeof arrival};
+    if (exchange->wake_us != CLOCK_NEVER)
+        tree_remove(&sessions->forest, &sessions->by_wake_time, (uint64_t)exchange->wake_us, name);
+    exchange->wake_us = wake_us > 0 ? wake_us : 0;
+    if (wake_us != CLOCK_NEVER)
+        tree_put(&sessions->forest, &sessions->by_wake_time,
+                 (struct item){(uint64_t)exchange->wake_us, name, text_from_u64s(&address, 1)});
+    forest_sweep(&sessions->forest, SIZE_MAX);
+}
+
+int64_t queue_timers_due_us(const struct sessions *sessions)
+{
+    return sessions->by_wake_time.tally.count > 0 ? (int64_t)tree_at(&sessions->by_wake_time, 0).order : CLOCK_NEVER;
+}
+
+/* The number of steps is fixed first, because an exchange that goes on may set a timer that is due, too. */
+void queue_wake_timers(struct sessions *sessions, int64_t now_us)
+{
+    size_t due;
+    tree_seek(&sessions->by_wake_time, (uint64_t)now_us + 1, text_from(""), &due);
+    for (; due > 0 && queue_timers_due_us(sessions) <= now_us; due--) {
+        uintptr_t address = text_u64(tree_at(&sessions->by_wake_time, 0).value, 0);
+        queue_finish((struct exchange *)address, NULL, 0); // NOLINT(performance-no-int-to-ptr)
+    }
 }
 
 /* ---- Sending ---- */
@@ -546,6 +576,7 @@ static void settle(struct exchange *exchange)
     struct session *session = exchange->session;
     assert(exchange->state != EXCHANGE_IN_FLIGHT);
     release(exchange);
+    queue_wake_at(exchange, CLOCK_NEVER);
     move_to(NULL, exchange);
     set_needs(exchange, NEEDS_NOTHING);
     if (session->blocking == exchange) {

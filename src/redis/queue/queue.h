@@ -54,6 +54,9 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs);
 /* Lets an exchange that needs time or replicas go on at wake_us. */
 void queue_wake_at(struct exchange *exchange, int64_t wake_us);
 
+int64_t queue_timers_due_us(const struct sessions *sessions);      /* the earliest of these times, or CLOCK_NEVER */
+void queue_wake_timers(struct sessions *sessions, int64_t now_us); /* lets those go on whose time has come */
+
 /* Sends the requests that may be sent now. */
 void queue_send(struct session *session);
 

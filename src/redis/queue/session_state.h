@@ -377,6 +377,7 @@ struct errand {
 
 enum {
     ERRAND_WAITERS,
+    ERRAND_TIMEOUTS,
     ERRAND_SUBSCRIPTIONS,
     ERRAND_USERS,
     ERRAND_LEASES,
@@ -438,7 +439,7 @@ struct sessions {
     int64_t flowing_us;  /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
     int64_t busy_us;     /* when this node's applier was last reported busy; 0: never ... */
     int64_t applying_us; /* ... and when it last had entries left to apply then */
-    int64_t attempts_us; /* when inquiry_end_attempts() looks next */
+    int64_t attempts_us; /* when inquiry_end_attempts() looks next; CLOCK_NEVER: there is no attempt */
     bool has_new_route;  /* a new route was such a sign, and nothing has been executed since */
 
     /* News wait here if one round has no time for them (sessions.c). */
@@ -470,6 +471,7 @@ struct sessions {
     struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
     size_t message_bytes;     /* the part of this that is messages */
+    size_t sleeping_bytes;    /* the part that is blocking commands which sleep; the store limits those */
     size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
     struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
     int64_t checked_us;       /* when clients with transactions were last checked for silence */
@@ -478,7 +480,7 @@ struct sessions {
     struct exchange_list unanswered; /* by arrived_us; answered with an error after client_timeout_us */
     struct exchange_list timers;     /* in no order; those have a time limit of their own, or none */
     size_t status_awaited;           /* how many exchanges need the status or a leader */
-    int64_t timers_us;               /* no timer has an earlier wake_us */
+    struct tree by_wake_time;        /* the timers with a time limit; see queue_wake_at() */
     int64_t resume_us; /* nothing is sent before, because the leader refused a request; 0: no such pause */
 
     /* In the order in which sessions entered them. */

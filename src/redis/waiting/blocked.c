@@ -12,6 +12,7 @@
 #include "redis/queue/errand.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
+#include "store/feature.h"
 #include "store/request.h"
 #include "store/waiting/waiters.h"
 
@@ -21,26 +22,35 @@
 #define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
 #define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
 
+#define TIMEOUT_BYTES    (TIMEOUT_FIELD_COUNT * sizeof(uint64_t))
+#define SHORT_TIMEOUT_US 100000 /* a longer timeout may be late ... */
+#define SLACK_SHARE      20     /* ... by this part of its length, ... */
+#define SLACK_US_MAX     100000 /* ... but at most by this, as in an idle Redis */
+
 struct blocked_clients {
     struct tree by_number; /* a waiter's number -> the address of its struct blocked */
     struct forest forest;
     uint64_t last_number;
     struct mailraft_buffer receipts; /* that the store may not have yet ... */
     size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
+    struct mailraft_buffer timeouts; /* likewise for STORE_TIME_OUT */
+    size_t sent_timeout_count;
 };
 
 /* A blocking command. Its request stays in exchange->bytes. */
 struct blocked {
     struct exchange *exchange;
-    size_t head_at; /* where enum await_field is in the request */
+    size_t head_at;        /* where enum await_field is in the request */
+    size_t sleeping_bytes; /* its share of sessions->sleeping_bytes */
     int64_t began_us, until_us;
     bool is_woken;               /* a wake-up came after the request was last sent */
     bool is_delivered, is_large; /* the answer */
     bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
     struct mailraft_buffer request, refusal; /* while exchange->bytes holds a request in its place */
+    struct mailraft_buffer answer;           /* from a report or an errand; empty: the command must ask for it */
 };
 
-/* ---- The errand ---- */
+/* ---- The errands ---- */
 
 static void put_attend(struct sessions *sessions, struct store_request *request)
 {
@@ -75,16 +85,52 @@ static void end_attend(struct sessions *sessions, struct text answer)
     all->sent_bytes = 0;
 }
 
+static void put_timeouts(struct sessions *sessions, struct store_request *request)
+{
+    struct blocked_clients *all = sessions->blocked;
+    uint64_t process = sessions->process_id;
+    size_t most = errand_bytes_max(sessions) / 4; /* so that the entry takes only a few milliseconds */
+    all->sent_timeout_count = (all->timeouts.size < most ? all->timeouts.size : most) / TIMEOUT_BYTES;
+    struct text timeouts = {all->timeouts.bytes, all->sent_timeout_count * TIMEOUT_BYTES};
+    if (timeouts.size < all->timeouts.size)
+        errand_want(&sessions->errands[ERRAND_TIMEOUTS], 0);
+    store_request_op(request, STORE_TIME_OUT, (struct text[]){text_from_u64s(&process, 1), timeouts}, 2);
+}
+
+static void wake(struct blocked *blocked);
+
+/* Wakes the commands of the errand. Those that it has not ended ask the store themselves. */
+static void end_timeouts(struct sessions *sessions, struct text answer)
+{
+    struct blocked_clients *all = sessions->blocked;
+    size_t count = all->sent_timeout_count;
+    bool is_valid = count > 0 && answer.size == count && answer.bytes[0] != '-';
+    for (size_t i = 0; i < count; i++) {
+        struct text timeout = text_behind(text_from_buffer(&all->timeouts), i * TIMEOUT_BYTES);
+        struct blocked *blocked = tree_get_address(&all->by_number, text_u64(timeout, TIMEOUT_NUMBER));
+        if (blocked == NULL || blocked->exchange->number != text_u64(timeout, TIMEOUT_SEQUENCE))
+            continue;
+        if (is_valid && answer.bytes[i] == 'T' && blocked->answer.size == 0)
+            reply_put_null_array(&blocked->answer, session_is_resp3(blocked->exchange->session));
+        wake(blocked);
+    }
+    all->timeouts.size -= count * TIMEOUT_BYTES;
+    memmove(all->timeouts.bytes, all->timeouts.bytes + count * TIMEOUT_BYTES, all->timeouts.size);
+    all->sent_timeout_count = 0;
+}
+
 void blocked_init(struct sessions *sessions)
 {
     sessions->blocked = memory_new(sizeof *sessions->blocked);
     sessions->errands[ERRAND_WAITERS] =
         (struct errand){.put = put_attend, .put_reminder = put_reminder, .done = end_attend};
+    sessions->errands[ERRAND_TIMEOUTS] = (struct errand){.put = put_timeouts, .done = end_timeouts};
 }
 
 void blocked_fini(struct sessions *sessions)
 {
     buffer_fini(&sessions->blocked->receipts);
+    buffer_fini(&sessions->blocked->timeouts);
     forest_fini(&sessions->blocked->forest);
     memory_free(sessions->blocked);
 }
@@ -127,6 +173,15 @@ static void stop_straggling(struct blocked *blocked)
 
 /* ---- One command ---- */
 
+/* A command that sleeps takes none of the room for requests. Otherwise many workers could keep this node from reading
+ * the push for which they wait. */
+static void set_sleeping(struct blocked *blocked, bool sleeps)
+{
+    size_t bytes = sleeps ? blocked->exchange->counted : 0;
+    blocked->exchange->session->sessions->sleeping_bytes += bytes - blocked->sleeping_bytes;
+    blocked->sleeping_bytes = bytes;
+}
+
 /* Writes the receipt, no matter how the command ended. If the answer was not delivered, the session takes a new number.
  * Otherwise its next command could overtake the receipt, and make the store forget what it has to give back. */
 static void end(void *context)
@@ -145,8 +200,10 @@ static void end(void *context)
     if (!blocked->is_delivered)
         session->waiter_number = 0;
     stop_straggling(blocked);
+    set_sleeping(blocked, false);
     buffer_fini(&blocked->request);
     buffer_fini(&blocked->refusal);
+    buffer_fini(&blocked->answer);
     memory_free(blocked);
 }
 
@@ -155,6 +212,7 @@ static void await(struct blocked *blocked, enum exchange_needs needs, finish_fun
     blocked->exchange->then = (struct continuation){.finish = finish, .drop = end, .context = blocked};
     blocked->exchange->session->blocking = blocked->exchange;
     queue_await(blocked->exchange, needs);
+    set_sleeping(blocked, needs == NEEDS_TIME);
 }
 
 static finish_function take_answer;
@@ -174,6 +232,51 @@ static void ask(struct session *session, void *context, const uint8_t *bytes, si
     (void)session, (void)bytes, (void)size;
     struct blocked *blocked = context;
     send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
+}
+
+static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
+{
+    blocked->is_delivered = true;
+    blocked->is_large = size >= LARGE_ANSWER_BYTES;
+    mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
+}
+
+/* Delivers the answer if it has come by itself. A client with a cache asks all the same, because the reply places the
+ * answer among its invalidations. So does a client whose user has changed, because that checks its rights again. */
+static void answer_or_ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct blocked *blocked = context;
+    if (blocked->answer.size > 0 && session->tracker == NULL && identity_is_checked(blocked->exchange))
+        deliver(blocked, blocked->answer.bytes, blocked->answer.size);
+    else
+        ask(session, context, bytes, size);
+}
+
+/* Returns whether a sleep has ended by a timeout that an errand may handle. */
+static bool may_share_timeout(const struct blocked *blocked)
+{
+    const struct session *session = blocked->exchange->session;
+    const struct status *status = &session->sessions->status;
+    return !blocked->is_woken && blocked->exchange->unblocker_id == 0 && clock_now_us() >= blocked->until_us &&
+           blocked->until_us - blocked->began_us > SHORT_TIMEOUT_US && session->tracker == NULL && status->open &&
+           status->feature_level >= FEATURE_TIMEOUTS;
+}
+
+/* Goes on after a sleep. If the errand takes long, the command asks by itself, so that client_timeout_us applies. */
+static void end_sleep(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct blocked *blocked = context;
+    if (!may_share_timeout(blocked)) {
+        answer_or_ask(session, context, bytes, size);
+        return;
+    }
+    struct errand *errand = &session->sessions->errands[ERRAND_TIMEOUTS];
+    uint64_t timeout[TIMEOUT_FIELD_COUNT] = {session->waiter_number, blocked->exchange->number};
+    text_put_u64s(&session->sessions->blocked->timeouts, timeout, TIMEOUT_FIELD_COUNT);
+    int64_t slack_us = clock_earlier((blocked->until_us - blocked->began_us) / SLACK_SHARE, SLACK_US_MAX);
+    errand_want(errand, errand->sent_us + slack_us);
+    await(blocked, NEEDS_TIME, answer_or_ask);
+    queue_wake_at(blocked->exchange, clock_now_us() + ERRAND_RENEWAL_US);
 }
 
 /* Drops the newest receipt of a waiter, unless it has left. The store has its next command, which says the same. So a
@@ -198,16 +301,9 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
     if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     blocked->exchange->has_slept = true;
-    await(blocked, NEEDS_TIME, ask);
+    await(blocked, NEEDS_TIME, end_sleep);
     bool is_due = blocked->is_woken || blocked->exchange->unblocker_id != 0;
     queue_wake_at(blocked->exchange, is_due ? clock_now_us() : blocked->until_us);
-}
-
-static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
-{
-    blocked->is_delivered = true;
-    blocked->is_large = size >= LARGE_ANSWER_BYTES;
-    mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
 }
 
 /* Answers with the leader's refusal, and says that the command may have run before. */
@@ -375,11 +471,16 @@ static void wake(struct blocked *blocked)
         queue_finish(blocked->exchange, NULL, 0);
 }
 
-void blocked_wake(struct sessions *sessions, struct text id)
+void blocked_wake(struct sessions *sessions, struct text command, struct text answer)
 {
-    struct blocked *blocked = tree_get_address(&sessions->blocked->by_number, text_u64(id, AWAIT_NUMBER));
-    if (blocked != NULL && text_u64(id, AWAIT_PROCESS) == sessions->process_id)
-        wake(blocked);
+    if (text_u64(command, AWAIT_PROCESS) != sessions->process_id)
+        return;
+    struct blocked *blocked = tree_get_address(&sessions->blocked->by_number, text_u64(command, AWAIT_NUMBER));
+    if (blocked == NULL)
+        return;
+    if (blocked->exchange->number == text_u64(command, AWAIT_SEQUENCE) && blocked->answer.size == 0)
+        mailraft_buffer_put(&blocked->answer, answer.bytes, answer.size);
+    wake(blocked);
 }
 
 void blocked_wake_all(struct sessions *sessions)

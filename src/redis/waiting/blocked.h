@@ -7,6 +7,9 @@
  * the client blocks again at once, its next command says that instead.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
+ * Timeouts:  from FEATURE_TIMEOUTS on, one errand ends all commands whose time is over. Such errands keep a distance,
+ *            so that thousands of idle workers cause few entries and syncs. A timeout is late only if another one came
+ *            just before, and then by a small part of its length. A short timeout never waits for an errand.
  * Disks:     if the leader refuses to repeat a command because the disks are full, the command may have run already.
  *            The session then finds that out by queries. These wait for the leader's whole log, because the command's
  *            entry may not be committed yet. The store settles the command when this node's lease ends.
@@ -30,7 +33,9 @@ bool blocked_is_allowed(const struct session *session, const struct account *cha
 /* Notes that the route to the leader has changed, so that later requests wait for stragglers (precedence.h). */
 void blocked_leave_route(struct sessions *sessions);
 
-void blocked_wake(struct sessions *sessions, struct text id); /* for a REPORT_WAKE */
-void blocked_wake_all(struct sessions *sessions);             /* such reports may have been missed */
+void blocked_wake(struct sessions *sessions, struct text command, struct text answer); /* for a REPORT_WAKE */
+
+/* Wakes all commands, because such reports may have been missed. */
+void blocked_wake_all(struct sessions *sessions);
 
 #endif

@@ -521,8 +521,6 @@ static void wait_for_entries(const struct xreading *reading)
     if (reading->timeout_ms < 0)
         return;
     store_block(reading->call, reading->first_key, reading->key_count, TYPE_STREAM, reading->timeout_ms);
-    if (reading->names != NULL && reading->call->blocking != NULL)
-        reading->call->blocking->group_at = (size_t)(reading->names - reading->call->arguments);
     for (size_t i = 0, at = reading->first_key + reading->key_count; i < reading->key_count; i++)
         if (store_is_option(reading->call->arguments[at + i], "$") ||
             store_is_option(reading->call->arguments[at + i], "+"))

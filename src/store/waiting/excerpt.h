@@ -1,7 +1,7 @@
 /* excerpt.h - entries of a stream that are kept for the blocked readers that they have woken (waiters.h).
  *
- * An excerpt is a key in KEYSPACE_WAITERS; waiters.c describes its name. It shares its pieces with the stream. It ends
- * when its last reader releases it, or after a minute, because the node of a reader may be dead. */
+ * An excerpt is a key in KEYSPACE_WAITERS; waiter_keys.h describes its name. It shares its pieces with the stream. It
+ * ends when its last reader releases it, or after a minute, because the node of a reader may be dead. */
 #ifndef STORE_EXCERPT_H
 #define STORE_EXCERPT_H
 

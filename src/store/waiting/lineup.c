@@ -149,3 +149,16 @@ void lineup_walk_end(struct lineup_walk *walk)
     tree_drop(walk->line.forest, &walk->due);
     collection_clear(&walk->line);
 }
+
+void lineup_visit(struct collection line, xid newest, struct visitor visitor)
+{
+    struct lineup_walk walk;
+    struct text id;
+    lineup_walk_begin(&walk, line, newest);
+    for (enum visit visit = VISIT_SERVED; visit != VISIT_STOP && lineup_walk_next(&walk, &id);) {
+        visit = visitor.visit(visitor.context, id);
+        if (visit == VISIT_MISSED)
+            lineup_walk_miss(&walk);
+    }
+    lineup_walk_end(&walk);
+}

@@ -1,4 +1,5 @@
-/* lineup.h - the line of waiters at one key (waiters.h), and the order in which they are served.
+/* lineup.h - the stored line of waiters at one key (waiters.h), and the order in which they are served. From
+ * FEATURE_LINE_INDEX on, line_index.h has the lines instead.
  *
  * A list gives its elements to the first waiters, so the others need no visit. A stream gives an entry to one worker of
  * each group, and to the readers that wait for such an id. These may stand anywhere in the line. So from
@@ -46,5 +47,18 @@ bool lineup_walk_next(struct lineup_walk *walk, struct text *id); /* *id is vali
 /* Notes that the last waiter has got nothing. If it is a worker, the rest of its group would get nothing, either. */
 void lineup_walk_miss(struct lineup_walk *walk);
 void lineup_walk_end(struct lineup_walk *walk);
+
+enum visit {
+    VISIT_SERVED, /* the waiter has left the line */
+    VISIT_MISSED, /* it has got nothing */
+    VISIT_STOP    /* the key has nothing left for anybody */
+};
+
+struct visitor {
+    enum visit (*visit)(void *context, struct text id);
+    void *context;
+};
+
+void lineup_visit(struct collection line, xid newest, struct visitor visitor); /* makes a whole walk */
 
 #endif

@@ -1,14 +1,3 @@
-/* KEYSPACE_WAITERS has four kinds of keys. The size of the name tells the first three apart.
- *
- *              name                                  items                             side
- *     lease    process id                            its WAITING and SERVED waiters    -
- *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
- *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters (lineup.h)      their index
- *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
- *
- * A lease has the format of a line. From FEATURE_QUIET on, the value of each item is the index of the entry that has
- * added it. A reader holds an excerpt if its name stands in the place of the undo. From FEATURE_OWNERS on, the name
- * of a WAITING waiter's user follows its fields. */
 #include "store/waiting/waiters.h"
 
 #include "base/buffer.h"
@@ -17,43 +6,26 @@
 #include "store/waiting/excerpt.h"
 #include "store/feature.h"
 #include "store/waiting/leases.h"
-#include "store/waiting/lineup.h"
+#include "store/waiting/lines.h"
+#include "store/waiting/waiter_keys.h"
 #include "store/waiting/waiter_rights.h"
 #include "store/operations.h"
 
 #define PROCESS_BYTES 8
-#define ID_BYTES      WAITER_ID_BYTES
 #define CLOSED_MS     10000
 
 /* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. Their own
- * limit is this constant or a quarter of the data's limit, whichever is less. An element that was taken for a waiter
- * always has room. */
+ * limit is a quarter of the data's limit. Below FEATURE_LINE_INDEX, it is at most this constant. An element that was
+ * taken for a waiter always has room. */
 #define WAITERS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 #define LINE_BYTES        128                         /* counted for each key that a command waits for */
 #define ANSWER_BYTES_MAX  ((size_t)128 * 1024 * 1024) /* the same on all nodes, unlike call->answer_bytes_max */
+#define REPORT_BYTES_MAX  1024                        /* of a reader's answer in a REPORT_WAKE */
 #define NO_ROOM           "OOM blocked clients take too much memory"
 
 /* Two more kinds of items in `ready`, beside those of store_wake(). */
 #define READY_LAPSE   UINT64_MAX       /* the name is the id of a waiter */
 #define READY_CLEARED (UINT64_MAX - 1) /* a database was cleared */
-
-enum state { CLOSED, WAITING, SERVED, LAPSED, ANSWERED };
-enum field {
-    STATE,
-    SEQUENCE,
-    TICKET,
-    OP,
-    DATABASE,
-    IS_RESP3,
-    TYPE,
-    FIRST_KEY,
-    KEY_COUNT,
-    TIMEOUT_MS,
-    KEPT_MS,
-    UNDO_OP,
-    LIMIT, /* of the data, from the last AWAIT. The entry that serves the waiter may have none */
-    FIELD_COUNT
-};
 
 /* A copy of a waiter's key, from load() to save(). */
 struct waiter {
@@ -62,7 +34,6 @@ struct waiter {
     uint64_t fields[FIELD_COUNT];
     struct collection arguments, undo;
     struct mailraft_buffer answer;
-    size_t group_at; /* as in struct blocking; set by try_command(), and not saved */
 };
 
 /* ---- Keys ---- */
@@ -72,10 +43,20 @@ bool waiters_exist(const struct databases *databases)
     return keyspace_count(databases_at(databases, KEYSPACE_WAITERS)) > 0;
 }
 
+static size_t used_bytes(const struct store_call *call)
+{
+    return keyspace_bytes(waiters_keyspace(call)) + (call->lines != NULL ? line_index_bytes(call->lines) : 0);
+}
+
+/* Returns the waiters' own limit, given that of the data. */
+static uint64_t room_bytes(const struct store_call *call, uint64_t limit)
+{
+    return call->feature_level >= FEATURE_LINE_INDEX || limit / 4 < WAITERS_BYTES_MAX ? limit / 4 : WAITERS_BYTES_MAX;
+}
+
 static bool has_room(const struct store_call *call, size_t bytes)
 {
-    bytes += keyspace_bytes(waiters_keyspace(call));
-    return bytes <= WAITERS_BYTES_MAX && bytes <= call->limit / 4;
+    return used_bytes(call) + bytes <= room_bytes(call, call->limit);
 }
 
 bool waiters_have_room(const struct store_call *call)
@@ -83,27 +64,9 @@ bool waiters_have_room(const struct store_call *call)
     return has_room(call, 0);
 }
 
-static struct collection get(const struct store_call *call, struct text name)
-{
-    return databases_collection(call->databases, TYPE_LIST, keyspace_find(waiters_keyspace(call), name));
-}
-
-/* Finds the key that an item of store_wake() names. */
-static const struct key *key_of(const struct store_call *call, struct item ready)
-{
-    return keyspace_find(databases_at(call->databases, ready.order / TYPE_COUNT), ready.name);
-}
-
-static void let_expire(const struct store_call *call, struct text name, int64_t after_ms)
-{
-    struct key *key = keyspace_find(waiters_keyspace(call), name);
-    if (key != NULL)
-        keyspace_set_expiry(waiters_keyspace(call), key, call->time_us / 1000 + after_ms, call->index);
-}
-
 static struct waiter load(struct store_call *call, struct text id)
 {
-    struct waiter waiter = {call, id, .arguments = get(call, id),
+    struct waiter waiter = {call, id, .arguments = waiters_get(call, id),
                             .undo = databases_collection(call->databases, TYPE_LIST, NULL)};
     struct item head = tree_at(&waiter.arguments.side, 0);
     for (size_t i = 0; i < FIELD_COUNT; i++)
@@ -144,107 +107,71 @@ static void discard(struct waiter *waiter)
  * has its user then. */
 static void save(struct waiter *waiter)
 {
+    const struct store_call *call = waiter->call;
     uint64_t state = waiter->fields[STATE];
-    struct text user = waiter->call->user.size > 0 ? waiter->call->user : text_from(ACL_DEFAULT_NAME);
+    struct text user = call->user.size > 0 ? call->user : text_from(ACL_DEFAULT_NAME);
     struct mailraft_buffer head = {.bytes = NULL};
     text_put_u64s(&head, waiter->fields, FIELD_COUNT);
-    if (state == WAITING && waiter->call->feature_level >= FEATURE_OWNERS)
+    if (state == WAITING && call->feature_level >= FEATURE_OWNERS)
         mailraft_buffer_put(&head, user.bytes, user.size);
     collection_splice(&waiter->undo, 0, 0,
                       &(struct item){0, text_from_buffer(&head), text_from_buffer(&waiter->answer)});
     buffer_fini(&head);
     waiter->arguments.side = tree_hold(&waiter->undo.items);
-    keyspace_put_collection(waiters_keyspace(waiter->call), waiter->id, &waiter->arguments, false, waiter->call->index);
+    struct key *key =
+        keyspace_put_collection(waiters_keyspace(call), waiter->id, &waiter->arguments, false, call->index);
+    lines_reindex(call->lines, key);
+    int64_t kept_ms = state == CLOSED ? CLOSED_MS : (uint32_t)waiter->fields[KEPT_MS];
     if (state != WAITING && state != SERVED)
-        let_expire(waiter->call, waiter->id, state == CLOSED ? CLOSED_MS : (uint32_t)waiter->fields[KEPT_MS]);
+        keyspace_set_expiry(waiters_keyspace(call), key, call->time_us / 1000 + kept_ms, call->index);
     discard(waiter);
 }
 
-/* ---- Lines and leases ---- */
-
-static struct text name_line(struct mailraft_buffer *name, uint64_t kind, struct text key)
-{
-    uint8_t head[ID_BYTES + 1] = {0};
-    bytes_put_u64(head, kind);
-    buffer_clear(name);
-    mailraft_buffer_put(name, head, sizeof head);
-    mailraft_buffer_put(name, key.bytes, key.size);
-    return (struct text){name->bytes, name->size};
-}
-
-static struct text key_in(struct text line_or_excerpt)
-{
-    return (struct text){line_or_excerpt.bytes + ID_BYTES + 1, line_or_excerpt.size - ID_BYTES - 1};
-}
-
-/* Puts a waiter into a line, or takes it out. */
-static void enlist(const struct waiter *waiter, struct text name, bool is_in, struct wish wish)
-{
-    struct collection line = get(waiter->call, name);
-    if (is_in)
-        lineup_put(&line, waiter->fields[TICKET], waiter->id, wish);
-    else
-        lineup_remove(&line, waiter->fields[TICKET], waiter->id);
-    keyspace_put_collection(waiters_keyspace(waiter->call), name, &line, true, waiter->call->index);
-    collection_clear(&line);
-}
+/* ---- States ---- */
 
 /* Puts a waiter into the lease of its process, or takes it out. */
 static void enlist_in_lease(const struct waiter *waiter, struct text name, bool is_in)
 {
     const struct store_call *call = waiter->call;
-    if (!is_in || call->feature_level < FEATURE_QUIET) {
-        enlist(waiter, name, is_in, (struct wish){PARTY_UNKNOWN, 0});
-        return;
-    }
-    struct collection lease = get(call, name);
+    struct collection lease = waiters_get(call, name);
     struct text index = text_from_u64s(&(uint64_t){call->index}, 1);
-    tree_put(lease.forest, &lease.items, (struct item){waiter->fields[TICKET], waiter->id, index});
+    if (!is_in)
+        lineup_remove(&lease, waiter->fields[TICKET], waiter->id);
+    else if (call->feature_level < FEATURE_QUIET)
+        lineup_put(&lease, waiter->fields[TICKET], waiter->id, (struct wish){PARTY_UNKNOWN, 0});
+    else
+        tree_put(lease.forest, &lease.items, (struct item){waiter->fields[TICKET], waiter->id, index});
     keyspace_put_collection(waiters_keyspace(call), name, &lease, true, call->index);
     collection_clear(&lease);
 }
 
-static struct text argument_at(const struct waiter *waiter, size_t i)
+/* Asks the waiter's node to go on. A reader's answer leaves with the report, unless it is an error. */
+static void report_wake(struct waiter *waiter)
 {
-    return tree_at(&waiter->arguments.items, i).name;
+    uint64_t command[] = {text_u64(waiter->id, 0), text_u64(waiter->id, 1), waiter->fields[SEQUENCE]};
+    struct report report = {REPORT_WAKE, .subject = text_from_u64s(command, 3)};
+    if (is_reader(waiter) && waiter->answer.size > 0 && waiter->answer.bytes[0] != '-' &&
+        waiter->call->feature_level >= FEATURE_OWNERS)
+        report.body = text_from_buffer(&waiter->answer);
+    news_put(waiter->call->news, report);
+    if (is_reader(waiter))
+        buffer_fini(&waiter->answer);
 }
 
-static uint64_t party_of(const struct waiter *waiter)
-{
-    if (waiter->fields[OP] == STORE_XREADGROUP && waiter->call->feature_level >= FEATURE_ANSWERS)
-        return lineup_party_of_group(&waiter->arguments, argument_at(waiter, waiter->group_at));
-    return is_reader(waiter) ? PARTY_READERS : PARTY_UNKNOWN;
-}
-
-static void enlist_in_lines(const struct waiter *waiter, bool is_in)
-{
-    struct mailraft_buffer name = {.bytes = NULL};
-    uint64_t kind = waiter->fields[DATABASE] * TYPE_COUNT + waiter->fields[TYPE];
-    uint64_t party = is_in ? party_of(waiter) : PARTY_UNKNOWN;
-    size_t first = waiter->fields[FIRST_KEY], count = waiter->fields[KEY_COUNT];
-    for (size_t i = 0; i < count && i < collection_count(&waiter->arguments); i++) {
-        struct wish wish = {party, 0};
-        if (party == PARTY_READERS)
-            xid_parse(argument_at(waiter, first + count + i), 0, &wish.after);
-        enlist(waiter, name_line(&name, kind, argument_at(waiter, first + i)), is_in, wish);
-    }
-    buffer_fini(&name);
-}
-
-/* Changes a waiter's state, and updates its lines and its lease to match. */
+/* Changes a waiter's state, and updates its stored lines and its lease to match. save() updates the index. */
 static void set_state(struct waiter *waiter, enum state state)
 {
     struct text lease = {waiter->id.bytes, waiter->id.size / 2};
     uint64_t old = waiter->fields[STATE];
     bool is_leased = state == WAITING || state == SERVED;
-    if ((old == WAITING) != (state == WAITING))
-        enlist_in_lines(waiter, state == WAITING);
+    if ((old == WAITING) != (state == WAITING) && waiter->call->lines == NULL)
+        lines_store(waiter->call, waiter->id, waiter->fields, &waiter->arguments, state == WAITING);
     if ((old == WAITING || old == SERVED) != is_leased)
         enlist_in_lease(waiter, lease, is_leased);
     if (state == WAITING)
         leases_extend(waiter->call, KEYSPACE_WAITERS, lease);
     if (state == SERVED || state == LAPSED)
-        news_put(waiter->call->news, (struct report){REPORT_WAKE, .subject = waiter->id});
+        report_wake(waiter);
     if (state == ANSWERED || state == CLOSED)
         collection_clear(&waiter->arguments);
     waiter->fields[STATE] = state;
@@ -253,19 +180,22 @@ static void set_state(struct waiter *waiter, enum state state)
 /* ---- Running commands ---- */
 
 /* Runs an operation in the waiter's database, and puts its reply into waiter->answer. Without `blocking`, the operation
- * is an undo, and must not fail for lack of memory. A reader's reply is complete only if this node waits for it. */
+ * is an undo, and must not fail for lack of memory. A reader's reply is complete only if this node waits for it, or if
+ * it is for a report. */
 static void run(struct waiter *waiter, uint64_t op, const struct collection *arguments, struct blocking *blocking)
 {
     struct store_call call = *waiter->call;
     struct text *texts = memory_new((collection_count(arguments) + 1) * sizeof *texts);
+    struct tree_reader reader = {.tree = &arguments->items};
     for (call.count = 0; call.count < collection_count(arguments); call.count++)
-        texts[call.count] = tree_at(&arguments->items, call.count).name;
+        texts[call.count] = tree_read(&reader, call.count).name;
     call.arguments = texts;
     call.keyspace = databases_at(call.databases, waiter->fields[DATABASE] % DATABASE_COUNT);
     call.resp3 = waiter->fields[IS_RESP3] != 0;
     call.out = &waiter->answer;
-    call.awaited = call.awaited || !is_reader(waiter);
-    call.answer_bytes_max = ANSWER_BYTES_MAX;
+    bool is_for_report = is_reader(waiter) && waiter->fields[STATE] == WAITING;
+    call.awaited = call.awaited || !is_reader(waiter) || is_for_report;
+    call.answer_bytes_max = is_for_report ? REPORT_BYTES_MAX : ANSWER_BYTES_MAX;
     call.visited = call.worked = call.taken_bytes = call.dropped_bytes[false] = call.dropped_bytes[true] = 0;
     call.limit = waiter->fields[LIMIT];
     if (blocking == NULL)
@@ -296,7 +226,6 @@ static bool try_command(struct waiter *waiter, const struct text *ready)
     if (blocking.key_count == 0)
         return true;
     forget_result(waiter);
-    waiter->group_at = blocking.group_at;
     waiter->fields[TYPE] = blocking.type;
     waiter->fields[FIRST_KEY] = blocking.first_key;
     waiter->fields[KEY_COUNT] = blocking.key_count;
@@ -311,7 +240,7 @@ static bool try_again(struct waiter *waiter)
     struct collection entries = excerpt_get(waiter->call, name);
     if (collection_is_empty(&entries))
         return try_command(waiter, NULL);
-    struct text key = key_in(name);
+    struct text key = lines_key_in(name);
     run(waiter, STORE_XREAD, &waiter->arguments, &(struct blocking){&key, .kept = &entries});
     collection_clear(&entries);
     return true;
@@ -333,8 +262,10 @@ static void begin(struct waiter *waiter, struct text head)
     waiter->fields[OP] = text_u64(head, AWAIT_OP);
     waiter->fields[DATABASE] = keyspace_number(call->keyspace);
     waiter->fields[IS_RESP3] = call->resp3;
+    struct tree_writer writer = {.forest = waiter->arguments.forest, .tree = &waiter->arguments.items};
     for (size_t i = 1; i < call->count; i++)
-        collection_splice(&waiter->arguments, SIZE_MAX, 0, &(struct item){.name = call->arguments[i]});
+        tree_write(&writer, (struct item){.name = call->arguments[i]});
+    tree_flush(&writer);
 }
 
 /* Returns whether there is room for the answer to a command that is about to run. The answers of these three commands
@@ -432,6 +363,28 @@ void store_await(struct store_call *call)
     save(&waiter);
 }
 
+/* Ends a command whose time is over. Returns false, and changes nothing, unless it is WAITING. */
+static bool time_out(struct store_call *call, uint64_t process, struct text timeout)
+{
+    uint64_t id[] = {process, text_u64(timeout, TIMEOUT_NUMBER)};
+    struct waiter waiter = load(call, text_from_u64s(id, 2));
+    if (waiter.fields[STATE] != WAITING || waiter.fields[SEQUENCE] != text_u64(timeout, TIMEOUT_SEQUENCE)) {
+        discard(&waiter);
+        return false;
+    }
+    reply_put_null_array(&waiter.answer, waiter.fields[IS_RESP3] != 0);
+    set_state(&waiter, ANSWERED);
+    save(&waiter);
+    return true;
+}
+
+void store_time_out(struct store_call *call)
+{
+    const size_t size = TIMEOUT_FIELD_COUNT * sizeof(uint64_t);
+    for (struct text rest = call->arguments[1]; rest.size >= size; rest = text_behind(rest, size))
+        mailraft_buffer_put(call->out, time_out(call, text_u64(call->arguments[0], 0), rest) ? "T" : "N", 1);
+}
+
 void store_peek(struct store_call *call)
 {
     struct text head = call->arguments[0];
@@ -439,7 +392,7 @@ void store_peek(struct store_call *call)
         store_put_syntax_error(call);
         return;
     }
-    struct collection stored = get(call, (struct text){head.bytes, ID_BYTES});
+    struct collection stored = waiters_get(call, (struct text){head.bytes, ID_BYTES});
     struct item kept = tree_at(&stored.side, 0);
     bool is_known = text_u64(kept.name, SEQUENCE) == text_u64(head, AWAIT_SEQUENCE);
     uint64_t state = is_known ? text_u64(kept.name, STATE) : CLOSED;
@@ -565,17 +518,24 @@ static void lapse(struct store_call *call, struct text id)
 /* Excerpts leave half of the room to waiters, because these would be refused otherwise. */
 static bool has_room_for_excerpt(const struct waiter *waiter)
 {
-    size_t bytes = 2 * keyspace_bytes(waiters_keyspace(waiter->call));
-    return bytes <= WAITERS_BYTES_MAX && bytes <= waiter->fields[LIMIT] / 4;
+    return 2 * used_bytes(waiter->call) <= room_bytes(waiter->call, waiter->fields[LIMIT]);
 }
 
-/* Returns whether a reader finds entries at a key. If so, adds them to the excerpt, provided that there is room. */
+/* The entry that serves a waiter has no limit, so the waiter's own one counts. A small limit does not, because waiters
+ * that lapse may be served out of order. */
+static bool has_room_to_serve(const struct waiter *waiter)
+{
+    size_t bytes = used_bytes(waiter->call);
+    return bytes <= WAITERS_BYTES_MAX || bytes <= room_bytes(waiter->call, waiter->fields[LIMIT]);
+}
+
+/* Returns whether a reader finds entries at a key. If so, adds them to the excerpt, provided that there is room. The
+ * reader keeps its answer for report_wake(). */
 static bool find_entries(struct waiter *waiter, struct text key, struct excerpt *excerpt)
 {
     struct blocking blocking = {&key, collection_copy(&waiter->arguments), .kept = NULL};
     run(waiter, STORE_XREAD, &waiter->arguments, &blocking);
     collection_clear(&blocking.arguments);
-    forget_result(waiter);
     if (blocking.read_end == 0 || !has_room_for_excerpt(waiter))
         return blocking.read_end > 0;
     excerpt_add_reader(excerpt, blocking.read_first, blocking.read_end);
@@ -590,7 +550,7 @@ static enum state offer(struct waiter *waiter, struct text key, struct excerpt *
 {
     if (is_reader(waiter))
         return find_entries(waiter, key, excerpt) ? LAPSED : WAITING;
-    if (waiter->fields[OP] == STORE_XREAD || !has_room(waiter->call, 0))
+    if (waiter->fields[OP] == STORE_XREAD || !has_room_to_serve(waiter))
         return LAPSED;
     return try_command(waiter, &key) ? SERVED : WAITING;
 }
@@ -607,49 +567,41 @@ static void end_offer(struct waiter *waiter, enum state next)
 
 static bool may_serve(const struct store_call *call, struct item ready)
 {
-    const struct key *key = key_of(call, ready);
+    const struct key *key = lines_ready_key(call, ready);
     return ready.order % TYPE_COUNT == TYPE_STREAM || (key != NULL && key_type(key) == ready.order % TYPE_COUNT);
 }
 
-/* Begins a walk over the line of a key that is ready. name: gets the name of the line. */
-static void begin_walk(struct lineup_walk *walk, const struct store_call *call, struct item ready,
-                       struct mailraft_buffer *name)
+struct line_serving {
+    struct store_call *call;
+    struct item ready;
+    bool only_readers;
+    struct excerpt excerpt;
+};
+
+static enum visit serve_waiter(void *context, struct text id)
 {
-    struct collection line = get(call, name_line(name, ready.order, ready.name));
-    struct collection entries =
-        databases_collection(call->databases, TYPE_STREAM, collection_is_empty(&line) ? NULL : key_of(call, ready));
-    lineup_walk_begin(walk, line, xstream_id_at(&(struct xstream){.data = &entries}, collection_count(&entries) - 1));
-    collection_clear(&entries);
+    struct line_serving *serving = context;
+    struct item ready = serving->ready;
+    if (!may_serve(serving->call, ready))
+        return VISIT_STOP;
+    if (ready.order % TYPE_COUNT == TYPE_STREAM && serving->excerpt.name.size == 0) {
+        lines_name(&serving->excerpt.name, ready.order, ready.name);
+        excerpt_name(&serving->excerpt, serving->call);
+    }
+    struct waiter waiter = load(serving->call, id);
+    bool is_due = waiter.fields[STATE] == WAITING && (!serving->only_readers || is_reader(&waiter));
+    enum state next = is_due ? offer(&waiter, ready.name, &serving->excerpt) : WAITING;
+    end_offer(&waiter, next);
+    return next == WAITING ? VISIT_MISSED : VISIT_SERVED;
 }
 
 static void serve_line(struct store_call *call, struct item ready, bool only_readers)
 {
-    struct excerpt excerpt = {.readers = 0};
-    struct lineup_walk walk;
-    begin_walk(&walk, call, ready, &excerpt.name);
-    if (!collection_is_empty(&walk.line) && ready.order % TYPE_COUNT == TYPE_STREAM)
-        excerpt_name(&excerpt, call);
-    for (struct text id; lineup_walk_next(&walk, &id) && may_serve(call, ready);) {
-        struct waiter waiter = load(call, id);
-        bool is_due = waiter.fields[STATE] == WAITING && (!only_readers || is_reader(&waiter));
-        enum state next = is_due ? offer(&waiter, ready.name, &excerpt) : WAITING;
-        if (next == WAITING)
-            lineup_walk_miss(&walk);
-        end_offer(&waiter, next);
-    }
-    lineup_walk_end(&walk);
-    if (excerpt.readers > 0)
-        excerpt_keep(&excerpt, call, key_of(call, ready));
-    buffer_fini(&excerpt.name);
-}
-
-static bool wake_if_stream(void *context, struct key *key)
-{
-    struct text name = key_name(key);
-    uint64_t kind = text_u64(name, 0);
-    if (name.size > ID_BYTES && kind % TYPE_COUNT == TYPE_STREAM && kind / TYPE_COUNT < DATABASE_COUNT)
-        store_wake(context, kind / TYPE_COUNT, key_in(name), TYPE_STREAM);
-    return true;
+    struct line_serving serving = {call, ready, only_readers, {.readers = 0}};
+    lines_visit(call, ready, (struct visitor){serve_waiter, &serving});
+    if (serving.excerpt.readers > 0)
+        excerpt_keep(&serving.excerpt, call, lines_ready_key(call, ready));
+    buffer_fini(&serving.excerpt.name);
 }
 
 /* Handles events until none is left. A served command may fill more keys. The loop still ends, because each served
@@ -662,7 +614,7 @@ static void take_events(struct store_call *call, void (*take)(struct store_call 
         for (size_t i = 0; i < collection_count(&ready); i++) {
             struct item item = tree_at(&ready.items, i);
             if (item.order == READY_CLEARED)
-                keyspace_walk(waiters_keyspace(call), 0, wake_if_stream, call->ready);
+                lines_wake_streams(call);
             else
                 take(call, item, context);
         }
@@ -688,10 +640,27 @@ void waiters_serve(struct store_call *call)
 
 static bool is_waiting(const struct store_call *call, struct text id)
 {
-    struct collection stored = get(call, id);
+    struct collection stored = waiters_get(call, id);
     uint64_t state = text_u64(tree_at(&stored.side, 0).name, STATE);
     collection_clear(&stored);
     return state == WAITING;
+}
+
+struct line_planning {
+    const struct store_call *call;
+    struct item ready;
+    const struct waiters_plan *plan;
+};
+
+static enum visit plan_waiter(void *context, struct text id)
+{
+    const struct line_planning *planning = context;
+    struct item ready = planning->ready;
+    if (!may_serve(planning->call, ready))
+        return VISIT_STOP;
+    planning->plan->take_step(planning->plan->context, STORE_SERVE, (unsigned)(ready.order / TYPE_COUNT),
+                              (struct text[]){ready.name, id}, 2);
+    return is_waiting(planning->call, id) ? VISIT_MISSED : VISIT_SERVED;
 }
 
 static void plan_event(struct store_call *call, struct item event, void *context)
@@ -702,16 +671,7 @@ static void plan_event(struct store_call *call, struct item event, void *context
     unsigned database = (unsigned)(event.order / TYPE_COUNT);
     if (event.order % TYPE_COUNT == TYPE_STREAM)
         plan->take_step(plan->context, STORE_SERVE_READERS, database, &event.name, 1);
-    struct mailraft_buffer name = {.bytes = NULL};
-    struct lineup_walk walk;
-    begin_walk(&walk, call, event, &name);
-    for (struct text id; lineup_walk_next(&walk, &id) && may_serve(call, event);) {
-        plan->take_step(plan->context, STORE_SERVE, database, (struct text[]){event.name, id}, 2);
-        if (is_waiting(call, id))
-            lineup_walk_miss(&walk);
-    }
-    lineup_walk_end(&walk);
-    buffer_fini(&name);
+    lines_visit(call, event, (struct visitor){plan_waiter, &(struct line_planning){call, event, plan}});
 }
 
 void waiters_plan(struct store_call *call, struct waiters_plan plan)

@@ -25,7 +25,8 @@
  *
  * Readers:   from FEATURE_ANSWERS on, the store keeps no answer of an XREAD, because one large entry may go to
  *            thousands of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of
- *            them, and they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
+ *            them, and they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream. From
+ *            FEATURE_OWNERS on, a small answer also comes with the REPORT_WAKE, so that the node need not ask for it.
  *
  * Trials:    waiters are served between the requests of a trial (trial.h), as if each were an entry. The effects name
  *            each waiter that takes something, because later answers depend on that. Waiters that come too late for the
@@ -41,6 +42,9 @@
  *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error
  *                STORE_ATTEND   the process id; then enum receipt_field, for any number of waiters. Renews the lease
  *                               (leases.h)
+ *                STORE_TIME_OUT the process id; then enum timeout_field, for any number of waiters. Each one that is
+ *                               WAITING in that command is ANSWERED with a null
+ *                its answer     a byte for each waiter: 'T' if it has timed out now, or 'N' if nothing has changed
  *                STORE_PEEK     enum await_field. A query, for the time in which the leader refuses STORE_AWAIT
  *                its answer     'A' and the command's answer; 'W' if the command may still run or holds an element; or
  *                               'N' if it has had no effect, and will have none without another STORE_AWAIT
@@ -69,6 +73,7 @@ enum await_field {
 };
 
 enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, RECEIPT_FIELD_COUNT };
+enum timeout_field { TIMEOUT_NUMBER, TIMEOUT_SEQUENCE, TIMEOUT_FIELD_COUNT };
 
 bool waiters_exist(const struct databases *databases);
 bool waiters_have_room(const struct store_call *call); /* they have not reached their own limit */

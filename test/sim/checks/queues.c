@@ -424,6 +424,21 @@ static void follow_attend(struct queues *queues, uint64_t process, struct text r
     renew_lease(queues, process);
 }
 
+static void follow_timeouts(struct queues *queues, uint64_t process, struct text timeouts)
+{
+    struct call *call;
+
+    for (; timeouts.size > 0; timeouts = text_behind(timeouts, TIMEOUT_FIELD_COUNT * sizeof(uint64_t))) {
+        struct waiter_id id = {process, text_u64(timeouts, TIMEOUT_NUMBER), text_u64(timeouts, TIMEOUT_SEQUENCE)};
+
+        TAILQ_FOREACH (call, &queues->line, in_line)
+            if (call->stage == WAITING && memcmp(&call->id, &id, sizeof id) == 0) {
+                call->stage = FETCHED;
+                strcpy(call->answer, "*-1\r\n");
+            }
+    }
+}
+
 /* A trial serves the first in line among the calls that it has seen waiting. */
 static void follow_serve(struct queues *queues, int list, struct text id, raft_index seen_index)
 {
@@ -474,6 +489,8 @@ static void follow_request(struct queues *queues, struct store_contents *request
             follow_await(queues, arguments[0], arguments[count - 1]);
         else if (op == STORE_ATTEND)
             follow_attend(queues, text_u64(arguments[0], 0), arguments[1]);
+        else if (op == STORE_TIME_OUT)
+            follow_timeouts(queues, text_u64(arguments[0], 0), arguments[1]);
         else if (op == STORE_END_LEASE)
             follow_lease_end(queues, arguments[0]);
         else if (op == STORE_SERVE)

@@ -72,7 +72,7 @@ Test(operations, the_type_of_an_operation_is_that_of_its_category)
 
 static bool is_resp(enum store_op op)
 {
-    return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE;
+    return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_TIME_OUT;
 }
 
 /* Requests from other nodes have not passed a session, which would have checked the number of arguments. */

@@ -1,0 +1,46 @@
+/* waiter_keys.h - the format of KEYSPACE_WAITERS, which waiters.c and lines.c share.
+ *
+ * There are four kinds of keys. The size of the name tells the first three apart.
+ *
+ *              name                                  items                             side
+ *     lease    process id                            its WAITING and SERVED waiters    -
+ *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
+ *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters (lineup.h)      their index
+ *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
+ *
+ * A lease has the format of a line. From FEATURE_QUIET on, the value of each item is the index of the entry that has
+ * added it. A reader holds an excerpt if its name stands in the place of the undo. From FEATURE_OWNERS on, the name
+ * of a WAITING waiter's user follows its fields. From FEATURE_LINE_INDEX on, there are no keys for lines. */
+#ifndef STORE_WAITER_KEYS_H
+#define STORE_WAITER_KEYS_H
+
+#include "store/waiting/lineup.h"
+#include "store/waiting/waiters.h"
+
+#define ID_BYTES WAITER_ID_BYTES
+
+enum state { CLOSED, WAITING, SERVED, LAPSED, ANSWERED };
+enum field {
+    STATE,
+    SEQUENCE,
+    TICKET,
+    OP,
+    DATABASE,
+    IS_RESP3,
+    TYPE,
+    FIRST_KEY,
+    KEY_COUNT,
+    TIMEOUT_MS,
+    KEPT_MS,
+    UNDO_OP,
+    LIMIT, /* of the data, from the last AWAIT. The entry that serves the waiter may have none */
+    FIELD_COUNT
+};
+
+/* Returns a copy of a lease, a waiter or a line. It is empty if the key is absent. */
+static inline struct collection waiters_get(const struct store_call *call, struct text name)
+{
+    return databases_collection(call->databases, TYPE_LIST, keyspace_find(waiters_keyspace(call), name));
+}
+
+#endif
