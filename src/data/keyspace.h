@@ -101,7 +101,7 @@ enum key_event {
     KEYS_CLEARED, /* the key is NULL */
     KEY_THINNED,  /* a change removes fields that are gone; KEY_CHANGED follows */
     KEY_EVICTED,
-    KEY_RESTORED /* by an undo (journal.h). A key that is absent again shows as an empty string */
+    KEY_RESTORED /* by an undo (journal.h). If the key is absent again, the event has a key with only its name */
 };
 
 /* An observer learns when keys are added, changed or removed. `see` must not look up or change keys. */

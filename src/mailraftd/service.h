@@ -24,7 +24,8 @@ struct service_settings {
 
 struct service;
 
-size_t service_files_max(const struct service_settings *settings); /* that the node and its clients may have open */
+/* Returns how many files the node and its clients may have open together. */
+size_t service_files_max(const struct service_settings *settings);
 
 struct service *service_new(const struct service_settings *settings); /* settings: copied */
 struct pile *service_pile(const struct service *service);             /* for node_settings.watcher */

@@ -51,7 +51,7 @@ void queue_recount(struct exchange *exchange);
  * queue_send() may send. */
 void queue_await(struct exchange *exchange, enum exchange_needs needs);
 
-/* Lets an exchange that needs time or replicas go on at wake_us. */
+/* Lets an exchange in sessions->timers go on at wake_us. CLOCK_NEVER cancels that. Ignores any other exchange. */
 void queue_wake_at(struct exchange *exchange, int64_t wake_us);
 
 int64_t queue_timers_due_us(const struct sessions *sessions);      /* the earliest of these times, or CLOCK_NEVER */

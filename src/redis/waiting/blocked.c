@@ -19,11 +19,12 @@
 #define KEPT_MS_LEAST      (10 * 60 * 1000)
 #define HEAD_BYTES         (AWAIT_FIELD_COUNT * sizeof(uint64_t))
 #define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
-#define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
+#define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES)    /* in one errand; this fits into the smallest entry */
+#define UNSENT_BYTES_MAX   (4 * RECEIPTS_BYTES_MAX) /* of receipts that wait, in case their workers block again */
 #define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
 
 #define TIMEOUT_BYTES    (TIMEOUT_FIELD_COUNT * sizeof(uint64_t))
-#define SHORT_TIMEOUT_US 100000 /* a longer timeout may be late ... */
+#define SHORT_TIMEOUT_US 250000 /* a longer timeout may be late ... */
 #define SLACK_SHARE      20     /* ... by this part of its length, ... */
 #define SLACK_US_MAX     100000 /* ... but at most by this, as in an idle Redis */
 
@@ -33,8 +34,8 @@ struct blocked_clients {
     uint64_t last_number;
     struct mailraft_buffer receipts; /* that the store may not have yet ... */
     size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
-    struct mailraft_buffer timeouts; /* likewise for STORE_TIME_OUT */
-    size_t sent_timeout_count;
+    struct mailraft_buffer timeouts; /* for STORE_TIME_OUT, until it is answered ... */
+    size_t sent_timeout_count;       /* ... and how many of them are in the errand in flight */
 };
 
 /* A blocking command. Its request stays in exchange->bytes. */
@@ -89,7 +90,7 @@ static void put_timeouts(struct sessions *sessions, struct store_request *reques
 {
     struct blocked_clients *all = sessions->blocked;
     uint64_t process = sessions->process_id;
-    size_t most = errand_bytes_max(sessions) / 4; /* so that the entry takes only a few milliseconds */
+    size_t most = errand_bytes_max(sessions) / 4; /* some 1,000, because other clients wait for the entry */
     all->sent_timeout_count = (all->timeouts.size < most ? all->timeouts.size : most) / TIMEOUT_BYTES;
     struct text timeouts = {all->timeouts.bytes, all->sent_timeout_count * TIMEOUT_BYTES};
     if (timeouts.size < all->timeouts.size)
@@ -193,7 +194,7 @@ static void end(void *context)
     if (blocked->exchange->is_begun) {
         mailraft_buffer_put(&all->receipts, text_from_u64s(receipt, RECEIPT_FIELD_COUNT).bytes, sizeof receipt);
         want_attend(session->sessions,
-                    !blocked->is_delivered || blocked->is_large || all->receipts.size >= RECEIPTS_BYTES_MAX);
+                    !blocked->is_delivered || blocked->is_large || all->receipts.size >= UNSENT_BYTES_MAX);
     }
     tree_remove(&all->forest, &all->by_number, session->waiter_number, text_from(""));
     forest_sweep(&all->forest, SIZE_MAX);
@@ -241,8 +242,8 @@ static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
     mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
 }
 
-/* Delivers the answer if it has come by itself. A client with a cache asks all the same, because the reply places the
- * answer among its invalidations. So does a client whose user has changed, because that checks its rights again. */
+/* Delivers the answer that a report or an errand has brought, or else asks the store. Two kinds of clients always ask.
+ * One with a cache needs the reply's index to order its invalidations. One whose user has changed needs a new check. */
 static void answer_or_ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct blocked *blocked = context;
@@ -285,7 +286,7 @@ static void drop_receipt(struct blocked_clients *all, uint64_t number)
 {
     struct mailraft_buffer *receipts = &all->receipts;
     size_t end = receipts->size;
-    size_t first = end > all->sent_bytes + RECEIPTS_BYTES_MAX ? end - RECEIPTS_BYTES_MAX : all->sent_bytes;
+    size_t first = end > all->sent_bytes + UNSENT_BYTES_MAX ? end - UNSENT_BYTES_MAX : all->sent_bytes;
     while (end > first && bytes_get_u64(receipts->bytes + end - RECEIPT_BYTES) != number)
         end -= RECEIPT_BYTES;
     if (end <= first)

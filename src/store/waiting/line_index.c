@@ -6,7 +6,8 @@
 #include "base/memory.h"
 #include "data/twins.h"
 
-/* The count of memory. It belongs to the feature level, and is never higher than that of stored lines. */
+/* line_index_bytes() counts these sizes. Changing them needs a new feature level. They are no higher than those of
+ * stored lines, so that an upgrade takes no room from the waiters. */
 #define COUNTED_LINE_BYTES         56 /* beside its key */
 #define COUNTED_PLACE_BYTES        24 /* for each waiter in a line ... */
 #define COUNTED_READER_PLACE_BYTES 48 /* ... or this, for a reader */
@@ -80,7 +81,7 @@ static void move_places(const struct place **to, const struct place **from, size
         memmove(to, from, count * sizeof(const struct place *));
 }
 
-/* Moves the places into the middle of a new array, which is half as large again as they are. */
+/* Moves the places into the middle of a new array, with room for a quarter more at each end. */
 static void resize_line(struct wait_line *line)
 {
     uint32_t spare = line->count / 4 + 1;

@@ -4,7 +4,8 @@
  * depends only on which waiters are in the index, and not on the order in which they came or left.
  *
  * Kinds:     a line belongs to a key and a kind. The kind is the database and the type, as in store_wake().
- * Speed:     a waiter joins or leaves a line in constant time near its ends, which is the usual case.
+ * Speed:     a waiter joins or leaves a line in constant time near its ends, which is the usual case. Elsewhere,
+ *            it moves the pointers of up to half the line.
  * Threads:   the machine's thread. */
 #ifndef STORE_LINE_INDEX_H
 #define STORE_LINE_INDEX_H
@@ -22,7 +23,7 @@ size_t line_index_bytes(const struct line_index *index);
 /* A waiter's command, as far as its lines depend on it. */
 struct wait {
     uint64_t ticket, kind, party;
-    const struct tree *arguments; /* as the names of its items. A reader's entry ids follow its keys */
+    const struct tree *arguments; /* each item's name is one argument. A reader's entry ids follow its keys */
     size_t first_key, key_count;
 };
 
@@ -33,8 +34,9 @@ void line_index_remove(struct line_index *index, struct text id); /* the waiter 
 
 bool line_index_has(const struct line_index *index, uint64_t kind, struct text key); /* somebody waits there */
 
-/* Visits the waiters at a key by their tickets, and leaves out those that certainly get nothing. A visitor may change
- * the index. newest: as for lineup_walk_begin(). */
+/* Visits the waiters at a key by their tickets, and leaves out those that certainly get nothing. A miss ends the visit
+ * of its party, except among readers. The waiters of a list or a sorted set are one party, because each would take any
+ * element. A visitor may change the index. newest: as for lineup_walk_begin(). */
 void line_index_visit(const struct line_index *index, uint64_t kind, struct text key, xid newest,
                       struct visitor visitor);
 

@@ -5,8 +5,8 @@
 #include "store/feature.h"
 #include "store/waiting/waiter_keys.h"
 
-/* Returns the party of a command that waits. Its options come before its keys, and are valid. A group or a consumer may
- * be called "group", too, and the last GROUP counts. */
+/* Returns the party of a command that waits. For XREADGROUP, that is the group behind its last option GROUP. The search
+ * skips the two names behind each GROUP, because they may be "group", too. */
 static uint64_t party_of(uint64_t op, const struct collection *arguments, size_t first_key)
 {
     if (op != STORE_XREADGROUP)
@@ -81,7 +81,7 @@ void lines_remove_stored(struct databases *databases)
 
 /* ---- The index ---- */
 
-/* A waiter's key always has trees, because only a collection without a side tree is packed. */
+/* A key without trees stands for an absent waiter (KEY_RESTORED). */
 void lines_reindex(struct line_index *lines, const struct key *key)
 {
     if (lines == NULL || key_name(key).size != ID_BYTES)
@@ -93,7 +93,7 @@ void lines_reindex(struct line_index *lines, const struct key *key)
         return;
     size_t first = text_u64(head, FIRST_KEY), count = text_u64(head, KEY_COUNT);
     if (count == 0 || count > collection_count(stored) || first > collection_count(stored) - count)
-        return; /* the key is from a snapshot that no node has written */
+        return; /* only a forged snapshot has such a key */
     line_index_add(lines, key_name(key),
                    &(struct wait){.ticket = text_u64(head, TICKET),
                                   .kind = text_u64(head, DATABASE) * TYPE_COUNT + text_u64(head, TYPE),

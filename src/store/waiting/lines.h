@@ -2,7 +2,8 @@
  *
  * Below FEATURE_LINE_INDEX, each line is a key of the data (lineup.h), which every wait rewrites twice. From that level
  * on, the lines are an index in memory (line_index.h). The index must learn of each change of a waiter's key: waiters.c
- * reports those that it saves, and store.c those that an undo restores. */
+ * reports those that it saves, and store.c those that an undo restores. There are no other changes, because a WAITING
+ * waiter has no expiry, its keyspace is never cleared, and the level of a log never falls. */
 #ifndef STORE_LINES_H
 #define STORE_LINES_H
 

@@ -521,8 +521,8 @@ static bool has_room_for_excerpt(const struct waiter *waiter)
     return 2 * used_bytes(waiter->call) <= room_bytes(waiter->call, waiter->fields[LIMIT]);
 }
 
-/* The entry that serves a waiter has no limit, so the waiter's own one counts. A small limit does not, because waiters
- * that lapse may be served out of order. */
+/* Checks the room by the limit of the waiter's last AWAIT, because the serving entry has none. Serving always has at
+ * least WAITERS_BYTES_MAX, because waiters that lapse may be served out of order. */
 static bool has_room_to_serve(const struct waiter *waiter)
 {
     size_t bytes = used_bytes(waiter->call);
