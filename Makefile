@@ -43,6 +43,8 @@ PIC      := -fPIC -fno-semantic-interposition
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
 SIM_LIBS := -ljson-c -lxxhash -lsodium $(LUA_LIBS) -llzf -lmd -lm
 LIBS     := -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd -lz $(SIM_LIBS)
+# Only mailraftd has an allocator of its own (src/mailraftd/allocator.h).
+MALLOC_LIBS := $(if $(SANITIZE),,-ljemalloc)
 RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
@@ -80,7 +82,8 @@ PROGRAMS := $(B)/mailraftd $(B)/mailraft $(B)/mailraft-move $(B)/mailraft-relay
 # Debian packages for building and running.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
                  protobuf-compiler protobuf-c-compiler libxxhash-dev libsodium-dev liblua5.1-0-dev lua-cjson-dev \
-                 libmd-dev lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev zlib1g-dev util-linux
+                 libmd-dev lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev zlib1g-dev \
+                 libjemalloc-dev util-linux
 
 # Targets that install packages run a second make for the rest, because make must not look at other files before the
 # packages are installed. The second make uses all cores, unless -j was given.
@@ -145,7 +148,7 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(NODE_A)
-	$(call step,LD)$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
+	$(call step,LD)$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(MALLOC_LIBS) $(LIBS)
 
 $(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum statm_field { RESIDENT = 1, DATA = 5 };
+#define RESIDENT_FIELD 1
 
-static uint64_t read_field(enum statm_field field)
+uint64_t footprint_resident_bytes(void)
 {
     char text[200] = "", *at = text;
     int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
@@ -15,17 +15,7 @@ static uint64_t read_field(enum statm_field field)
     ssize_t size = read(fd, text, sizeof text - 1);
     close(fd);
     uint64_t pages = 0;
-    for (unsigned i = 0; size > 0 && i <= field; i++)
+    for (unsigned i = 0; size > 0 && i <= RESIDENT_FIELD; i++)
         pages = strtoull(at, &at, 10);
     return pages * (uint64_t)getpagesize();
-}
-
-uint64_t footprint_resident_bytes(void)
-{
-    return read_field(RESIDENT);
-}
-
-uint64_t footprint_mapped_bytes(void)
-{
-    return read_field(DATA);
 }

@@ -1,15 +1,27 @@
 #include "base/memory.h"
 
 #include <malloc.h>
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/wording.h"
 
-#define LARGE_BYTES  (4 * 1024 * 1024)
-#define MAPPED_BYTES (64 * 1024 * 1024) /* no heap of a thread has room for this, so malloc gives it a mapping */
+#define MAPPED_BYTES_LEAST (2 * 1024 * 1024)
+#define MAPPINGS_MAX       128 /* further blocks stay with malloc */
+#define PAGE_BYTES_LEAST   4096
+
+/* The blocks that have a mapping of their own. Only the owner of a block changes its slot. */
+static struct mapping {
+    _Atomic(void *) block; /* NULL: the slot is free. MAP_FAILED: it is taken, but its address is about to change */
+    size_t size;
+} mappings[MAPPINGS_MAX];
+
+static bool maps_large_blocks;
 
 /* Ends the process without stdio and exit handlers, because they may need memory. */
 static void end_process(void)
@@ -30,21 +42,51 @@ void *memory_new(size_t size)
     return memory;
 }
 
-/* Moves a block into a mapping of its own, where it stays, and grows without a copy. In a heap, realloc(3) copies it
- * under a lock that other threads need. For the effects of a long script, that can outlast an election timeout. */
-static void *move_to_mapping(void *memory)
+void memory_map_large_blocks(void)
 {
-    void *mapped = realloc(memory, MAPPED_BYTES);
-    if (mapped == NULL)
-        return memory;
-    return mapped;
+    maps_large_blocks = true;
+}
+
+/* Takes the slot of a block, or a free slot for NULL. Returns NULL if there is none. The slot forgets the address,
+ * because another thread may get that as soon as it is unmapped. */
+static struct mapping *take_slot(void *block)
+{
+    if ((uintptr_t)block % PAGE_BYTES_LEAST != 0 || !maps_large_blocks)
+        return NULL;
+    for (struct mapping *slot = mappings; slot < mappings + MAPPINGS_MAX; slot++)
+        if (slot->block == block && atomic_compare_exchange_strong(&slot->block, &(void *){block}, MAP_FAILED))
+            return slot;
+    return NULL;
+}
+
+static void *fill_slot(struct mapping *slot, void *block, size_t size)
+{
+    if (block == MAP_FAILED)
+        end_process();
+    slot->size = size;
+    slot->block = block;
+    return block;
+}
+
+static void *move_to_mapping(struct mapping *slot, void *memory, size_t size)
+{
+    void *block = fill_slot(slot, mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0), size);
+    memcpy(block, memory, malloc_usable_size(memory));
+    free(memory);
+    return block;
 }
 
 void *memory_resize(void *memory, size_t size)
 {
-    if (size >= LARGE_BYTES && memory != NULL && malloc_usable_size(memory) < LARGE_BYTES)
-        memory = move_to_mapping(memory);
-    void *resized = realloc(memory, size > 0 ? size : 1);
+    size = size > 0 ? size : 1;
+    struct mapping *slot = memory != NULL ? take_slot(memory) : NULL;
+    if (slot != NULL)
+        return fill_slot(slot, mremap(memory, slot->size, size, MREMAP_MAYMOVE), size);
+    bool grows_large =
+        size >= MAPPED_BYTES_LEAST && maps_large_blocks && memory != NULL && size > malloc_usable_size(memory);
+    if (grows_large && (slot = take_slot(NULL)) != NULL)
+        return move_to_mapping(slot, memory, size);
+    void *resized = realloc(memory, size);
     if (resized == NULL)
         end_process();
     return resized;
@@ -52,5 +94,11 @@ void *memory_resize(void *memory, size_t size)
 
 void memory_free(void *memory)
 {
-    free(memory);
+    struct mapping *slot = memory != NULL ? take_slot(memory) : NULL;
+    if (slot == NULL) {
+        free(memory);
+        return;
+    }
+    munmap(memory, slot->size);
+    slot->block = NULL;
 }

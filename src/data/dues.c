@@ -8,7 +8,7 @@
 #define COUNT_MAX  60 /* a page that reaches this many pairs is split */
 #define COUNT_MIN  20 /* a page with fewer takes pairs from a neighbour, unless it is the root */
 #define MERGED_MAX 48 /* two neighbours are merged if they have no more pairs than this together */
-#define ROOM_STEP  6  /* the room of a leaf is a multiple of this */
+#define ROOM_STEP  8  /* the room of a leaf is one less than a multiple of this, to fit a size class of malloc */
 
 struct due {
     int64_t time_ms;
@@ -43,9 +43,9 @@ static struct dues **children_of(const struct dues *branch)
 /* Gives a page room for this many pairs, or takes back much room beyond that. The page may move. */
 static void fit(struct dues **page, unsigned count)
 {
-    if ((*page)->is_branch || (count <= (*page)->room && (*page)->room < count + 2 * ROOM_STEP))
+    if ((*page)->is_branch || (count <= (*page)->room && (*page)->room < count + ROOM_STEP * 3 / 2))
         return;
-    unsigned room = (count + ROOM_STEP - 1) / ROOM_STEP * ROOM_STEP;
+    unsigned room = count / ROOM_STEP * ROOM_STEP + ROOM_STEP - 1;
     struct dues *moved = memory_resize(NULL, sizeof *moved + room * sizeof *moved->pairs);
     memcpy(moved, *page, sizeof *moved + (*page)->count * sizeof *moved->pairs);
     moved->room = (uint16_t)room;

@@ -12,7 +12,7 @@
 struct piece {
     unsigned references; /* how many rows it belongs to */
     uint64_t fingerprint;
-    uint8_t bytes[];
+    uint8_t *bytes; /* a block of its own, because with a head it would take the next size class of malloc */
 };
 
 struct pieces {
@@ -54,8 +54,10 @@ struct pieces *pieces_hold(struct pieces *pieces)
 
 static void piece_drop(struct piece *piece)
 {
-    if (--piece->references == 0)
-        memory_free(piece);
+    if (--piece->references > 0)
+        return;
+    memory_free(piece->bytes);
+    memory_free(piece);
 }
 
 void pieces_drop(struct pieces *pieces)
@@ -97,11 +99,11 @@ static struct piece *own_piece(struct pieces *pieces, size_t i, size_t kept, siz
     struct piece **piece = &pieces->list[i];
     if (kept > 0 && (*piece)->references == 1) {
         if (room_for(size) > room_for(kept))
-            *piece = memory_resize(*piece, sizeof **piece + room_for(size));
+            (*piece)->bytes = memory_resize((*piece)->bytes, room_for(size));
         return *piece;
     }
-    struct piece *copy = memory_resize(NULL, sizeof *copy + room_for(size));
-    copy->references = 1;
+    struct piece *copy = memory_resize(NULL, sizeof *copy);
+    *copy = (struct piece){.references = 1, .bytes = memory_resize(NULL, room_for(size))};
     if (kept > 0) {
         memcpy(copy->bytes, (*piece)->bytes, kept);
         piece_drop(*piece);

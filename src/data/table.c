@@ -5,8 +5,9 @@
 
 #include "base/memory.h"
 
-#define SLOT_STEP  16 /* the number of slots in a page is a multiple of this */
-#define SLOTS_MAX  64
+/* A page has one slot less than a multiple of SLOT_STEP. So with its head, it just fits a size class of malloc. */
+#define SLOT_STEP  16
+#define SLOTS_MAX  63
 #define SPARE_MIN  6  /* a page shrinks if it still has room for this many more hashes afterwards */
 #define MERGED_MAX 40 /* two halves are merged if they have no more hashes than this together */
 
@@ -31,7 +32,7 @@ struct sized_page {
     size_t slot_count;
 };
 
-#define SIZE_MASK (SLOTS_MAX / SLOT_STEP - 1)
+#define SIZE_MASK (SLOTS_MAX / SLOT_STEP)
 
 _Static_assert(SIZE_MASK < _Alignof(max_align_t), "the address of a page leaves these bits free");
 _Static_assert(sizeof(struct table_page) + SLOTS_MAX * sizeof(struct slot) < TABLE_BYTES_LEAST,
@@ -48,7 +49,7 @@ static size_t capacity_of(size_t slot_count)
 /* Returns the smallest size for a page with this many hashes. */
 static size_t slots_for(size_t used)
 {
-    size_t slot_count = SLOT_STEP;
+    size_t slot_count = SLOT_STEP - 1;
     while (capacity_of(slot_count) < used)
         slot_count += SLOT_STEP;
     return slot_count;
@@ -116,7 +117,7 @@ static size_t index_of(const struct table *table, uint64_t hash)
 static struct sized_page page_at(const struct table *table, size_t index)
 {
     size_t size_bits = (uintptr_t)table->directory[index] & SIZE_MASK;
-    return (struct sized_page){(void *)(table->directory[index] - size_bits), (size_bits + 1) * SLOT_STEP};
+    return (struct sized_page){(void *)(table->directory[index] - size_bits), (size_bits + 1) * SLOT_STEP - 1};
 }
 
 static struct sized_page page_of(const struct table *table, uint64_t hash)
@@ -160,7 +161,7 @@ static void add_page(struct table *table, uint64_t hash, unsigned depth, size_t 
     table->page_count++;
     size_t entries = (size_t)1 << (table->depth - depth), first = index_of(table, hash) / entries * entries;
     for (size_t i = first; i < first + entries; i++)
-        table->directory[i] = (uint8_t *)page + slot_count / SLOT_STEP - 1;
+        table->directory[i] = (uint8_t *)page + slot_count / SLOT_STEP;
 }
 
 static void put(const struct table *table, struct slot slot)

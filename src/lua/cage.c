@@ -7,7 +7,6 @@
 #include <sys/queue.h>
 
 #include "base/memory.h"
-#include "lua/nursery.h"
 #include "lua/ticker.h"
 
 #define STACK_BYTES_MAX   (144 * 1024) /* of a thread's 256 KiB. The rest is for commands and unchecked recursion */
@@ -28,7 +27,7 @@
 #define KEPT_BYTES_MAX    (64 * 1024 * 1024) /* between tasks. This also bounds the pause for collecting garbage */
 #define GARBAGE_BYTES_MIN (1024 * 1024)      /* less is not worth collecting between tasks */
 
-struct block { /* precedes each of Lua's objects that is not in the nursery */
+struct block { /* precedes each of Lua's objects */
     LIST_ENTRY(block) link;
 };
 
@@ -38,7 +37,6 @@ struct cage {
 
     lua_State *lua; /* or NULL */
     LIST_HEAD(, block) blocks;
-    struct nursery nursery;
     size_t bytes;   /* of all objects, garbage included */
     size_t tidy_at; /* with more bytes than this, the state is tidied after a task */
 
@@ -179,7 +177,7 @@ static void before_growth(struct cage *cage, size_t size, size_t added)
         set_stride(cage->lua, 1);
 }
 
-/* Works like realloc(3) for an object outside the nursery. size 0: frees it. */
+/* Works like realloc(3) for an object. size 0: frees it. */
 static void *resize_block(struct cage *cage, void *memory, size_t size)
 {
     struct block *block = memory != NULL ? (struct block *)memory - 1 : NULL;
@@ -194,7 +192,6 @@ static void *resize_block(struct cage *cage, void *memory, size_t size)
     return block + 1;
 }
 
-/* Each object counts as if it had a block, so that the limits do not depend on where it lies. */
 static void *allocate(void *context, void *memory, size_t old_size, size_t size)
 {
     struct cage *cage = context;
@@ -202,16 +199,7 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
         before_growth(cage, size, size - old_size);
     cage->bytes -= memory != NULL ? sizeof(struct block) + old_size : 0;
     cage->bytes += size > 0 ? sizeof(struct block) + size : 0;
-    if (memory != NULL && !nursery_has(&cage->nursery, memory))
-        return resize_block(cage, memory, size);
-    void *moved = size > 0 ? nursery_take(&cage->nursery, size) : NULL;
-    if (moved == NULL && size > 0)
-        moved = resize_block(cage, NULL, size);
-    if (memory != NULL && moved != NULL)
-        memcpy(moved, memory, MIN(old_size, size));
-    if (memory != NULL)
-        nursery_put(&cage->nursery, memory, old_size);
-    return moved;
+    return resize_block(cage, memory, size);
 }
 
 /* Frees the state without lua_close(), because an abort may have left it in the middle of a change. */
@@ -222,7 +210,6 @@ static void drop_state(struct cage *cage)
         memory_free(block);
     }
     LIST_INIT(&cage->blocks);
-    nursery_clear(&cage->nursery);
     cage->lua = NULL;
     cage->bytes = cage->tidy_at = cage->largest_ever = 0;
 }
@@ -257,7 +244,6 @@ struct cage *cage_new(size_t bytes_max, struct cage_owner owner)
     struct cage *cage = memory_new(sizeof *cage);
     cage->bytes_max = bytes_max;
     cage->owner = owner;
-    cage->nursery.bytes_max = bytes_max / 8;
     return cage;
 }
 

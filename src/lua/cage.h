@@ -33,8 +33,7 @@ struct cage_owner {
     void (*forget)(lua_State *lua, void *context);
 };
 
-/* bytes_max: for each task. In addition, the state keeps up to half as much from earlier tasks, and at most 64 MiB.
- * Small objects lie in a nursery (nursery.h), which takes up to an eighth as much. */
+/* bytes_max: for each task. In addition, the state keeps up to half as much from earlier tasks, and at most 64 MiB. */
 struct cage *cage_new(size_t bytes_max, struct cage_owner owner);
 void cage_free(struct cage *cage);
 size_t cage_bytes(const struct cage *cage); /* the memory of the state, garbage included */

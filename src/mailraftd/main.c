@@ -5,13 +5,11 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/sysinfo.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -22,6 +20,7 @@
 #include "admin/space.h"
 #include "admin/survey.h"
 #include "base/footprint.h"
+#include "mailraftd/allocator.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
 #include "mailraftd/lone/lone.h"
@@ -99,22 +98,6 @@ static bool fill_standard_descriptors(struct mailraft_error *err)
     return true;
 }
 
-/* Lets malloc(3) merge small blocks as they are freed. Otherwise it merges millions at once after a long script, and
- * locks the arena for 300 ms. Other threads need that lock, too, so the leader would miss its heartbeats. */
-static void avoid_fast_bins(void)
-{
-    mallopt(M_MXFAST, 0);
-}
-
-/* Lets all threads share one arena of malloc(3) if the process's address space is limited (ulimit -v). Otherwise each
- * thread would reserve 64 MiB of it for an arena of its own. */
-static void save_addresses(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY)
-        mallopt(M_ARENA_MAX, 1);
-}
-
 /* Gives the node a board. The server publishes its status only for the admin port, systemd or daemon.h. A probe needs
  * a status that is newer than the last heartbeat. */
 static void set_board(struct config *config)
@@ -164,7 +147,6 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     set_board(config);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
-    config->node.held_bytes = service_held_bytes(service);
     config->node.machine_steps = service_steps(service);
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
@@ -284,6 +266,7 @@ static void complete_config(struct config *config)
 {
     config->node.pid = config->service.sessions.pid = getpid();
     config->service.sessions.resident_bytes = footprint_resident_bytes;
+    config->service.sessions.measure_allocator = allocator_measure;
     config->service.sessions.system = describe_system();
     config->service.sessions.machine_bytes = (uint64_t)get_phys_pages() * (uint64_t)getpagesize();
     char real[PATH_MAX], source[LINE_MAX_BYTES / 4], shown[LINE_MAX_BYTES / 2];
@@ -358,10 +341,9 @@ static int serve(struct config *config)
     complete_config(config);
     config_disable_commands(config);
     signals_prepare();
-    avoid_fast_bins();
-    save_addresses();
     stream_raise_file_limit();
     stream_reserve_descriptors(service_files_max(&config->service));
+    allocator_start();
     bool good = run(config, takeover, &err);
     takeover_free(takeover);
     return good ? STATUS_STOPPED : die_of(&err);

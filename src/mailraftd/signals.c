@@ -6,13 +6,11 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
-#include "base/trimmer.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/lone/daemon.h"
 #include "mailraftd/supervisor.h"
 
 #define READY_POLL_US 5000 /* how often the start of a lone node is looked at */
-#define STALL_SHARE   6    /* the trimmer may hold up other threads for this share of an election timeout */
 
 static struct log *aborting_log; /* for on_abort(); NULL: not open */
 
@@ -81,8 +79,6 @@ static void signal_waiter_main(void *context)
     sigset_t signals = awaited_signals();
     const struct timespec wait = {.tv_sec = CREDENTIALS_PERIOD_S};
     struct supervisor supervisor = {0};
-    const struct node_settings *settings = &waiter->config->node;
-    struct trimmer trimmer = {.stall_us_max = settings->election_timeout_min_us / STALL_SHARE};
     for (;;) {
         const struct timespec *usual = supervisor_exists() ? &period : &wait;
         int signal = sigtimedwait(&signals, NULL, daemon_awaits_readiness() ? &moment : usual);
@@ -92,7 +88,6 @@ static void signal_waiter_main(void *context)
             take_signal(waiter, signal);
         report_start(waiter, &supervisor);
         daemon_follow_log();
-        trimmer_step(&trimmer, *settings->held_bytes, clock_now_us());
         if (log_has_state(waiter->log)) /* the node's first line should come before any warning */
             credentials_watch(waiter->config, waiter->log);
     }

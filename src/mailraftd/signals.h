@@ -1,7 +1,7 @@
 /* signals.h - the signals of a running node.
  *
  * The thread "signals" waits for signals, which all other threads block. SIGTERM and SIGINT ask the node to stop.
- * SIGHUP reloads the credentials. Between signals, the thread watches their files, and runs base/trimmer.h. */
+ * SIGHUP reloads the credentials. Between signals, the thread watches their files. */
 #ifndef MAILRAFTD_SIGNALS_H
 #define MAILRAFTD_SIGNALS_H
 

@@ -66,8 +66,6 @@ struct node_settings {
     const struct mailraft_machine *machine; /* borrowed; NULL: none, and proposals are refused */
     struct pile *watcher; /* gets a LETTER_STATUS whenever the route to the leader changes; outlives the node; NULL:
                            * nobody watches */
-    /* The memory that the machine's thread holds for it. NULL: what it frees is not given back (base/scavenger.h). */
-    const _Atomic uint64_t *held_bytes;
     /* A count that the machine raises while a call advances. NULL: only the end of a call is progress. */
     const _Atomic uint64_t *machine_steps;
     _Atomic raft_index *applied_index; /* the applier keeps this up to date, before it answers; NULL: none */

@@ -625,7 +625,6 @@ static void note_figures(struct store *store, size_t bytes)
     size_t key_bytes = bytes - databases_hidden_bytes(store->databases);
     atomic_store_explicit(&store->figures.bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
-    atomic_store_explicit(&store->figures.held_bytes, bytes + databases_waste(store->databases), memory_order_relaxed);
     store->figures.applied_index = databases_moment(store->databases).index; /* before apply() loads reports_changes */
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;

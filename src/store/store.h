@@ -140,7 +140,6 @@ struct store_figures {
     _Atomic uint64_t expired_fields;  /* likewise, of hashes */
     _Atomic uint64_t bytes;           /* the present memory of all data ... */
     _Atomic uint64_t key_bytes;       /* ... and of the keys of clients */
-    _Atomic uint64_t held_bytes;      /* `bytes`, and what is gone but not freed yet */
     _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
     _Atomic uint64_t applied_index;   /* of the last entry that the data hold */
     _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */

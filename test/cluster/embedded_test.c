@@ -1,11 +1,13 @@
 /* Tests include/mailraft/node.h, with all nodes of a cluster in the test's own process. */
 #include <fcntl.h>
+#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/thread.h"
@@ -278,6 +280,44 @@ Test(embedded, threads_at_all_nodes_get_exactly_once_answers_while_the_leader_ch
     cr_assert_gt(mailraft_node_state(hosts[await_leader()].node).term, term);
     open_node(leader);
     cr_assert_eq(sum_at(leader), 6 * ADDS);
+    finish();
+}
+
+/* Lets all nodes propose, and restarts one, in each round. Node 1 stays open, because closing could hide a leak.
+ * Returns the smallest size of the heap after a round. */
+static size_t heap_after_rounds(int count)
+{
+    size_t least = SIZE_MAX;
+    for (int round = 0; round < count; round++) {
+        struct caller callers[30];
+        for (int i = 0; i < 30; i++)
+            start_caller(&callers[i], i % 3 + 1, 100);
+        for (int i = 0; i < 30; i++) {
+            thread_join(&callers[i].thread);
+            cr_assert_eq(callers[i].outcome, MAILRAFT_OUTCOME_DONE, "%s", callers[i].err.message);
+        }
+        int id = await_leader() == 2 ? 3 : 2;
+        close_node(id);
+        open_node(id);
+        cr_assert_eq(sum_at(id), (uint64_t)answered);
+        struct mallinfo2 heap = mallinfo2(); /* all zeros with a sanitizer, which looks for leaks itself */
+        least = MIN(least, heap.uordblks + heap.hblkhd);
+    }
+    return least;
+}
+
+Test(embedded, the_heap_levels_off_under_proposals_snapshots_and_restarts, .timeout = 300)
+{
+    cluster = cluster_new(3, NULL);
+    cluster_write_configs(cluster, STEADY ",\"log_cache_bytes\":65536,\"snapshot_log_bytes\":65536,"
+                                          "\"log_keep_bytes\":0,\"segment_bytes\":65536,\"max_entry_bytes\":32768");
+    has_snapshots = true;
+    open_all(3);
+    heap_after_rounds(3);
+    size_t early = heap_after_rounds(3);
+    heap_after_rounds(7);
+    size_t late = heap_after_rounds(3); /* the smallest block for each proposal would make 960 KB */
+    cr_assert_leq(late, early + 500000, "the heap has grown from %zu to %zu bytes", early, late);
     finish();
 }
 

@@ -63,11 +63,11 @@ static void assert_letters(struct cluster *cluster, int count)
 
 #define SMALL_CACHE ",\"log_cache_bytes\":262144,\"segment_bytes\":4194304"
 #define MISSED      (SANITIZED ? 10000 : 500000)
-/* All missed entries together need twice the memory that a node may use. Most of an idle node's memory is shared
- * libraries. Its buffers add up to 10 MiB, however many entries there are. */
-#define HWM_KIB_MAX 24576
+/* All missed entries together need nearly three times the memory that a node may use beside its code. Its buffers add
+ * up to 10 MiB, however many entries there are. */
+#define HWM_KIB_MAX 18000
 
-/* Returns the most memory that a node has used, in KiB. */
+/* Returns the most memory that a node has used, in KiB, without its program and the shared libraries. */
 static long memory_high_water(struct cluster *cluster, int id)
 {
     char path[40], line[200];
@@ -75,9 +75,11 @@ static long memory_high_water(struct cluster *cluster, int id)
     snprintf(path, sizeof path, "/proc/%d/status", (int)cluster_node(cluster, id)->process.pid);
     FILE *file = fopen(path, "r");
     cr_assert_not_null(file);
-    while (kib == 0 && fgets(line, sizeof line, file) != NULL)
+    while (fgets(line, sizeof line, file) != NULL)
         if (strncmp(line, "VmHWM:", strlen("VmHWM:")) == 0)
             kib = strtol(line + strlen("VmHWM:"), NULL, 10);
+        else if (strncmp(line, "RssFile:", strlen("RssFile:")) == 0)
+            kib -= strtol(line + strlen("RssFile:"), NULL, 10);
     fclose(file);
     cr_assert_gt(kib, 0);
     return kib;

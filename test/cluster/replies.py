@@ -43,8 +43,6 @@ EXCEPTIONS = [
      "*normal?shared *normal?unshared used_memory_peak_time master_*_sync_attempts master_link_up_since_seconds "
      "total_disconnect_time_sec total_client_processing_events rdb_saves_consecutive_failures sentinel_total_tilt "
      "idmp-* iids-* pids-* */nacked-count"),
-    ("They describe jemalloc. The C library can report such figures only by locking its whole heap.",
-     ("INFO", "MEMORY"), "allocator* rss?overhead*"),
     ("A snapshot needs no fork, so no child copies pages or reports its progress.",
      "INFO", "*_cow_* current_fork_perc current_save_keys_*"),
     ("Raft replicates from its log. It has no backlog, no buffer for each replica, and no partial resynchronization.",
@@ -166,6 +164,8 @@ def every_field_of_redis_is_there_or_has_a_reason():
                 and not any(fnmatch(field, pattern) for pattern in OWN_FIELDS.split())}
     assert not invented, sorted(invented)
     missing = theirs - ours
+    if member(1).info()["mem_allocator"] == "libc":  # a sanitizer's
+        missing = {(line, field) for line, field in missing if not re.match("allocator|rss.overhead", field)}
     unexplained = set(missing)
     for reason, commands, patterns in EXCEPTIONS:
         for pattern in patterns.split():

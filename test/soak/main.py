@@ -1,7 +1,6 @@
 """main.py MINUTES FOLDER [SEED] - runs a mixed load with faults on three nodes. See test/soak.md.
 
 The script is the first process of its own namespaces, so all that it has started ends with it."""
-import ctypes
 import os
 import random
 import shutil
@@ -19,7 +18,6 @@ import nodes
 from processes import failures, wait_for
 
 MINUTES_MIN = 6  # a third of that fills all caches
-PR_SET_THP_DISABLE = 41
 ALARMS = ("Our data is wrong", "hold different data", "Found damage", "Passed over damage", "Sanitizer", "Assertion")
 
 
@@ -55,7 +53,6 @@ def soak(seconds, seed):
     """Works in the present folder. Fails if a write is lost. Returns what was measured."""
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     os.environ["no_proxy"] = "*"
-    ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0)  # one huge page is more than the slack for memory
     subprocess.run("ip link set lo up", shell=True, check=True)
     os.environ["XTABLES_LOCKFILE"] = os.path.abspath("xtables.lock")
     nodes.found()

@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/credit.h"
 #include "base/memory.h"
-#include "base/scavenger.h"
 #include "base/cargo/requests.h"
 #include "base/cargo/tag.h"
 #include "base/thread.h"
@@ -36,8 +35,7 @@ struct applier {
     struct pile *answers; /* the server's pile */
     struct pile *watcher; /* NULL: none */
     struct shortcut *shortcut;
-    const _Atomic uint64_t *held_bytes; /* NULL: not known */
-    _Atomic raft_index *shown_index;    /* settings.applied_index */
+    _Atomic raft_index *shown_index; /* settings.applied_index */
     struct log *log;
     struct thread thread;
 
@@ -59,7 +57,6 @@ struct applier {
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
     struct snapshotter *snapshotter;
     struct deferral deferral;
-    struct scavenger scavenger;
     struct mailraft_standing standing;
     const struct mailraft_entry **entry_list; /* points to them */
     struct mailraft_entry *entries;           /* the present batch, as the state machine sees it; room for `room` */
@@ -611,21 +608,13 @@ static struct letter *try_next(struct applier *applier)
     return letter;
 }
 
-static void scavenge(struct applier *applier)
-{
-    if (applier->held_bytes != NULL)
-        scavenger_step(&applier->scavenger, *applier->held_bytes, clock_now_us());
-}
-
-/* Waits for a letter until a portion of a snapshot or the scavenger is due. Returns the letter if it has work. */
+/* Waits for a letter until a portion of a snapshot is due. Returns the letter if it has work. */
 static struct letter *await_next(struct applier *applier)
 {
     int64_t now_us, due_us = snapshotter_due_us(applier->snapshotter);
     send_off(applier);
     if (due_us == 0)
         return try_next(applier);
-    if (scavenger_due_us(&applier->scavenger) < due_us)
-        due_us = scavenger_due_us(&applier->scavenger);
     shortcut_lend(applier->shortcut, (struct read_point){applier->applied_index, applier->time_us});
     applier->rests++;
     struct letter *letter = pile_take(applier->pile, lane_upto(applier), due_us, &now_us);
@@ -694,7 +683,6 @@ static void work(struct applier *applier, struct letter *letter)
     if (applier->ends)
         return;
     write_if_due(applier, taken_us);
-    scavenge(applier);
 }
 
 static void applier_main(void *context)
@@ -708,7 +696,6 @@ static void applier_main(void *context)
     }
     refuse_deferred(applier);
     snapshotter_end(applier->snapshotter);
-    scavenger_fini(&applier->scavenger);
     int64_t now_us;
     while ((letter = pile_try(applier->pile, LANE_INNER, &now_us)) != NULL) {
         give_up(letter);
@@ -751,7 +738,6 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->answers = answers;
     applier->watcher = settings->watcher;
     applier->shortcut = settings->shortcut;
-    applier->held_bytes = settings->held_bytes;
     applier->shown_index = settings->applied_index;
     applier->log = log;
     applier->standing.deadline_us = DEADLINE_UNSET;

@@ -186,6 +186,18 @@ static void put_ratio(struct session *session, const char *name, double ratio)
         reply_put_text(session_reply(session), digits);
 }
 
+static void put_allocator(struct session *session, const struct allocator_report *heap)
+{
+    for (const struct allocator_field *field = heap->fields; field < heap->fields + heap->count; field++) {
+        if (field->is_ratio) {
+            put_ratio(session, field->in_stats, field->value);
+        } else {
+            reply_put_text(session_reply(session), field->in_stats);
+            reply_put_integer(session_reply(session), (int64_t)field->value);
+        }
+    }
+}
+
 static void finish_memory_stats(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context;
@@ -209,7 +221,9 @@ static void finish_memory_stats(struct session *session, void *context, const ui
                   {"keys.count", keys},
                   {"keys.bytes-per-key", keys > 0 ? memory.used / keys : 0}};
     size_t count = sizeof fields / sizeof *fields - (report.knows_scripts ? 0 : 3);
-    reply_put_map(session_reply(session), count + (memory.resident > 0 ? 4 : 2), session_is_resp3(session));
+    const struct allocator_report heap = allocator_report_of(session->sessions);
+    reply_put_map(session_reply(session), count + heap.count + (memory.resident > 0 ? 4 : 2),
+                  session_is_resp3(session));
     for (size_t i = 0; i < count; i++) {
         reply_put_text(session_reply(session), fields[i].name);
         reply_put_integer(session_reply(session), (int64_t)fields[i].value);
@@ -217,6 +231,7 @@ static void finish_memory_stats(struct session *session, void *context, const ui
     const struct memory_ratios ratios = memory_ratios_of(&memory);
     put_ratio(session, "dataset.percentage", ratios.keys_percent);
     put_ratio(session, "peak.percentage", ratios.peak_percent);
+    put_allocator(session, &heap);
     if (memory.resident == 0)
         return;
     put_ratio(session, "fragmentation", ratios.fragmentation);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -157,6 +158,41 @@ struct memory_ratios memory_ratios_of(const struct memory_figures *memory)
                                   .fragmentation_bytes = (int64_t)memory->resident - (int64_t)memory->used};
 }
 
+struct allocator_report allocator_report_of(const struct sessions *sessions)
+{
+    struct allocator_figures heap = {.version = NULL};
+    if (sessions->settings.measure_allocator != NULL)
+        heap = sessions->settings.measure_allocator();
+    if (heap.allocated == 0) /* jemalloc may be built without statistics */
+        return (struct allocator_report){.version = heap.version};
+    double allocated = (double)heap.allocated, active = (double)heap.active, resident = (double)heap.resident;
+    double process = (double)heap.process_resident;
+    return (struct allocator_report){
+        heap.version,
+        process > 0 ? 10 : 8,
+        {{"allocator_allocated", "allocator.allocated", allocated, false},
+         {"allocator_active", "allocator.active", active, false},
+         {"allocator_resident", "allocator.resident", resident, false},
+         {"allocator_muzzy", "allocator.muzzy", (double)heap.muzzy, false},
+         {"allocator_frag_ratio", "allocator-fragmentation.ratio", active / allocated, true},
+         {"allocator_frag_bytes", "allocator-fragmentation.bytes", active - allocated, false},
+         {"allocator_rss_ratio", "allocator-rss.ratio", resident / active, true},
+         {"allocator_rss_bytes", "allocator-rss.bytes", resident - active, false},
+         {"rss_overhead_ratio", "rss-overhead.ratio", process / resident, true},
+         {"rss_overhead_bytes", "rss-overhead.bytes", process - resident, false}}};
+}
+
+static void put_allocator(struct info_report *report)
+{
+    const struct allocator_report heap = allocator_report_of(report->sessions);
+    for (const struct allocator_field *field = heap.fields; field < heap.fields + heap.count; field++)
+        put(report, "%s:%.*f", field->in_info, field->is_ratio ? 2 : 0, field->value);
+    if (heap.version != NULL)
+        put(report, "mem_allocator:jemalloc-%.*s", (int)strcspn(heap.version, "-"), heap.version);
+    else
+        put(report, "mem_allocator:libc");
+}
+
 static void put_scripts(struct info_report *report)
 {
     const struct store *store = report->sessions->settings.store;
@@ -222,7 +258,7 @@ static void put_memory(struct info_report *report)
         put(report, "mem_fragmentation_ratio:%.2f", ratios.fragmentation);
         put(report, "mem_fragmentation_bytes:%" PRId64, ratios.fragmentation_bytes);
     }
-    put(report, "mem_allocator:libc");
+    put_allocator(report);
     put_zeros(report, "active_defrag_running");
     put_caches(report);
 }

@@ -69,6 +69,18 @@ struct memory_ratios {
     int64_t fragmentation_bytes;
 };
 
+/* The allocator's figures, with their names in both commands. */
+struct allocator_report {
+    const char *version; /* of jemalloc; NULL: the program has another allocator, and `count` is 0 */
+    size_t count;
+    struct allocator_field {
+        const char *in_info, *in_stats;
+        double value;
+        bool is_ratio; /* otherwise it counts bytes */
+    } fields[10];
+};
+
+struct allocator_report allocator_report_of(const struct sessions *sessions);
 struct memory_figures memory_figures_of(const struct session *session);
 struct memory_ratios memory_ratios_of(const struct memory_figures *memory);
 

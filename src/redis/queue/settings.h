@@ -4,6 +4,7 @@
 
 #include "admin/client_stats.h"
 #include "base/cargo/member.h"
+#include "base/footprint.h"
 #include "base/secret.h"
 #include "mailraft/buffer.h"
 #include "net/clients.h"
@@ -72,15 +73,16 @@ struct sessions_settings {
     bool debug_commands;       /* whether DEBUG is allowed */
     struct first_settings first;
     int32_t pid;
-    const char *system;                          /* the kernel and the processor; NULL: not known */
-    uint64_t machine_bytes;                      /* the memory of the machine; 0: not known */
-    uint64_t (*resident_bytes)(void);            /* returns the memory of the process, or 0; NULL: not known */
-    void (*shut_down)(void);                     /* asks the process to stop; NULL: clients may not do that */
-    struct client_stats *stats;                  /* borrowed; NULL: none */
-    struct shortcut *shortcut;                   /* borrowed; NULL: none */
-    struct store *store;                         /* borrowed, only for calls from any thread; NULL: none */
-    struct secret *password;                     /* borrowed; NULL or not set: clients need none */
-    const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
+    const char *system;                                  /* the kernel and the processor; NULL: not known */
+    uint64_t machine_bytes;                              /* the memory of the machine; 0: not known */
+    uint64_t (*resident_bytes)(void);                    /* of the process, or 0; NULL: not known */
+    struct allocator_figures (*measure_allocator)(void); /* NULL: not known */
+    void (*shut_down)(void);                             /* stops the process; NULL: clients may not */
+    struct client_stats *stats;                          /* borrowed; NULL: none */
+    struct shortcut *shortcut;                           /* borrowed; NULL: none */
+    struct store *store;                                 /* borrowed, only for calls from any thread; NULL: none */
+    struct secret *password;                             /* borrowed; NULL or not set: clients need none */
+    const _Atomic int64_t *certificate_expiry_s;         /* only reported; NULL: there is no certificate */
 };
 
 /* The calls by which a session uses its connection. In mailraftd, these are connection_send() and its

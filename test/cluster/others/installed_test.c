@@ -73,7 +73,7 @@ Test(installed, the_library_needs_nothing_of_the_store_and_has_no_means_to_catch
 {
     assert_silent("readelf -d \"$1/lib/libmailraft.so\" | grep NEEDED |"
                   "    grep -vE '\\[(ld-|ld64|lib(c|pthread|json-c|protobuf-c|ssl|crypto|xxhash|sodium)\\.)';"
-                  "nm \"$1/lib/libmailraft.a\" | grep -E ' (lua|store_|keyspace_)';"
+                  "nm \"$1/lib/libmailraft.a\" | grep -E ' (lua|store_|keyspace_|mallctl|mallopt|malloc_conf)';"
                   "nm -u \"$1/lib/libmailraft.a\" | grep -wE 'signal|sigaction|stdout|printf|puts|exit'");
 }
 

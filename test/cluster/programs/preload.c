@@ -25,6 +25,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -274,8 +275,18 @@ int getaddrinfo(const char *restrict host, const char *restrict port, const stru
 
 /* ---- The exit ---- */
 
+static size_t allocated_bytes(void)
+{
+    int (*control)(const char *, void *, size_t *, void *, size_t);
+    *(void **)&control = dlsym(RTLD_DEFAULT, "mallctl");
+    size_t bytes = mallinfo2().uordblks;
+    if (control != NULL && control("epoch", NULL, NULL, &(uint64_t){1}, sizeof(uint64_t)) == 0)
+        control("stats.allocated", &bytes, &(size_t){sizeof bytes}, NULL, 0);
+    return bytes;
+}
+
 __attribute__((destructor)) static void check_cleanup(void)
 {
-    if (hit("no_cleanup") && mallinfo2().uordblks < 4 * 1024 * 1024)
+    if (hit("no_cleanup") && allocated_bytes() < 4 * 1024 * 1024)
         _exit(99);
 }

@@ -39,6 +39,27 @@ Test(memory, null_can_be_freed)
     memory_free(NULL);
 }
 
+Test(memory, large_blocks_keep_their_contents_with_and_without_a_mapping)
+{
+    enum { COUNT = 150, MIB = 1024 * 1024 };
+    static const size_t SIZES[] = {3 * MIB, 4 * MIB + 1, 100};
+    uint8_t *blocks[COUNT];
+    memory_map_large_blocks();
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < COUNT; i++)
+            blocks[i] = memset(memory_new(100), i, 100);
+        for (size_t step = 0; step < sizeof SIZES / sizeof *SIZES; step++)
+            for (int i = 0; i < COUNT; i++) {
+                blocks[i] = memory_resize(blocks[i], SIZES[step]);
+                cr_assert(blocks[i][0] == i && blocks[i][99] == i);
+                blocks[i][SIZES[step] - 1] = (uint8_t)i;
+            }
+        cr_assert_eq((uintptr_t)blocks[100] % 4096, 0, "there is no mapping in round %d", round);
+        for (int i = 0; i < COUNT; i++)
+            memory_free(blocks[i]);
+    }
+}
+
 /* If memory runs out, sanitizers end the process in their own way. */
 #if !defined(CHECK_LEAKS) && !defined(CHECK_PLAIN_RUNNER)
 Test(memory, running_out_ends_the_process_with_status_1_and_one_line)

@@ -1,0 +1,20 @@
+/* allocator.h - sets up jemalloc, which is the malloc(3) of mailraftd.
+ *
+ * glibc's malloc returns free memory only under a lock that the other threads need. jemalloc has a thread for that,
+ * which holds no such lock while it works.
+ *
+ * Linking:   only mailraftd links jemalloc. The library leaves the choice to its user's program, and a sanitizer brings
+ *            its own allocator. Without jemalloc, this file does nothing.
+ * Options:   are chosen before main(). Those in the variable MALLOC_CONF take precedence (jemalloc(3)). */
+#ifndef MAILRAFTD_ALLOCATOR_H
+#define MAILRAFTD_ALLOCATOR_H
+
+#include "base/footprint.h"
+
+/* Starts the thread that returns free memory to the system. The child of a fork(2) must call this again. */
+void allocator_start(void);
+
+/* Returns figures that may be 100 ms old, as in Redis. Only one thread may call this. */
+struct allocator_figures allocator_measure(void);
+
+#endif

@@ -1,0 +1,80 @@
+"""allocator.py TEST - tests of the memory that a node really takes. It is run as lone.py is."""
+import resource
+from pathlib import Path
+
+from eviction import error_of
+from lone import client, main, run, start, stop, stop_by_pidfile
+from processes import wait_for
+
+MIB = 1 << 20
+
+
+def bytes_of(pid, field, file="status"):
+    return next(int(line.split()[1]) << 10 for line in open(f"/proc/{pid}/{file}") if line.startswith(field))
+
+
+def fill(user, count, size):
+    per_batch = max(1, MIB // size)
+    for first in range(0, count, per_batch):
+        user.mset(dict.fromkeys(range(first, first + per_batch), "v" * size))
+
+
+def a_node_has_no_huge_pages_even_if_they_are_asked_for():
+    node = start("--port", "6379", MALLOC_CONF="thp:always")
+    fill(client(), 10000, 2000)
+    assert "THP_enabled:\t0" in Path(f"/proc/{node.pid}/status").read_text()
+    assert bytes_of(node.pid, "AnonHugePages", "smaps_rollup") == 0
+    stop(node)
+
+
+def an_idle_daemon_returns_the_gaps_between_its_values():
+    done = run("--port", "6379", "--daemonize", "yes", "--pidfile", "pid", "--logfile", "out")
+    assert done.returncode == 0 and "jemalloc" not in done.stderr, done
+    user, pid = client(), int(Path("pid").read_text())
+    fill(user, 5000, 20000)
+    full = bytes_of(pid, "RssAnon")
+    user.delete(*range(0, 5000, 2))
+    wait_for("less resident memory", lambda: bytes_of(pid, "RssAnon") < full - 40 * MIB)
+    stop_by_pidfile("pid")
+
+
+def a_large_answer_takes_its_memory_only_once():
+    node, user = start("--port", "6379"), client()
+    user.set("key", "v" * (MIB // 8))
+    before = bytes_of(node.pid, "VmHWM")
+    assert len(user.mget(["key"] * 800)) == 800
+    assert bytes_of(node.pid, "VmHWM") < before + 130 * MIB
+    stop(node)
+
+
+def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
+    resource.setrlimit(resource.RLIMIT_AS, (200 * MIB, resource.RLIM_INFINITY))
+    node, user = start("--port", "6379"), client()
+    empty = bytes_of(node.pid, "VmSize")
+    for size in 300, 4100, 70000, MIB:
+        assert error_of(fill, user, 200 * MIB // size, size).startswith("OOM")
+        assert None not in user.mget(range(8 * MIB // size))
+        user.save()
+        user.flushall()
+    wait_for("fewer addresses", lambda: bytes_of(node.pid, "VmSize") < empty + 50 * MIB)
+    stop(node)
+
+
+def info_and_memory_stats_have_the_figures_of_jemalloc():
+    node, user = start("--port", "6379"), client()
+    assert user.info()["mem_allocator"].startswith("jemalloc-5.") and user.info()["allocator_allocated"] < 30 * MIB
+    fill(user, 50000, 1000)
+    wait_for("new figures", lambda: user.info()["allocator_allocated"] > 50 * MIB)
+    user.delete(*range(0, 50000, 2))
+    wait_for("the gaps", lambda: user.info()["allocator_frag_bytes"] > 20 * MIB)
+    info = user.info()
+    allocated, active, resident = (info[f"allocator_{name}"] for name in ("allocated", "active", "resident"))
+    assert info["used_memory"] < allocated < active < resident, info
+    assert (info["allocator_frag_bytes"], info["allocator_rss_bytes"]) == (active - allocated, resident - active), info
+    assert abs(info["allocator_frag_ratio"] - active / allocated) < 0.01 and 0.7 < info["rss_overhead_ratio"] < 1.5, info
+    assert user.memory_stats()["allocator-fragmentation.bytes"] > 20 * MIB
+    stop(node)
+
+
+if __name__ == "__main__":
+    main(globals())

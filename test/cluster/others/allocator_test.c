@@ -1,0 +1,14 @@
+/* Tests of mailraftd with jemalloc, which a build with a sanitizer lacks. test/cluster/allocator.py has a function for
+ * each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(allocator, .timeout = 300);
+
+#define SCRIPTED(Name) TEST_DOES(allocator, Name, isolated_run("test/cluster/allocator.py", #Name))
+
+SCRIPTED(a_node_has_no_huge_pages_even_if_they_are_asked_for)
+SCRIPTED(an_idle_daemon_returns_the_gaps_between_its_values)
+SCRIPTED(a_large_answer_takes_its_memory_only_once)
+SCRIPTED(values_of_each_size_fill_the_store_under_a_limit_of_addresses)
+SCRIPTED(info_and_memory_stats_have_the_figures_of_jemalloc)
