@@ -7,7 +7,7 @@
 /* Returns the resident memory, as the kernel reports it (proc(5), statm), or 0 if that is not known. */
 uint64_t footprint_resident_bytes(void);
 
-/* jemalloc's view, in bytes (mailraftd/allocator.h). */
+/* jemalloc's view, in bytes (mailraftd/allocator.h). It lacks the mappings of memory_map_large_blocks(). */
 struct allocator_figures {
     const char *version;       /* NULL: the program has another allocator, and all figures are 0 */
     uint64_t allocated;        /* all blocks, rounded up to their size classes */

@@ -47,8 +47,8 @@ void memory_map_large_blocks(void)
     maps_large_blocks = true;
 }
 
-/* Takes the slot of a block, or a free slot for NULL. Returns NULL if there is none. The slot forgets the address,
- * because another thread may get that as soon as it is unmapped. */
+/* Takes the slot of a block, or a free slot for NULL. Returns NULL if there is none. Clears the slot's address,
+ * because mmap(2) may give the same address to another thread before this one has updated the slot. */
 static struct mapping *take_slot(void *block)
 {
     if ((uintptr_t)block % PAGE_BYTES_LEAST != 0 || !maps_large_blocks)

@@ -15,9 +15,9 @@ void *memory_new(size_t size);                  /* zeroed */
 void *memory_resize(void *memory, size_t size); /* like realloc: added bytes are not zeroed */
 void memory_free(void *memory);                 /* NULL is fine */
 
-/* Lets a block that grows to some megabytes move into a mapping of its own, where it grows without a copy. glibc's
- * realloc(3) does that itself. jemalloc's copies the block at each step, and needs twice its memory meanwhile. Call
- * this before the first thread starts. */
+/* Lets a block that grows to some megabytes move into a mapping of its own, where it grows without a copy. glibc does
+ * that by itself. jemalloc copies the block at each step, and needs twice its memory meanwhile. Call this before the
+ * first thread starts. */
 void memory_map_large_blocks(void);
 
 /* Begins to load memory into the processor's cache. The size may reach beyond the end of the allocation. */

@@ -12,7 +12,7 @@
 struct piece {
     unsigned references; /* how many rows it belongs to */
     uint64_t fingerprint;
-    uint8_t *bytes; /* a block of its own, because with a head it would take the next size class of malloc */
+    uint8_t *bytes; /* allocated apart, because PIECE_BYTES fills a size class of malloc exactly */
 };
 
 struct pieces {

@@ -301,7 +301,7 @@ void **table_next(const struct table *table, uint64_t *hash)
 size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most)
 {
     /* These primes divide no size of a page. So each meets all slots, and favours none behind a gap. */
-    static const uint8_t STEPS[] = {11, 13, 17, 19, 23, 29, 31, 37, 41, 43, 47, 53, 59, 61, 67, 71};
+    static const uint8_t STEPS[] = {11, 13, 17, 19, 23, 29, 37, 41, 43, 53, 59, 61, 67, 71, 73, 79};
     if (table->directory == NULL)
         return 0;
     struct sized_page page = page_of(table, random);

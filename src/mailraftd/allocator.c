@@ -1,7 +1,9 @@
 #include "mailraftd/allocator.h"
 
 #include <jemalloc/jemalloc.h>
+#include <pthread.h>
 #include <stdbool.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
@@ -10,50 +12,73 @@
 
 #pragma weak mallctl /* NULL in a program without jemalloc */
 
-/* Free pages go back to the system within a second, and not the usual ten. Until then, jemalloc often cannot use them
- * for blocks of another size, so a store that is flushed and filled again would need its memory twice. Threads
- * cache only small blocks, because an idle thread never empties its cache. */
+/* dirty_decay_ms:  how long free pages stay with the process. Blocks of another size often cannot use them. So with the
+ *                  usual ten seconds, a store that is flushed and filled again would need its memory twice.
+ * tcache_max:      threads cache only small blocks, because an idle thread never empties its cache. */
 #define OPTIONS "dirty_decay_ms:1000,tcache_max:2048,max_background_threads:1"
 
 /* Each arena keeps memory of its own. By default, their number would grow with the machine's cores. */
 #define USUAL_OPTIONS OPTIONS ",narenas:4"
 
-/* Under ulimit -v or -d, addresses count even without their pages. So free ones must be unmapped, or at least be open
- * to all threads and all sizes. */
-#define LIMITED_OPTIONS OPTIONS ",narenas:1,retain:false,oversize_threshold:0"
+/* ulimit -v and -d count addresses, and an arena keeps those of the pages that it has returned. So there is only one
+ * arena then. */
+#define LIMITED_OPTIONS OPTIONS ",narenas:1,oversize_threshold:0"
 
+/* Under a small limit, free addresses are unmapped. Each gap between values then splits a mapping. With more data, the
+ * process could run out of its 65,530 mappings (vm.max_map_count). */
+#define SMALL_OPTIONS   LIMITED_OPTIONS ",retain:false"
+#define SMALL_BYTES_MAX (256 * 1024 * 1024)
+
+#define STACK_BYTES      (256 * 1024) /* of jemalloc's thread */
 #define MEASURE_EVERY_US 100000
 
 const char *malloc_conf = USUAL_OPTIONS;
 
-static bool is_limited(unsigned resource)
+static rlim_t limit_of(unsigned resource)
 {
     struct rlimit limit;
-    return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+    return getrlimit(resource, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
 }
 
-/* Chooses the options, and switches transparent huge pages off, as Redis does. Otherwise the kernel would fill the gaps
- * again that were returned to it. */
+/* Chooses the options, and switches transparent huge pages off, as Redis does. Otherwise the kernel would merge
+ * returned pages with their neighbours, which makes them resident again. */
 static void configure(void)
 {
     if (mallctl == NULL)
         return;
     prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
     memory_map_large_blocks();
-    if (is_limited(RLIMIT_AS) || is_limited(RLIMIT_DATA))
-        malloc_conf = LIMITED_OPTIONS;
+    rlim_t limit = MIN(limit_of(RLIMIT_AS), limit_of(RLIMIT_DATA));
+    if (limit != RLIM_INFINITY)
+        malloc_conf = limit <= SMALL_BYTES_MAX ? SMALL_OPTIONS : LIMITED_OPTIONS;
 }
 
 /* jemalloc reads its options at the first allocation, which a shared library makes when it is initialized. Only the
- * functions of this section run earlier. */
+ * functions in .preinit_array run earlier. */
 __attribute__((section(".preinit_array"), used)) static void (*const CONFIGURE)(void) = configure;
 
-/* If the thread cannot start, the others return the memory while they allocate. */
-void allocator_start(void)
+/* Sets the default size of a new thread's stack, and returns the former one. */
+static size_t swap_stack_bytes(size_t bytes)
 {
-    bool wanted = true;
-    if (mallctl != NULL)
-        mallctl("background_thread", NULL, NULL, &wanted, sizeof wanted);
+    pthread_attr_t attributes;
+    size_t former;
+    pthread_attr_init(&attributes);
+    pthread_attr_getstacksize(&attributes, &former);
+    pthread_attr_setstacksize(&attributes, bytes);
+    pthread_setattr_default_np(&attributes);
+    pthread_attr_destroy(&attributes);
+    return former;
+}
+
+/* The thread's stack would otherwise be as large as ulimit -s, which counts against ulimit -v. */
+bool allocator_start(struct mailraft_error *err)
+{
+    if (mallctl == NULL)
+        return true;
+    size_t usual_bytes = swap_stack_bytes(STACK_BYTES);
+    bool wanted = true, runs = mallctl("background_thread", NULL, NULL, &wanted, sizeof wanted) == 0;
+    swap_stack_bytes(usual_bytes);
+    return runs || error_raise(err, &SERVER_ERROR, "Couldn't start the thread that returns free memory");
 }
 
 static size_t read_size(const char *name)

@@ -5,14 +5,16 @@
  *
  * Linking:   only mailraftd links jemalloc. The library leaves the choice to its user's program, and a sanitizer brings
  *            its own allocator. Without jemalloc, this file does nothing.
+ * Pages:     jemalloc works only up to the page size that it was built for. Debian's build for arm64 takes 64 KiB.
  * Options:   are chosen before main(). Those in the variable MALLOC_CONF take precedence (jemalloc(3)). */
 #ifndef MAILRAFTD_ALLOCATOR_H
 #define MAILRAFTD_ALLOCATOR_H
 
+#include "base/error.h"
 #include "base/footprint.h"
 
-/* Starts the thread that returns free memory to the system. The child of a fork(2) must call this again. */
-void allocator_start(void);
+/* Starts the thread that returns free memory to the system. Call it after the last fork(2). Raises SERVER_ERROR. */
+bool allocator_start(struct mailraft_error *err);
 
 /* Returns figures that may be 100 ms old, as in Redis. Only one thread may call this. */
 struct allocator_figures allocator_measure(void);

@@ -343,8 +343,7 @@ static int serve(struct config *config)
     signals_prepare();
     stream_raise_file_limit();
     stream_reserve_descriptors(service_files_max(&config->service));
-    allocator_start();
-    bool good = run(config, takeover, &err);
+    bool good = allocator_start(&err) && run(config, takeover, &err);
     takeover_free(takeover);
     return good ? STATUS_STOPPED : die_of(&err);
 }

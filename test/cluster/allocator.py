@@ -28,6 +28,7 @@ def a_node_has_no_huge_pages_even_if_they_are_asked_for():
 
 
 def an_idle_daemon_returns_the_gaps_between_its_values():
+    resource.setrlimit(resource.RLIMIT_AS, (2000 * MIB, resource.RLIM_INFINITY))
     done = run("--port", "6379", "--daemonize", "yes", "--pidfile", "pid", "--logfile", "out")
     assert done.returncode == 0 and "jemalloc" not in done.stderr, done
     user, pid = client(), int(Path("pid").read_text())
@@ -35,6 +36,7 @@ def an_idle_daemon_returns_the_gaps_between_its_values():
     full = bytes_of(pid, "RssAnon")
     user.delete(*range(0, 5000, 2))
     wait_for("less resident memory", lambda: bytes_of(pid, "RssAnon") < full - 40 * MIB)
+    assert Path(f"/proc/{pid}/maps").read_text().count("\n") < 1000, "each gap splits a mapping"
     stop_by_pidfile("pid")
 
 
@@ -48,15 +50,13 @@ def a_large_answer_takes_its_memory_only_once():
 
 
 def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
-    resource.setrlimit(resource.RLIMIT_AS, (200 * MIB, resource.RLIM_INFINITY))
+    resource.setrlimit(resource.RLIMIT_AS, (128 * MIB, resource.RLIM_INFINITY))
     node, user = start("--port", "6379"), client()
-    empty = bytes_of(node.pid, "VmSize")
     for size in 300, 4100, 70000, MIB:
-        assert error_of(fill, user, 200 * MIB // size, size).startswith("OOM")
-        assert None not in user.mget(range(8 * MIB // size))
+        assert error_of(fill, user, 128 * MIB // size, size).startswith("OOM")
+        assert None not in user.mget(range(4 * MIB // size))
         user.save()
         user.flushall()
-    wait_for("fewer addresses", lambda: bytes_of(node.pid, "VmSize") < empty + 50 * MIB)
     stop(node)
 
 

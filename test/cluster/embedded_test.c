@@ -316,7 +316,7 @@ Test(embedded, the_heap_levels_off_under_proposals_snapshots_and_restarts, .time
     heap_after_rounds(3);
     size_t early = heap_after_rounds(3);
     heap_after_rounds(7);
-    size_t late = heap_after_rounds(3); /* the smallest block for each proposal would make 960 KB */
+    size_t late = heap_after_rounds(3); /* a leak of 32 bytes for each proposal would add 960 KB */
     cr_assert_leq(late, early + 500000, "the heap has grown from %zu to %zu bytes", early, late);
     finish();
 }

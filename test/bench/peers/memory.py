@@ -40,6 +40,8 @@ KINDS = {
     'expiry': Kind('the same with an expiry', lambda n: f'SET key:{n:07} value-08 EX 3600'),
     'session': Kind('a string of 256 bytes with a random expiry',
                     lambda n: f'SET key:{n:07} {LONG_VALUE} EX {3600 + n * 7919 % 86400}'),
+    'page': Kind('a string of 1 KiB', lambda n: f'SET key:{n:07} {LONG_VALUE * 4}', 4),
+    'image': Kind('a string of 16 KiB', lambda n: f'SET key:{n:07} {LONG_VALUE * 64}', 50),
     'hash': Kind('a hash of three fields', lambda n: f'HSET key:{n:07} name Ada city London token t{n:07}'),
     'list': Kind('a list of four elements', lambda n: f'RPUSH key:{n:07} one two three four'),
     'set': Kind('a set of four members', lambda n: f'SADD key:{n:07} one two three four'),

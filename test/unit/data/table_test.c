@@ -81,3 +81,18 @@ Test(table, is_empty_after_it_was_cleared)
     cr_assert_null(table.directory);
     cr_assert_null(table_find(&table, hashes[0]));
 }
+
+Test(table, a_draw_meets_each_hash_once_in_a_page_of_any_size)
+{
+    uint64_t drawn[64], state = 1;
+    for (size_t count = 1; count <= 56; count++) {
+        set(count * 300, true);
+        for (int i = 0; i < 200; i++) {
+            cr_assert_eq(table_draw(&table, store_next_random(&state), drawn, 64), count);
+            qsort(drawn, count, sizeof *drawn, compare);
+            for (size_t k = 0; k < count; k++)
+                cr_assert_eq(drawn[k], hashes[(k + 1) * 300]);
+        }
+    }
+    table_clear(&table);
+}
