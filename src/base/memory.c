@@ -34,11 +34,16 @@ static void end_process(void)
     _exit(1);
 }
 
+/* jemalloc's calloc(3) clears a block of several pages by returning them to the system. For a few pages, that takes
+ * much longer than writing zeros. With memset(3), the compiler would turn the two calls back into calloc(). */
 void *memory_new(size_t size)
 {
-    void *memory = calloc(1, size > 0 ? size : 1);
+    bool has_few_pages = size > PAGE_BYTES_LEAST && size <= 32 * PAGE_BYTES_LEAST;
+    void *memory = has_few_pages ? malloc(size) : calloc(1, size > 0 ? size : 1);
     if (memory == NULL)
         end_process();
+    if (has_few_pages)
+        explicit_bzero(memory, size);
     return memory;
 }
 

@@ -104,9 +104,10 @@ void session_ask_status(struct session *session, finish_function *finish, void (
 {
     struct sessions *sessions = session->sessions;
     await(session, NEEDS_STATUS, (struct continuation){.finish = finish, .drop = drop, .context = context});
+    if (sessions->status_asked_us != 0) /* the next status answers all who wait */
+        return;
     letter_list_add(&sessions->letters, letter_new(LETTER_STATUS_WANTED));
-    if (sessions->status_asked_us == 0)
-        sessions->status_asked_us = clock_now_us();
+    sessions->status_asked_us = clock_now_us();
 }
 
 void session_ask_replicas(struct session *session, uint64_t least, int64_t until_us, finish_function *finish)

@@ -10,10 +10,12 @@
 
 Test(memory, new_memory_is_zeroed)
 {
-    unsigned char *memory = memory_new(1000);
-    for (int i = 0; i < 1000; i++)
-        cr_assert_eq(memory[i], 0);
-    memory_free(memory);
+    for (size_t round = 0; round < 12; round++) {
+        size_t size = (size_t)1000 << (round / 2 * 2);
+        uint8_t *memory = memory_new(size);
+        cr_assert(memory[0] == 0 && memcmp(memory, memory + 1, size - 1) == 0, "%zu bytes", size);
+        memory_free(memset(memory, 1, size));
+    }
 }
 
 Test(memory, no_bytes_can_be_allocated)

@@ -122,3 +122,14 @@ Test(statistics, many_clients_are_not_counted_anew_for_each_info)
     desk_waits(2000);
     cr_assert(strstr(info("INFO clients\r\n"), "pubsub_clients:1\r\n"));
 }
+
+Test(statistics, clients_that_ask_together_share_one_status)
+{
+    struct client *clients[] = {client_open(), client_open()};
+    for (int i = 0; i < 2; i++)
+        client_says(clients[i], "INFO clients\r\n");
+    cr_assert_str_eq(desk_asked(), "STATUS");
+    desk_status(1, true);
+    for (int i = 0; i < 2; i++)
+        cr_assert(strstr(client_hears(clients[i]), "connected_clients:2\r\n"));
+}
