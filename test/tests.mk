@@ -40,7 +40,7 @@ CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c))
 OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
 CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
 # make test leaves these suites to make test-all.
-SLOW_CLUSTER_TESTS := $(filter-out %/redis_server_test.c %/allocator_test.c,$(OTHERS_TESTS)) \
+SLOW_CLUSTER_TESTS := $(filter-out %/redis_server_test.c %/allocator_test.c %/memory_limits_test.c,$(OTHERS_TESTS)) \
                       $(patsubst %,test/cluster/%_test.c,borders crowd half_broken healing long_log \
                         network snapshots soak strangers)
 SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*/\2/p' $(SLOW_CLUSTER_TESTS)))

@@ -115,6 +115,13 @@ groups:
         annotations:
           summary: "The memory of {{ $labels.job }} is nearly full. At the limit, writes get -OOM."
 
+      - alert: MailraftMemoryShort
+        expr: mailraft_memory_short == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is short of real memory, so the data cannot grow."
+
       - alert: MailraftTooManyClients
         expr: mailraft_connected_clients / mailraft_max_clients > 0.9
         for: 5m

@@ -33,6 +33,7 @@ static const struct {
     {"snapshot_failed", "could not write its last snapshot"},
     {"reload_failed", "could not load its changed config, certificates or passwords"},
     {"has_placeholder", "has a password or secret that looks like a placeholder"},
+    {"lacks_memory", "is short of memory, so the data cannot grow"},
 };
 
 struct review {

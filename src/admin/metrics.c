@@ -179,6 +179,8 @@ static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
     put_seconds(out, "mailraft_disk_wait_seconds", status->vitals.disk_owes_us,
                 "For how long the disk has owed an answer.");
     put(out, "mailraft_disk_full", status->vitals.room != MAILRAFT_ROOM_ENOUGH, "1 if the log has no room to grow.");
+    put(out, "mailraft_memory_short", status->vitals.lacks_memory,
+        "1 if this node's real memory stops the data's growth.");
     if (facts->free_bytes != UINT64_MAX)
         put(out, "mailraft_disk_available_bytes", facts->free_bytes, "Free space on the disk of data_dir.");
     put(out, "mailraft_log_size_bytes", status->vitals.log_bytes, "Size of the entries in the log's files.");

@@ -120,7 +120,8 @@ enum letter_kind {
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
 
     /* To the applier, the keeper or the log reader, in the lane of their other work. */
-    LETTER_SCRUB, /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
+    LETTER_DEFRAGMENT, /* only wakes the applier */
+    LETTER_SCRUB,      /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
 
     /* To the applier, in the control lane. */
     LETTER_PORTION_SAVED, /* the answer to LETTER_SAVE_PORTION [error: NULL, or why the snapshot was given up] */

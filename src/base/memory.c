@@ -64,6 +64,14 @@ static struct mapping *take_slot(void *block)
     return NULL;
 }
 
+bool memory_is_mapped(void *memory)
+{
+    struct mapping *slot = take_slot(memory);
+    if (slot != NULL)
+        slot->block = memory;
+    return slot != NULL;
+}
+
 static void *fill_slot(struct mapping *slot, void *block, size_t size)
 {
     if (block == MAP_FAILED)

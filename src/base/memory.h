@@ -6,6 +6,7 @@
 #ifndef BASE_MEMORY_H
 #define BASE_MEMORY_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -19,6 +20,10 @@ void memory_free(void *memory);                 /* NULL is fine */
  * that by itself. jemalloc copies the block at each step, and needs twice its memory meanwhile. Call this before the
  * first thread starts. */
 void memory_map_large_blocks(void);
+bool memory_is_mapped(void *memory); /* returns whether a block has such a mapping */
+
+/* Takes over a block, and returns one with the same bytes, which may lie elsewhere (data/defrag.h). */
+typedef void *memory_mover(void *memory);
 
 /* Begins to load memory into the processor's cache. The size may reach beyond the end of the allocation. */
 static inline void memory_prefetch(const void *memory, size_t size)

@@ -55,6 +55,7 @@ struct vitals {
     int64_t trusted_until_us; /* when the leader, or our own majority, counts as lost if it stays silent */
     int64_t disk_owes_us;     /* how long we have waited for the disk; 0: we do not wait, or it is full */
     bool machine_hangs;
+    bool lacks_memory; /* the headroom is nearly used up (raft/repair/growth.h) */
     enum mailraft_room room;
     uint64_t log_bytes;         /* of the entries in the log's files */
     uint64_t digest_mismatches; /* since the start */
@@ -85,6 +86,7 @@ struct status {
     raft_index term_begin_index; /* if this node leads: the first entry of its term */
     size_t memory_bytes;         /* how much memory the state machine's state takes ... */
     uint64_t memory_bytes_max;   /* ... and may take; UINT64_MAX: no limit */
+    bool has_large_entries;      /* all members take entries of LARGE_ENTRY_BYTES */
     bool parted;            /* this node's data is wrong: its clients must be disconnected (raft/repair/digest.h) */
     uint32_t feature_level; /* in force; 0: the cluster is not born */
     uint32_t lease_us;      /* the length of leases; 0: there are none */

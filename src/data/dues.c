@@ -239,3 +239,15 @@ size_t dues_draw(const struct dues *dues, uint64_t random, uint64_t *hashes, siz
         hashes[i] = dues->pairs[(random % dues->count + i) % dues->count].hash;
     return count;
 }
+
+bool dues_move(struct dues **dues, int64_t *time_ms, uint64_t *hash, memory_mover *move)
+{
+    if (*dues == NULL)
+        return false;
+    struct dues *page = *dues = move(*dues);
+    if (!page->is_branch)
+        return false;
+    unsigned place = place_after(page, (struct due){*time_ms, *hash});
+    return dues_move(&children_of(page)[place - 1], time_ms, hash, move) ||
+           (place < page->count && dues_first(children_of(page)[place], time_ms, hash));
+}

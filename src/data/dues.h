@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/memory.h"
+
 struct dues;
 
 void dues_add(struct dues **dues, int64_t time_ms, uint64_t hash);    /* does nothing if the pair is there */
@@ -25,5 +27,8 @@ bool dues_next(const struct dues *dues, int64_t *time_ms, uint64_t *hash);
 
 /* Copies the hashes of up to `most` neighbours from a random place, and returns how many. */
 size_t dues_draw(const struct dues *dues, uint64_t random, uint64_t *hashes, size_t most);
+
+/* Moves the pages on the way to a pair, and replaces the pair by one of the next leaf. Returns false at the end. */
+bool dues_move(struct dues **dues, int64_t *time_ms, uint64_t *hash, memory_mover *move);
 
 #endif

@@ -47,6 +47,15 @@ struct walk {
     size_t kept_bytes;
 };
 
+/* How far the defragmentation is (defrag.h). */
+struct defrag {
+    size_t database;
+    enum { DEFRAG_KEYS, DEFRAG_TABLE, DEFRAG_DUES, DEFRAG_FIELD_DUES } part;
+    int64_t time_ms; /* in the dues */
+    uint64_t hash;
+    size_t rank; /* in the trees of the key */
+};
+
 struct databases {
     struct keyspace keyspaces[KEYSPACE_COUNT];
     bool has_secret;
@@ -60,6 +69,7 @@ struct databases {
     struct forest forest;
     struct observer observer;
     struct walk walk;
+    struct defrag defrag;
     struct journal *journal; /* NULL: changes are for good */
     struct versions versions;
     struct removal *removals; /* a ring of the last ones: number n is at n % REMOVALS_MAX */

@@ -152,6 +152,13 @@ static void flatten(struct table *table)
     table->depth = depth;
 }
 
+static void enter_page(struct table *table, uint64_t hash, struct sized_page page)
+{
+    size_t entries = (size_t)1 << (table->depth - page.at->depth), first = index_of(table, hash) / entries * entries;
+    for (size_t i = first; i < first + entries; i++)
+        table->directory[i] = (uint8_t *)page.at + page.slot_count / SLOT_STEP;
+}
+
 /* Enters an empty page for all hashes that share `depth` upper bits with this one. It has room for `count` hashes. */
 static void add_page(struct table *table, uint64_t hash, unsigned depth, size_t count)
 {
@@ -159,9 +166,7 @@ static void add_page(struct table *table, uint64_t hash, unsigned depth, size_t 
     struct table_page *page = memory_new(sizeof *page + slot_count * sizeof *page->slots);
     page->depth = depth;
     table->page_count++;
-    size_t entries = (size_t)1 << (table->depth - depth), first = index_of(table, hash) / entries * entries;
-    for (size_t i = first; i < first + entries; i++)
-        table->directory[i] = (uint8_t *)page + slot_count / SLOT_STEP;
+    enter_page(table, hash, (struct sized_page){page, slot_count});
 }
 
 static void put(const struct table *table, struct slot slot)
@@ -324,4 +329,15 @@ void table_prefetch(const struct table *table, uint64_t hash)
     struct sized_page page = page_of(table, hash);
     memory_prefetch(&page.at->slots[home_of(page, hash)],
                     2 * CACHE_LINE_BYTES); /* a search may go on behind the home */
+}
+
+bool table_move(struct table *table, uint64_t *hash, memory_mover *move)
+{
+    if (table->directory == NULL)
+        return false;
+    struct sized_page page = page_of(table, *hash);
+    page.at = move(page.at);
+    enter_page(table, *hash, page);
+    *hash = (*hash | UINT64_MAX >> page.at->depth) + 1;
+    return *hash != 0;
 }

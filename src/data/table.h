@@ -21,6 +21,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/memory.h"
+
 #define TABLE_BYTES_LEAST 1088 /* the memory of a table with one page of the largest size */
 
 /* All zeros: an empty table. Only table.c uses the fields. */
@@ -46,5 +48,8 @@ size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, 
 
 /* Begins to load the slot of a hash into the processor's cache. */
 void table_prefetch(const struct table *table, uint64_t hash);
+
+/* Moves the page of a hash, and sets *hash to the beginning of the next page. Returns false if there is none. */
+bool table_move(struct table *table, uint64_t *hash, memory_mover *move);
 
 #endif

@@ -731,3 +731,20 @@ void tree_append_leaf(struct forest *forest, struct tree *tree, struct text leaf
 {
     splice_root(forest, tree, SIZE_MAX, 0, new_leaf(forest, &leaf, 1, NULL));
 }
+
+size_t tree_move(struct tree *tree, size_t rank, memory_mover *move)
+{
+    if (rank >= tree->tally.count || tree->root->references > 1)
+        return tree->tally.count;
+    tree->root = move(tree->root);
+    size_t passed = 0;
+    for (size_t i = 0; tree->height > 0 && i < tree->width; i++) {
+        struct tree *branch = &tree->root->branches[i];
+        if (tree->height == 1)
+            tree_move(branch, 0, move);
+        else if (rank < passed + branch->tally.count)
+            return passed + tree_move(branch, rank - passed, move);
+        passed += branch->tally.count;
+    }
+    return tree->tally.count;
+}

@@ -28,6 +28,7 @@
 #ifndef DATA_TREE_H
 #define DATA_TREE_H
 
+#include "base/memory.h"
 #include "mailraft/buffer.h"
 #include "resp/text.h"
 
@@ -148,5 +149,8 @@ void tree_flatten(const struct tree *tree, uint8_t *bytes); /* writes all items:
 
 bool tree_is_leaf(struct text bytes); /* checks bytes from outside */
 void tree_append_leaf(struct forest *forest, struct tree *tree, struct text leaf);
+
+/* Moves a few leaves around a rank, and the pieces above them. Returns the rank behind them. Shared pieces stay. */
+size_t tree_move(struct tree *tree, size_t rank, memory_mover *move);
 
 #endif

@@ -18,6 +18,8 @@ void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
     self->feature_highest = settings->feature_highest;
     self->feature_allowed = settings->feature_allowed;
     self->memory_bytes_max = settings->memory_bytes_max;
+    self->guarded_bytes_max = settings->guarded_bytes_max;
+    self->takes_large_entries = settings->takes_large_entries;
     self->format_allowed = settings->format_allowed;
     self->lease_us = settings->lease_us;
     self->addresses = settings->members.list[members_find(&settings->members, settings->id)];
@@ -125,6 +127,8 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .format_allowed = self->format_allowed,
         .feature_level = get_feature_level(self),
         .memory_bytes_max = self->memory_bytes_max,
+        .guarded_bytes_max = self->guarded_bytes_max,
+        .takes_large_entries = self->takes_large_entries,
         .lease_us = self->lease_us,
         .stance = get_stance(self),
         .peer = self->addresses.peer,
@@ -149,6 +153,8 @@ struct introduction hello_introduction(const struct hello *hello)
         .rejoin_empty = hello->rejoin_empty,
         .feature_allowed = hello->feature_allowed,
         .memory_bytes_max = hello->memory_bytes_max,
+        .guarded_bytes_max = hello->guarded_bytes_max,
+        .takes_large_entries = hello->takes_large_entries,
         .lease_us = hello->lease_us,
         .version_highest = hello->version_highest,
         .format_allowed = hello->format_allowed,

@@ -3,6 +3,7 @@
 #include <jemalloc/jemalloc.h>
 #include <pthread.h>
 #include <stdbool.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -10,7 +11,11 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-#pragma weak mallctl /* NULL in a program without jemalloc */
+/* NULL in a program without jemalloc. */
+#pragma weak mallctl
+#pragma weak mallocx
+#pragma weak sallocx
+#pragma weak sdallocx
 
 /* dirty_decay_ms:  how long free pages stay with the process. Blocks of another size often cannot use them. So with the
  *                  usual ten seconds, a store that is flushed and filled again would need its memory twice.
@@ -32,7 +37,13 @@
 #define STACK_BYTES      (256 * 1024) /* of jemalloc's thread */
 #define MEASURE_EVERY_US 100000
 
+#define SLAB_BLOCK_PAGES 4 /* jemalloc gives a block of this size pages of its own */
+
+_Static_assert(MALLCTL_ARENAS_ALL == 4096, "in the names below, this number stands for all arenas");
+
 const char *malloc_conf = USUAL_OPTIONS;
+
+static size_t page_bytes; /* jemalloc's; set by allocator_start() */
 
 static rlim_t limit_of(unsigned resource)
 {
@@ -75,6 +86,7 @@ bool allocator_start(struct mailraft_error *err)
 {
     if (mallctl == NULL)
         return true;
+    mallctl("arenas.page", &page_bytes, &(size_t){sizeof page_bytes}, NULL, 0);
     size_t usual_bytes = swap_stack_bytes(STACK_BYTES);
     bool wanted = true, runs = mallctl("background_thread", NULL, NULL, &wanted, sizeof wanted) == 0;
     swap_stack_bytes(usual_bytes);
@@ -102,8 +114,36 @@ struct allocator_figures allocator_measure(void)
     figures.allocated = read_size("stats.allocated");
     figures.active = read_size("stats.active");
     figures.resident = read_size("stats.resident");
-    _Static_assert(MALLCTL_ARENAS_ALL == 4096, "the next name stands for all arenas");
-    figures.muzzy = read_size("stats.arenas.4096.pmuzzy") * read_size("arenas.page");
+    figures.muzzy = read_size("stats.arenas.4096.pmuzzy") * page_bytes;
     figures.process_resident = footprint_resident_bytes();
     return figures;
+}
+
+void allocator_purge(void)
+{
+    if (mallctl != NULL)
+        mallctl("arena.4096.purge", NULL, NULL, NULL, 0);
+}
+
+/* Another thread may refresh the figures between the two readings. */
+uint64_t allocator_gap_bytes(void)
+{
+    if (mallctl == NULL)
+        return 0;
+    mallctl("epoch", NULL, NULL, &(uint64_t){1}, sizeof(uint64_t));
+    size_t active = read_size("stats.active"), allocated = read_size("stats.allocated");
+    return active - MIN(active, allocated);
+}
+
+/* jemalloc fills its oldest pages first. So if all blocks move, the newer pages become empty. The thread's cache is
+ * bypassed, because it would hand out the place that was freed last. */
+void *allocator_move(void *block)
+{
+    size_t size = memory_is_mapped(block) ? SIZE_MAX : sallocx(block, 0);
+    void *moved = size < SLAB_BLOCK_PAGES * page_bytes ? mallocx(size, MALLOCX_TCACHE_NONE) : NULL;
+    if (moved == NULL)
+        return block;
+    memcpy(moved, block, size);
+    sdallocx(block, size, MALLOCX_TCACHE_NONE);
+    return moved;
 }

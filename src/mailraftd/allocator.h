@@ -19,4 +19,8 @@ bool allocator_start(struct mailraft_error *err);
 /* Returns figures that may be 100 ms old, as in Redis. Only one thread may call this. */
 struct allocator_figures allocator_measure(void);
 
+void allocator_purge(void);         /* returns all free pages to the system now */
+uint64_t allocator_gap_bytes(void); /* returns the free memory in pages that are in use */
+void *allocator_move(void *block);  /* a memory_mover (base/memory.h); needs jemalloc */
+
 #endif

@@ -7,7 +7,6 @@
 
 #include <json-c/json.h>
 
-#include "data/keyspace.h"
 #include "config/address.h"
 #include "mailraftd/words.h"
 #include "raft/members/configuration.h"
@@ -18,8 +17,8 @@
 
 #define REQUEST_HEADS_BYTES 1024 /* the most that an entry holds beside the arguments of a request */
 
-/* While a value is copied or sent to a client, up to three more copies of it are in memory. */
-#define LARGE_VALUES_BYTES (3 * (uint64_t)KEYSPACE_VALUE_MAX)
+#define SUBSCRIPTION_BYTES_USUAL (256 * CONFIG_MIB)
+#define MONITOR_BYTES_USUAL      (64 * CONFIG_MIB)
 
 /* ---- The tables of settings ---- */
 
@@ -67,7 +66,7 @@ static const struct config_key TAKE_OVER[] = {
     {.name = NULL},
 };
 
-/* The whole file. If a default depends on another setting or on the machine, complete() sets it. */
+/* The whole file. If a default depends on another setting, complete() sets it. sizing.h fits it to the machine. */
 static const struct config_key TOP[] = {
     NODE_KEYS,
     {"script_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.script_timeouts.total_us), 1, CONFIG_SCRIPT_MS_MAX},
@@ -295,6 +294,8 @@ static void complete(struct config *config)
     sessions->heartbeat_us = node->heartbeat_us;
     sessions->leader_timeout_us = 2 * node->election_timeout_max_us;
     sessions->flight_bytes_max = at_least(16 * CONFIG_MIB, 4 * sessions->request_bytes_max);
+    sessions->subscription_bytes_max = SUBSCRIPTION_BYTES_USUAL;
+    sessions->monitor_bytes_max = MONITOR_BYTES_USUAL;
     clients->too_many = WORDS_TOO_MANY;
     clients->needs_tls = WORDS_NEEDS_TLS;
     clients->input_bytes_max = at_least(64 * CONFIG_MIB, 4 * sessions->request_bytes_max);
@@ -304,41 +305,17 @@ static void complete(struct config *config)
 
 /* ---- Memory ---- */
 
-/* Returns how much memory requests and answers may take, those of other members' clients included. */
-static uint64_t buffer_bytes(const struct config *config)
+static unsigned named_sizes_of(struct json_object *object)
 {
-    const struct clients_settings *clients = &config->service.clients;
-    return clients->input_bytes_max + clients->output_total_max + config->node.log_cache_bytes +
-           (uint64_t)config->node.members.count * config->service.sessions.flight_bytes_max;
+    static const char *const KEYS[] = {"client_output_bytes", "tracking_bytes", "log_cache_bytes", "max_entry_bytes",
+                                       "max_request_bytes"}; /* in the order of enum named_size */
+    unsigned named = 0;
+    for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++)
+        named |= json_object_object_get_ex(object, KEYS[i], NULL) ? 1u << i : 0;
+    return named;
 }
 
-static uint64_t beside_buffers(const struct config *config, uint64_t available)
-{
-    uint64_t buffers = buffer_bytes(config);
-    return available > buffers ? available - buffers : 0;
-}
-
-/* By default, the data may take two fifths of what the buffers leave. If clients keep setting and deleting values of
- * different sizes, the gaps between values take as much memory again. The last fifth is for large answers: it
- * is half of output_excess_max, beyond which reads wait (net/clients.h). The other half is for pops, which free as much
- * of the data as they add to the output. */
-static uint64_t usual_limit(const struct config *config, uint64_t available)
-{
-    return at_least(at_least(CONFIG_MIB, available / 8), beside_buffers(config, available) / 5 * 2);
-}
-
-bool config_fit_memory(struct config *config, uint64_t available)
-{
-    size_t *max = &config->node.memory_bytes_max;
-    uint64_t rest = beside_buffers(config, available), usual = usual_limit(config, available);
-    if (*max == 0)
-        *max = usual;
-    config->service.sessions.memory_bytes_max = *max;
-    config->service.clients.output_excess_max = *max;
-    return *max <= at_least(usual, rest / 2) || *max + LARGE_VALUES_BYTES <= rest;
-}
-
-static bool check_budgets(const struct config *config, uint64_t limit, struct mailraft_error *err)
+bool config_check_budgets(const struct config *config, uint64_t limit, struct mailraft_error *err)
 {
     uint64_t sum = budgets_sum(config->service.sessions.first.budgets);
     return sum <= budgets_sum_max(limit) ||
@@ -349,12 +326,6 @@ static bool check_budgets(const struct config *config, uint64_t limit, struct ma
                        config->path != NULL ? "max_memory_bytes" : "maxmemory");
 }
 
-bool config_check_budgets(const struct config *config, uint64_t available, struct mailraft_error *err)
-{
-    size_t limit = config->node.memory_bytes_max;
-    return check_budgets(config, limit != 0 ? limit : usual_limit(config, available), err);
-}
-
 static bool set_budgets(struct json_object *object, struct config *config, struct mailraft_error *err)
 {
     struct first_settings *first = &config->service.sessions.first;
@@ -362,7 +333,7 @@ static bool set_budgets(struct json_object *object, struct config *config, struc
     const char *mistake = budgets_read(text_from(config->cache_databases), first->budgets);
     if (mistake != NULL)
         return error_raise(err, &CONFIG_ERROR, "cache_databases: %s", mistake);
-    return config->node.memory_bytes_max == 0 || check_budgets(config, config->node.memory_bytes_max, err);
+    return config->node.memory_bytes_max == 0 || config_check_budgets(config, config->node.memory_bytes_max, err);
 }
 
 /* ---- The file ---- */
@@ -420,6 +391,7 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
         !set_paths(object, config, err))
         return false;
     complete(config);
+    config->named_sizes = named_sizes_of(object);
     config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
     config->service.sessions.first.has_maxmemory = json_object_object_get_ex(object, "max_memory_bytes", NULL);
     config->service.sessions.first.has_policy = json_object_object_get_ex(object, "max_memory_policy", NULL);

@@ -8,6 +8,7 @@
 
 #include "config/node_config.h"
 #include "mailraftd/lone/redis_dir.h"
+#include "mailraftd/memory_limit.h"
 #include "mailraftd/service.h"
 
 #define CONFIG_CLIENT_MS_MAX   3600000
@@ -17,6 +18,9 @@
 #define CONFIG_CLIENTS_MAX     1000000
 #define CONFIG_BUDGETS_MAX     500  /* bytes of the text of cache_databases */
 #define CONFIG_COMMANDS_MAX    4000 /* bytes of the text of disabled_commands */
+
+/* The sizes whose defaults follow the machine (sizing.h). */
+enum named_size { NAMED_OUTPUT = 1, NAMED_TRACKING = 2, NAMED_LOG_CACHE = 4, NAMED_ENTRY = 8, NAMED_REQUEST = 16 };
 
 struct config {
     const char *path;          /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */
@@ -35,6 +39,11 @@ struct config {
     char cache_databases[CONFIG_BUDGETS_MAX + 1];    /* as it was written; service.sessions.first has the budgets */
     enum log_level log_level;
     struct config_paths paths; /* has the warning about paths */
+    unsigned named_sizes;      /* those that the file names */
+
+    /* sizing_fit() sets these. */
+    struct memory_limit memory; /* of this process */
+    bool memory_fits;           /* max_memory_bytes is not too high for that */
 
     /* credentials.h loads these, and points the settings above to the results. */
     struct tls_files tls_files; /* empty: there is no TLS */
@@ -61,13 +70,8 @@ void config_hide_secrets(struct json_object *object);
 /* Makes the disabled_commands unknown in this whole process. Call it before a thread starts. */
 void config_disable_commands(const struct config *config);
 
-/* Completes a config that was read: if it has no max_memory_bytes, chooses one that fits into the memory that this
- * process can have. Returns false if the config has one that does not fit. */
-bool config_fit_memory(struct config *config, uint64_t available);
-
-/* Refuses budgets that are too large for the limit that config_fit_memory() would choose. Reading a config checks them
- * only against a max_memory_bytes that it names, because the reader may have other memory than the node. */
-bool config_check_budgets(const struct config *config, uint64_t available, struct mailraft_error *err);
+/* Refuses cache_databases that are too large for this limit of the data. */
+bool config_check_budgets(const struct config *config, uint64_t limit, struct mailraft_error *err);
 
 /* Returns whether other machines can reach a peer address, and need neither a certificate nor a secret there. */
 bool config_peers_exposed(const struct config *config);

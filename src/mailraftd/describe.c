@@ -5,7 +5,6 @@
 #include <xxhash.h>
 
 #include "config/address.h"
-#include "mailraftd/memory_limit.h"
 
 /* The kernel draws this id at each boot. Unlike /etc/machine-id, it is not copied with an image. */
 static uint64_t machine_of_process(void)
@@ -40,12 +39,9 @@ static struct guard guard_of_clients(const struct clients_settings *clients)
     return guard;
 }
 
-struct setup describe_setup(struct config *config)
+struct setup describe_setup(const struct config *config)
 {
     const struct node_settings *node = &config->node;
-    struct memory_limit memory;
-    memory_limit_find("", &memory);
-    bool memory_fits = config_fit_memory(config, memory.bytes);
     return (struct setup){
         .machine = machine_of_process(),
         .election_min_us = node->election_timeout_min_us,
@@ -53,8 +49,8 @@ struct setup describe_setup(struct config *config)
         .heartbeat_us = node->heartbeat_us,
         .history_us = node->history_us,
         .memory_bytes_max = node->memory_bytes_max,
-        .available_bytes = memory.bytes,
-        .memory_fits = memory_fits,
+        .available_bytes = config->memory.bytes,
+        .memory_fits = config->memory_fits,
         .feature_allowed = node->feature_allowed,
         .feature_highest = node->feature_highest,
         .peers = {.is_reachable = is_reachable(&node->listen),

@@ -5,7 +5,7 @@
 #include "admin/setup.h"
 #include "mailraftd/config.h"
 
-/* config: is complete, so config_fit_memory() changes nothing in it. */
-struct setup describe_setup(struct config *config);
+/* config: has passed sizing_fit(). */
+struct setup describe_setup(const struct config *config);
 
 #endif

@@ -24,12 +24,13 @@
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
 #include "mailraftd/lone/lone.h"
-#include "mailraftd/memory_limit.h"
+#include "mailraftd/memory_watch.h"
 #include "mailraftd/backups/new_cluster.h"
 #include "mailraftd/options.h"
 #include "mailraftd/owner.h"
 #include "mailraftd/service.h"
 #include "mailraftd/signals.h"
+#include "mailraftd/sizing.h"
 #include "mailraftd/supervisor.h"
 #include "mailraftd/lone/takeover.h"
 #include "mailraftd/backups/verify.h"
@@ -148,6 +149,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
     config->node.machine_steps = service_steps(service);
+    config->node.machine_defragment = store_defragment;
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
@@ -211,7 +213,8 @@ static bool redirect(struct config *config, const struct program_options *option
 static void fit_memory(struct config *config, const struct memory_limit *memory)
 {
     static char warning[sizeof memory->source + 200];
-    if (config_fit_memory(config, memory->bytes))
+    sizing_fit(config, memory);
+    if (config->memory_fits)
         return;
     snprintf(
         warning, sizeof warning,
@@ -225,8 +228,7 @@ static bool check_budgets(const struct config *config, struct mailraft_error *er
 {
     struct memory_limit memory;
     memory_limit_find("", &memory);
-    return config_check_budgets(config, memory.bytes, err) ||
-           (config->path != NULL && error_prefix(err, "%s", config->path));
+    return sizing_check_caches(config, &memory, err) || (config->path != NULL && error_prefix(err, "%s", config->path));
 }
 
 /* Finds out whether a node with a JSON config takes the data of a Redis over. Each member of a larger cluster would
@@ -343,7 +345,12 @@ static int serve(struct config *config)
     signals_prepare();
     stream_raise_file_limit();
     stream_reserve_descriptors(service_files_max(&config->service));
-    bool good = allocator_start(&err) && run(config, takeover, &err);
+    static struct headroom headroom; /* static, because a thread that was left behind may still use it */
+    config->node.headroom = &headroom;
+    config->service.clients.headroom = config->service.sessions.headroom = &headroom;
+    struct memory_watch *watch = memory_watch_start(&config->memory, &headroom, &err);
+    bool good = watch != NULL && allocator_start(&err) && run(config, takeover, &err);
+    memory_watch_stop(watch);
     takeover_free(takeover);
     return good ? STATUS_STOPPED : die_of(&err);
 }

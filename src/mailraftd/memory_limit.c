@@ -1,6 +1,5 @@
 #include "mailraftd/memory_limit.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@ static void lower(struct memory_limit *limit, uint64_t bytes, const char *source
     if (bytes >= limit->bytes)
         return;
     limit->bytes = bytes;
+    limit->counts_addresses = strncmp(source, "ulimit", strlen("ulimit")) == 0;
     snprintf(limit->source, sizeof limit->source, "%s", source);
 }
 
@@ -95,4 +95,21 @@ void memory_limit_find(const char *root, struct memory_limit *limit)
     lower(limit, (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE), "the machine");
     read_process_limits(limit);
     read_all_groups(root, limit);
+}
+
+uint64_t memory_limit_socket_bytes(const struct memory_limit *limit)
+{
+    char path[PATH_MAX], line[100];
+    unsigned long long bytes = 0;
+    const char *name = strrchr(limit->source, '/');
+    if (name == NULL)
+        return 0;
+    snprintf(path, sizeof path, "%.*s/memory.stat", (int)(name - limit->source), limit->source);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return 0;
+    while (fgets(line, sizeof line, file) != NULL && sscanf(line, "sock %llu", &bytes) != 1)
+        continue;
+    fclose(file);
+    return bytes;
 }

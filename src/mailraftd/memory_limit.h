@@ -7,14 +7,19 @@
 #define MAILRAFTD_MEMORY_LIMIT_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 struct memory_limit {
     uint64_t bytes;
     char source[PATH_MAX]; /* what sets the limit, for people: "the machine", "ulimit -v", or the file that holds it */
+    bool counts_addresses; /* the source is a ulimit, which also counts memory that is not resident */
 };
 
 /* Finds the smallest limit. root: the folder that /proc and /sys/fs/cgroup are in: "", except in tests. */
 void memory_limit_find(const char *root, struct memory_limit *limit);
+
+/* Returns how much of the limit the kernel's buffers for sockets take now. Only a group of version 2 counts them. */
+uint64_t memory_limit_socket_bytes(const struct memory_limit *limit);
 
 #endif

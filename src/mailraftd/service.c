@@ -72,6 +72,7 @@ struct service *service_new(const struct service_settings *settings)
     service->settings.sessions.bound = service->bound;
     service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
     store_publish_to(service->store, settings->sessions.stats);
+    store_heed(service->store, settings->sessions.headroom);
     service->machine = store_machine(service->store);
     service->settings.sessions.store = service->store;
     service->settings.sessions.is_portless = !clients_can_connect(&settings->clients);

@@ -12,7 +12,7 @@
  *            client_stall_us, it is closed. Connections that hold nothing are still read from.
  * Output:    what a client does not read is kept, because many clients write all their requests before they read. When
  *            half of output_bytes_max wait, the connection is full, and no more requests are read from it. It is full
- *            earlier if less than that is left of output_total_max, so slow clients share that fairly.
+ *            earlier if less than that is left of output_total_max, or if answers of others are put off.
  *            These limits only make clients wait: a client that reads gets all its answers, however large they are.
  * Reads:     a large answer that the session can ask for again is *put off* while the output of all clients exceeds
  *            output_total_max by half of output_excess_max. The smallest answers get room first.
@@ -22,6 +22,11 @@
  *            the limit for those of them that have got such answers.
  * Messages:  cannot be put off. A client gets no more if it is more than output_bytes_max behind them. If all clients
  *            are more than output_total_max behind, the slowest is closed.
+ * Memory:    as the headroom runs out (base/headroom.h), these limits on all output fall, down to a quarter of the
+ *            margin. Answers that are put off then get another chance each second, so that their sessions can give up.
+ *            Any client that does not read may be closed for their sake.
+ * Kernel:    a container also pays for the buffers of its sockets, which grow to megabytes each. So the n-th client
+ *            gets an n-th of socket_bytes for each direction.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference. The Unix socket has no TLS.
  * Strangers: a new client is a stranger until it has made the TLS handshake and logged in, if these are required.
  *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
@@ -36,6 +41,7 @@
 #ifndef NET_CLIENTS_H
 #define NET_CLIENTS_H
 
+#include "base/headroom.h"
 #include "base/log.h"
 #include "base/cargo/member.h"
 #include "base/pile.h"
@@ -91,6 +97,8 @@ struct clients_settings {
     size_t output_excess_max;
     size_t input_bytes_max;
     int64_t client_stall_us;
+    size_t socket_bytes;                /* see Kernel above; 0: the kernel decides */
+    const struct headroom *headroom;    /* borrowed; NULL: none */
     const char *too_many;               /* these three are constants; NULL: the client gets nothing */
     const char *needs_tls;              /* the reply to a client without TLS, if the port requires it */
     const char *denial;                 /* see above; NULL: clients may come from anywhere */
@@ -127,6 +135,7 @@ bool connection_send(struct connection *connection, struct mailraft_buffer *byte
 /* (thread) Returns whether there is room for a large answer that the session can ask for again. If not, the session
  * should throw the answer away, and send more only after `drained`. */
 bool connection_admit(struct connection *connection, size_t size);
+#define CONNECTION_NEVER_ADMITTED (SIZE_MAX / 2) /* the size of an answer that was too large to be built */
 
 /* (thread) Sends a message that the client has not asked for, like connection_send(). If the client is too slow for its
  * messages, it is closed at once. But if answers wait for it, too, this returns false and sends nothing. Then the
@@ -156,6 +165,7 @@ struct connection_load {
     size_t input_bytes;                     /* of the buffer for this client's unused requests */
     size_t output_bytes;                    /* that wait for this client */
     size_t total_bytes;                     /* of the input and output of all clients */
+    bool lacks_memory;                      /* connection_admit() would refuse now, because memory is short */
     const struct connection_totals *totals; /* NULL: not counted */
 };
 

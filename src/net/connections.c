@@ -2,10 +2,12 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -17,6 +19,10 @@
 /* For this long, and for this many bytes, a client that is still sending gets more time to close its end. */
 #define DISCARDING_US       (10 * LEAVING_US)
 #define DISCARDED_BYTES_MAX (1024 * 1024 * 1024)
+
+#define SOCKET_BYTES_MAX   (2 * 1024 * 1024) /* with a larger share, the kernel decides */
+#define UNSENT_BYTES_MIN   (16 * 1024)
+#define RECEIVED_BYTES_MIN (128 * 1024) /* the kernel has offered the client a window for this much already */
 
 void connections_init(struct connections *connections, const struct clients_settings *settings,
                       const struct clients_calls *calls, int epoll, struct log *log)
@@ -192,6 +198,8 @@ void connection_throw_out(struct connection *connection, const struct mailraft_e
     char name[ENDPOINT_TEXT_MAX];
     complaints_put(&connection->set->complaints, LOG_INFO, err, "Closed the connection of client %s",
                    name_of(connection, name));
+    if (connection->blocked) /* without a reset, the kernel would keep the unread bytes for minutes */
+        (void)setsockopt(connection->socket, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
     break_off(connection);
 }
 
@@ -489,6 +497,18 @@ static void make_room(struct connections *set)
     }
 }
 
+/* Bounds the kernel's buffers for a new client (see Kernel in clients.h). For output, only unsent bytes are bounded, so
+ * a distant client loses no speed. The kernel doubles SO_RCVBUF (socket(7)). */
+static void limit_socket(const struct connections *set, int socket)
+{
+    size_t share = set->settings.socket_bytes / set->count;
+    if (set->settings.socket_bytes == 0 || share > SOCKET_BYTES_MAX)
+        return;
+    int unsent = (int)MAX(share, UNSENT_BYTES_MIN), received = (int)MAX(share, RECEIVED_BYTES_MIN) / 2;
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
+    (void)setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &received, sizeof received);
+}
+
 void *connections_add(struct connections *connections, int socket, const struct endpoint *peer)
 {
     if (connections->settings.denial != NULL && !is_unix(peer) && !endpoint_is_local(peer)) {
@@ -522,6 +542,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
     }
     TAILQ_INSERT_TAIL(&connections->all, connection, in_all);
     connections->count++;
+    limit_socket(connections, socket);
     log_debug(connections->log, "Client %s has connected", name);
     connection->session =
         connections->calls.opened(connections->calls.context, connection, name, format(connections, &own, local));

@@ -49,6 +49,7 @@ struct connections {
     size_t output_bytes;     /* that wait to be sent, on all connections */
     size_t message_bytes;    /* the part of them that counts as messages */
     int64_t idle_checked_us; /* when the output of clients that do not read was last added up */
+    int64_t retried_us;      /* when all answers that were put off last got another chance */
 
     struct connection_list all;
     struct connection_list strangers; /* the oldest first */

@@ -1,15 +1,63 @@
 /* sending.c - sends the output of connections, and bounds it. See Output, Reads, Stalls and Messages in clients.h. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "net/connection_state.h"
 
-#define SEND_EARLY_BYTES (256 * 1024) /* as much output as this does not wait for the end of the round */
-#define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
+#define SEND_EARLY_BYTES   (256 * 1024) /* as much output as this does not wait for the end of the round, ... */
+#define SEND_CROWDED_BYTES (4 * 1024)   /* ... or as this, while too much waits in all */
+#define FULL_BYTES_MIN     (256 * 1024) /* no connection is full with less output than this, ... */
+#define FULL_BYTES_SHORT   (16 * 1024)  /* ... or than this, while the headroom is below two margins */
 
 /* While far too much output waits, a client counts as idle if it has read nothing for this long. */
 #define IDLE_US       200000
-#define IDLE_CHECK_US (IDLE_US / 4)
+#define IDLE_SHORT_US 8000 /* without headroom */
+#define IDLE_CHECKS   4    /* during that time */
+
+#define RETRY_US 1000000 /* see Memory in clients.h */
+
+/* ---- Limits ---- */
+
+/* Lowers a limit on all output, so that the headroom keeps some quarters of the margin. */
+static size_t fit(const struct connections *set, size_t usual, int quarters)
+{
+    const struct headroom *headroom = set->settings.headroom;
+    if (headroom == NULL)
+        return usual;
+    int64_t room = (int64_t)set->output_bytes + headroom_with(headroom, -quarters);
+    return MIN(usual, (size_t)MAX(room, headroom->margin_bytes / 4));
+}
+
+static size_t total_bytes_max(const struct connections *set)
+{
+    return fit(set, set->settings.output_total_max, 2);
+}
+
+static size_t reads_bytes_max(const struct connections *set)
+{
+    return fit(set, set->settings.output_total_max + set->settings.output_excess_max / 2, 2);
+}
+
+static size_t idle_bytes_max(const struct connections *set)
+{
+    return fit(set, set->settings.output_total_max + set->settings.output_excess_max, 1);
+}
+
+static bool is_tight(const struct connections *set)
+{
+    return headroom_with(set->settings.headroom, -8) < 0;
+}
+
+static bool lacks_memory(const struct connections *set)
+{
+    return set->output_bytes > fit(set, SIZE_MAX, 2);
+}
+
+static int64_t idle_us(const struct connections *set)
+{
+    return headroom_with(set->settings.headroom, 0) < 0 ? IDLE_SHORT_US : IDLE_US;
+}
 
 /* ---- Counting ---- */
 
@@ -60,11 +108,11 @@ static void wait_for_reader(struct connection *connection)
 /* Returns how much waiting output makes a connection full: see Output in clients.h. */
 static size_t full_bytes(const struct connections *set)
 {
-    size_t full = set->settings.output_bytes_max / 2, total = set->settings.output_total_max;
-    size_t left = set->output_bytes < total ? total - set->output_bytes : 0;
+    size_t full = set->settings.output_bytes_max / 2, total = total_bytes_max(set);
+    size_t left = set->output_bytes < total && TAILQ_EMPTY(&set->put_off) ? total - set->output_bytes : 0;
     if (left < full)
         full = left;
-    return full > FULL_BYTES_MIN ? full : FULL_BYTES_MIN;
+    return MAX(full, is_tight(set) ? FULL_BYTES_SHORT : FULL_BYTES_MIN);
 }
 
 /* Decides whether the connection is full. It stops being full at half the limit, so that it does not change with every
@@ -111,22 +159,19 @@ bool connection_send(struct connection *connection, struct mailraft_buffer *byte
     connection->set->output_bytes += bytes->size;
     output_move(&connection->output, bytes);
     connection_mark_changed(connection);
-    if (connection->output.bytes >= SEND_EARLY_BYTES && !connection->blocked)
+    bool is_crowded = connection->set->output_bytes > total_bytes_max(connection->set);
+    if (connection->output.bytes >= (is_crowded ? SEND_CROWDED_BYTES : SEND_EARLY_BYTES) && !connection->blocked)
         sending_send(connection);
     update_full(connection);
     return !connection->full;
-}
-
-static size_t reads_bytes_max(const struct connections *set)
-{
-    return set->settings.output_total_max + set->settings.output_excess_max / 2;
 }
 
 bool connection_admit(struct connection *connection, size_t size)
 {
     if (!takes_output(connection))
         return true;
-    bool has_room = connection->set->output_bytes <= reads_bytes_max(connection->set);
+    bool has_room =
+        size != CONNECTION_NEVER_ADMITTED && connection->set->output_bytes <= reads_bytes_max(connection->set);
     connection->has_reads |= has_room;
     set_put_off(connection, has_room ? 0 : size);
     return has_room;
@@ -144,7 +189,7 @@ static void throw_out_slowest(struct connections *set)
     struct mailraft_error err;
     error_raise(&err, &NETWORK_ERROR,
                 "more than %zu bytes of messages wait for all clients, and the most for this one: %zu",
-                set->settings.output_total_max, slowest->message_bytes);
+                total_bytes_max(set), slowest->message_bytes);
     set->totals.output_excesses++;
     connection_throw_out(slowest, &err);
 }
@@ -161,7 +206,7 @@ bool connection_push(struct connection *connection, struct mailraft_buffer *mess
                     set->settings.output_bytes_max);
         set->totals.output_excesses++;
         connection_throw_out(connection, &err);
-    } else if (set->message_bytes > set->settings.output_total_max) {
+    } else if (set->message_bytes > total_bytes_max(set)) {
         throw_out_slowest(set);
     }
     if (takes_output(connection)) {
@@ -179,6 +224,7 @@ struct connection_load connection_load(const struct connection *connection)
                                     .input_bytes = connection->input_room,
                                     .output_bytes = waiting,
                                     .total_bytes = connection->set->input_bytes + connection->set->output_bytes,
+                                    .lacks_memory = lacks_memory(connection->set),
                                     .totals = &connection->set->totals};
 }
 
@@ -199,11 +245,6 @@ static void check_blocked(struct connections *set)
             set->totals.output_excesses++;
             connection_throw_out(connection, &err);
         }
-}
-
-static size_t idle_bytes_max(const struct connections *set)
-{
-    return set->settings.output_total_max + set->settings.output_excess_max;
 }
 
 /* Returns how much waits for clients that have read nothing since a given time. */
@@ -232,7 +273,7 @@ static struct connection *find_fullest(const struct connections *set, int64_t si
  * client's large read would cost others their answers. */
 static void close_idle(struct connections *set, size_t bytes_max, bool only_reads)
 {
-    int64_t since_us = set->now_us - IDLE_US;
+    int64_t since_us = set->now_us - idle_us(set);
     size_t idle_bytes = count_idle_bytes(set, since_us);
     struct connection *connection;
     while (idle_bytes > bytes_max && (connection = find_fullest(set, since_us, only_reads)) != NULL) {
@@ -250,7 +291,10 @@ static void resume_put_off(struct connections *set)
 {
     size_t expected = set->output_bytes;
     struct connection *connection;
-    while (expected <= reads_bytes_max(set) && (connection = TAILQ_FIRST(&set->put_off)) != NULL) {
+    bool retries_all = headroom_with(set->settings.headroom, -2) < 0 && set->now_us - set->retried_us >= RETRY_US;
+    if (retries_all)
+        set->retried_us = set->now_us;
+    while ((retries_all || expected <= reads_bytes_max(set)) && (connection = TAILQ_FIRST(&set->put_off)) != NULL) {
         expected += connection->put_off_bytes;
         set_put_off(connection, 0);
         connection->drained = true;
@@ -262,7 +306,7 @@ static void resume_put_off(struct connections *set)
 static int64_t crowding_due_us(const struct connections *set)
 {
     bool is_crowded = set->output_bytes > idle_bytes_max(set) || !TAILQ_EMPTY(&set->put_off);
-    return is_crowded ? set->idle_checked_us + IDLE_CHECK_US : CLOCK_NEVER;
+    return is_crowded ? set->idle_checked_us + idle_us(set) / IDLE_CHECKS : CLOCK_NEVER;
 }
 
 static void check_crowding(struct connections *set)
@@ -271,7 +315,7 @@ static void check_crowding(struct connections *set)
         return;
     set->idle_checked_us = set->now_us;
     if (!TAILQ_EMPTY(&set->put_off))
-        close_idle(set, set->settings.output_total_max, true);
+        close_idle(set, total_bytes_max(set) / (is_tight(set) ? 4 : 1), !is_tight(set));
     close_idle(set, idle_bytes_max(set), false);
     resume_put_off(set);
 }

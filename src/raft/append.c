@@ -47,10 +47,13 @@ static void reject(struct server *server)
 
 static void acknowledge(struct server *server, raft_id to, const struct link *link, uint64_t round)
 {
+    struct growth_limit growth = growth_report(server);
     struct message answer = {.curr_term = server->current_term,
                              .entries_appended = true,
                              .match_index = acknowledgeable(server),
                              .room = server->room.own,
+                             .growth_bytes = growth.bytes,
+                             .is_memory_critical = growth.is_critical,
                              .loading = server_loads(server),
                              .is_damaged = healing_is_due(server),
                              .wants_snapshot = server->digests.parted,

@@ -58,10 +58,11 @@ int64_t housekeeping_before_wait(struct server *server)
     backlog_report(server);
     int64_t barrier_us = barriers_go_on(server);
 
-    /* 3. Look after the disk and the peers. Healing may ask for a snapshot, so compaction follows it. */
+    /* 3. Look after the disk, the peers and the memory. Healing may ask for a snapshot, so compaction follows it. */
     healing_go_on(server);
     compaction_go_on(server);
     roster_sweep(server);
+    applier_check_fragmentation(server->applier);
     int64_t scrub_us = scrub_go_on(server);
 
     /* 4. Show operators the result. */

@@ -328,8 +328,10 @@ static enum lane lanes_open(const struct server *server)
     const struct raft_log *log = &server->raft_log;
     if (server->waiting)
         return LANE_CONTROL;
-    bool full =
-        server->proposals.pending_bytes > AHEAD_BYTES_MAX || log->window_bytes > log->cache_bytes + AHEAD_BYTES_MAX;
+    size_t ahead_max = settings_queue_bytes(&server->settings, AHEAD_BYTES_MAX);
+    bool is_durable = log->durable_index == raft_log_last_index(log); /* the last entry stays, however large it is */
+    bool full = server->proposals.pending_bytes > ahead_max ||
+                (!is_durable && log->window_bytes > log->cache_bytes + ahead_max);
     if (server->role != LEADER)
         full = server->routing.route.open && server->forwarding.bytes > FORWARD_WINDOW_BYTES;
     return full ? LANE_INNER : LANE_CLIENTS;

@@ -22,6 +22,7 @@ static void begin(struct server *server)
     server->hint.span_us = 0;
     lease_drop(server);
     heartbeat_begin(server);
+    growth_begin(server);
     replication_begin(server);
 }
 
@@ -56,6 +57,7 @@ static void handle_answer(struct server *server)
     heartbeat_answered(server);
     lease_answered(server);
     room_answered(server);
+    growth_answered(server);
     digest_reported(server);
     replication_answered(server);
     replicas_check(server);
@@ -185,6 +187,7 @@ static void meet_deadlines(struct server *server)
     replication_send(server);
     if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);
+        growth_decide(server);
         preference_check(server);
         heartbeat_send(server);
     }

@@ -3,6 +3,7 @@
 #ifndef RAFT_PEERS_H
 #define RAFT_PEERS_H
 
+#include "base/headroom.h"
 #include "base/letter.h"
 #include "raft/report/fitness.h"
 #include "raft/machine/install.h"
@@ -57,14 +58,15 @@ struct peer {
     int64_t bound_us;         /* until when we count on its promise, by the boot clock (lease.h) */
     struct progress progress; /* how far its log is */
     struct install install;
-    raft_index goal_index;   /* the entry that it should reach next. It was our last one ... */
-    int64_t goal_us;         /* ... at this time */
-    int64_t keeps_up_us;     /* until when it counts as one that has caught up (server_keeps_up) */
-    bool loading;            /* it loads a snapshot, as it said when it last answered */
-    bool is_damaged;         /* it has not healed damage to its files yet, as it said when it last answered */
-    enum mailraft_room room; /* of its disk, as it said when it last answered */
-    struct digest digest;    /* the newest that it has reported */
-    bool parted;             /* the last one that could be compared differed from that of the majority */
+    raft_index goal_index;      /* the entry that it should reach next. It was our last one ... */
+    int64_t goal_us;            /* ... at this time */
+    int64_t keeps_up_us;        /* until when it counts as one that has caught up (server_keeps_up) */
+    bool loading;               /* it loads a snapshot, as it said when it last answered */
+    bool is_damaged;            /* it has not healed damage to its files yet, as it said when it last answered */
+    enum mailraft_room room;    /* of its disk, as it said when it last answered */
+    struct growth_limit growth; /* likewise for its memory (repair/growth.h) */
+    struct digest digest;       /* the newest that it has reported */
+    bool parted;                /* the last one that could be compared differed from that of the majority */
 
     /* About the requests that it has forwarded over one connection (dispatch.h). */
     struct link answers_link;

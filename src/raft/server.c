@@ -134,6 +134,13 @@ bool server_loads(const struct server *server)
     return server->machine.loads > 0;
 }
 
+size_t server_entry_bytes_max(const struct server *server)
+{
+    size_t own = server->settings.entry_bytes_max;
+    bool is_raised = server->configuration.has_large_entries && server->settings.takes_large_entries;
+    return is_raised && own < LARGE_ENTRY_BYTES ? LARGE_ENTRY_BYTES : own;
+}
+
 /* ---- Peers ---- */
 
 int server_find(const struct server *server, raft_id id)

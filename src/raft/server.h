@@ -59,6 +59,7 @@
 #include "raft/repair/digest.h"
 #include "raft/repair/healing.h"
 #include "raft/repair/links.h"
+#include "raft/repair/growth.h"
 #include "raft/repair/room.h"
 #include "raft/repair/scrub.h"
 #include "raft/report/catchup.h"
@@ -250,6 +251,7 @@ struct server {
     /* ---- repair/: damage, wrong data, full disks and stuck links ---- */
 
     struct room room;
+    struct growth growth;
     struct healing healing;
     struct scrub scrub;
     struct digests digests;
@@ -334,6 +336,9 @@ void server_send_over(struct server *server, raft_id to, enum channel channel, s
 
 /* Returns whether the state machine is still loading a snapshot. */
 bool server_loads(const struct server *server);
+
+/* Returns how large an entry with a client's command may be now, head included. */
+size_t server_entry_bytes_max(const struct server *server);
 
 /* Sends a FORWARD or FORWARDED with its body. Empties the body and, if the last request or reply is large, the buffer
  * with its bytes. */

@@ -6,6 +6,7 @@
 #include "base/board.h"
 #include "base/disk.h"
 #include "base/cargo/member.h"
+#include "base/headroom.h"
 #include "mailraft/machine.h"
 #include "net/tls.h"
 
@@ -38,10 +39,12 @@ struct node_settings {
     int64_t preference_wait_us; /* how long a voter with a higher priority must be fit before it leads (preference.h) */
     uint32_t lease_us;          /* the longest lease that this node allows (lease.h); 0: none */
 
-    uint64_t segment_bytes; /* largest size of a log file */
-    size_t log_cache_bytes; /* newest entries that stay in memory */
-    size_t entry_bytes_max; /* largest entry that this node logs as leader, head included */
-    size_t trial_bytes_max; /* lowers the limit for the effects of a trial (base/cargo/tag.h); 0: it stays as it is */
+    uint64_t segment_bytes;   /* largest size of a log file */
+    size_t log_cache_bytes;   /* newest entries that stay in memory */
+    size_t entry_bytes_max;   /* largest entry that this node logs as leader, head included */
+    size_t trial_bytes_max;   /* lowers the limit for the effects of a trial (base/cargo/tag.h); 0: it stays as it is */
+    size_t queue_bytes_max;   /* lowers the bounds on entries and answers that wait; 0: they stay as they are */
+    bool takes_large_entries; /* if all members do, entries may have LARGE_ENTRY_BYTES (base/cargo/entry.h) */
 
     uint64_t snapshot_log_bytes; /* write a snapshot when the log has grown by this, and by a quarter of the state */
     uint64_t log_keep_bytes;     /* of the newest log files, which stay although a snapshot holds their entries */
@@ -49,13 +52,14 @@ struct node_settings {
     uint64_t history_bytes;    /* how large they may be together */
     int64_t scrub_interval_us; /* from the end of one pass of the scrub to the next (scrub.h); 0: no scrub */
 
-    uint32_t feature_highest; /* the highest feature level that this program understands (configuration.h) */
-    uint32_t feature_allowed; /* the highest level that the operator allows; at most feature_highest */
-    uint32_t lease_level;     /* there are no leases below this feature level; 0: they need none */
-    uint32_t format_level;    /* this machine has had no format below this feature level; 0: formats need none */
-    uint32_t format_allowed;  /* the highest format that the operator allows (configuration.h) */
-    size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
-    int64_t machine_stall_us; /* a leader whose state machine makes no progress in a call for this long steps down */
+    uint32_t feature_highest;   /* the highest feature level that this program understands (configuration.h) */
+    uint32_t feature_allowed;   /* the highest level that the operator allows; at most feature_highest */
+    uint32_t lease_level;       /* there are no leases below this feature level; 0: they need none */
+    uint32_t format_level;      /* this machine has had no format below this feature level; 0: formats need none */
+    uint32_t format_allowed;    /* the highest format that the operator allows (configuration.h) */
+    size_t memory_bytes_max;    /* of the state machine's state; the smallest of all members counts; 0: no limit */
+    size_t unguarded_bytes_max; /* takes its place while there is no growth limit (repair/growth.h); 0: it stays */
+    int64_t machine_stall_us;   /* a leader whose state machine makes no progress in a call for this long steps down */
 
     enum birth birth;
     bool is_lone;        /* no peer can reach this node, so the folder of a larger cluster's member is refused */
@@ -68,6 +72,9 @@ struct node_settings {
                            * nobody watches */
     /* A count that the machine raises while a call advances. NULL: only the end of a call is progress. */
     const _Atomic uint64_t *machine_steps;
+    /* Moves a part of the state if the headroom asks for that. Returns false after the last part. May be NULL. */
+    bool (*machine_defragment)(void *context);
+    struct headroom *headroom;         /* outlives the node; NULL: the real memory is not measured */
     _Atomic raft_index *applied_index; /* the applier keeps this up to date, before it answers; NULL: none */
     struct shortcut *shortcut;         /* node_new() sets this, if there is a state machine */
     struct board *board;               /* outlives the node; NULL: none */
@@ -76,5 +83,17 @@ struct node_settings {
     const char *about;       /* key=value facts for the first line of the state log; borrowed */
     const char *warnings[4]; /* the next lines of the state log; NULL: none */
 };
+
+/* Returns the bound of a queue on this node, given its usual one. */
+static inline size_t settings_queue_bytes(const struct node_settings *settings, size_t usual)
+{
+    return settings->queue_bytes_max != 0 && settings->queue_bytes_max < usual ? settings->queue_bytes_max : usual;
+}
+
+/* Returns the limit of the state below FORMAT_SIZES. */
+static inline size_t settings_unguarded_bytes(const struct node_settings *settings)
+{
+    return settings->unguarded_bytes_max != 0 ? settings->unguarded_bytes_max : settings->memory_bytes_max;
+}
 
 #endif

@@ -67,6 +67,11 @@ static void stand_in(struct session *session, struct session_list *line)
         TAILQ_INSERT_TAIL(line, session, in_line);
 }
 
+void session_leave_line(struct session *session)
+{
+    stand_in(session, NULL);
+}
+
 void session_free(struct session *session)
 {
     TAILQ_REMOVE(&session->sessions->all, session, in_all);
@@ -82,6 +87,7 @@ void session_free(struct session *session)
     monitor_end(session);
     saving_end(session);
     login_end(session);
+    queue_set_choked(session, false);
     resp_reader_free(session->reader);
     memory_free(session->name);
     memory_free(session->client.lib_name);
@@ -337,6 +343,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
     size_t done = 0, prefetched = 0, used;
     *wanted = 0;
     session->active_us = clock_now_us();
+    resp_limit(session->reader, session->sessions->settings.request_bytes_max);
     while (state != RESP_MORE && done < size && may_read(session, (struct text){bytes + done, size - done})) {
         if (session->took_shortcut && done >= prefetched)
             prefetched = done + session_prefetch(session, bytes + done, size - done);

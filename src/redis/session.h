@@ -11,6 +11,7 @@
 struct session *session_new(struct sessions *sessions, struct connection *connection, const char *peer,
                             const char *local);
 void session_free(struct session *session);
+void session_leave_line(struct session *session); /* gives up its place in a line for room */
 
 /* Takes as many whole requests as the session may read now, and returns their size. This is clients_calls.bytes. */
 size_t session_bytes(void *session, const uint8_t *bytes, size_t size, size_t *wanted);

@@ -81,6 +81,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
 {
     struct sessions *sessions = memory_new(sizeof *sessions);
     sessions->settings = *settings;
+    sessions->usual_request_bytes = settings->request_bytes_max;
     sessions->connection = *connection;
     sessions->hooks = &HOOKS;
     sessions->pile = pile;
@@ -130,6 +131,7 @@ static void check_counted(const struct sessions *sessions)
     assert(sessions->counted == bytes);
     assert(sessions->message_bytes == 0);
     assert(sessions->sleeping_bytes == 0);
+    assert(sessions->choked_bytes == 0);
     assert(sessions->gathered == 0 && sessions->foremost == NULL);
     assert(sessions->status_awaited == 0);
     assert(sessions->count == 0);
@@ -173,10 +175,14 @@ void sessions_free(struct sessions *sessions)
 static void give_turns(struct session_list *line, size_t taken, size_t room)
 {
     struct session *session = TAILQ_FIRST(line);
-    for (; session != NULL && taken < room; taken += TURN_BYTES) {
+    for (struct session *next; session != NULL && taken < room; session = next) {
         session->has_turn = true;
         queue_flush(session);
-        session = TAILQ_NEXT(session, in_line);
+        next = TAILQ_NEXT(session, in_line);
+        if (session->choked && session->paused)
+            session_leave_line(session); /* it cannot use its turn until its client reads */
+        else
+            taken += TURN_BYTES;
     }
 }
 
@@ -230,7 +236,7 @@ static void hung_up(void *context)
 static void drained(void *context)
 {
     struct session *session = context;
-    session->choked = false;
+    queue_set_choked(session, false);
     session->outcomes.answered_us = clock_now_us(); /* the time of the requests that leave now counts from here */
     queue_send(session);
 }
@@ -337,6 +343,9 @@ static void take_status(struct sessions *sessions, const struct status *status)
     sessions->status = *status;
     if (status->configured.count > 0)
         sessions->settings.members = status->configured;
+    if (sessions->settings.takes_large_requests)
+        sessions->settings.request_bytes_max =
+            status->has_large_entries ? LARGE_REQUEST_BYTES : sessions->usual_request_bytes;
     sessions->status_asked_us = 0;
     if (sessions->settings.store != NULL)
         store_note_leading(sessions->settings.store, status->leader_id == sessions->settings.id);
@@ -460,7 +469,7 @@ static void gathered(void *context)
     if (precedence_has_moved(sessions) || has_recalled)
         send_held(sessions);
     throttle_go_on(sessions);
-    if (sessions->throttled_bytes > 0)
+    if (sessions->throttled_bytes > 0 || sessions->choked_bytes > 0)
         let_go_on(sessions);
     evictor_check(sessions);
     errands_send(sessions);

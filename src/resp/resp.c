@@ -61,6 +61,11 @@ void resp_reader_free(struct resp_reader *reader)
     memory_free(reader);
 }
 
+void resp_limit(struct resp_reader *reader, size_t request_bytes_max)
+{
+    reader->request_bytes_max = request_bytes_max;
+}
+
 void resp_restrict(struct resp_reader *reader, bool restricted)
 {
     reader->restricted = restricted;

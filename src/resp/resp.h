@@ -26,8 +26,9 @@ enum resp_state {
 /* Reads the requests of one connection. It remembers how far it has come in a request, so it looks at no byte twice. */
 struct resp_reader;
 
-struct resp_reader *resp_reader_new(size_t request_bytes_max); /* limit for one request, headers included */
-void resp_reader_free(struct resp_reader *reader);             /* NULL is fine */
+struct resp_reader *resp_reader_new(size_t request_bytes_max);         /* limit for one request, headers included */
+void resp_limit(struct resp_reader *reader, size_t request_bytes_max); /* changes that limit */
+void resp_reader_free(struct resp_reader *reader);                     /* NULL is fine */
 
 /* Allows only small requests, as Redis does for a client that has not logged in, or lifts this limit. */
 void resp_restrict(struct resp_reader *reader, bool restricted);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/memory.h"
@@ -277,6 +278,10 @@ size_t store_range(const struct collection *collection, int64_t first, int64_t l
 static size_t taken_bytes_max(const struct store_call *call)
 {
     size_t bytes_max = store_answer_bytes_max(call->limit);
+    if (call->growth.bytes != 0) {
+        uint64_t room = call->growth.bytes - MIN(call->growth.bytes, databases_bytes(call->databases));
+        bytes_max = MIN(bytes_max, MAX(room, store_answer_bytes_short(call->limit)));
+    }
     if (call->blocking != NULL) /* a waiter's limit is the same on all nodes */
         return bytes_max < call->answer_bytes_max ? bytes_max : call->answer_bytes_max;
     return call->is_repeated && call->feature_level >= FEATURE_ANSWERS ? SIZE_MAX : bytes_max;
@@ -401,6 +406,11 @@ size_t store_answer_bytes_max(uint64_t memory_bytes_max)
     return half < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : half < ANSWER_BYTES_MAX ? (size_t)half : ANSWER_BYTES_MAX;
 }
 
+size_t store_answer_bytes_short(uint64_t memory_bytes_max)
+{
+    return store_answer_bytes_max(memory_bytes_max / 4);
+}
+
 /* Returns whether a write's answer of this size is always kept, because the error would be about as long. */
 static bool is_tiny(const struct store_call *call, size_t size)
 {
@@ -481,7 +491,10 @@ void store_bound_answer(struct store_call *call, size_t began)
     call->too_large = false;
     call->dropped_bytes[call->is_read] += call->out->size - began;
     call->out->size = began;
-    reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
+    if (call->lacks_memory)
+        mailraft_buffer_put(call->out, STORE_LACKS_MEMORY, strlen(STORE_LACKS_MEMORY));
+    else
+        reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
 }
 
 uint64_t store_seed(const struct store_call *call, const struct collection *collection)
@@ -534,12 +547,33 @@ uint64_t store_with_quarters(uint64_t limit, unsigned quarters)
 
 /* A lowered maxmemory may lie far below the data. So the reserve of workers lies above the capacity. Only its
  * first quarter, which producers can reach, lies above maxmemory. */
-static uint64_t ceiling_for(const struct store_call *call, unsigned quarters, uint64_t wanted_bytes)
+static uint64_t counted_ceiling(const struct store_call *call, unsigned quarters, uint64_t wanted_bytes)
 {
     if (call->maxmemory == NULL)
         return store_with_quarters(call->limit, quarters);
     uint64_t room = quarters > 1 ? call->limit : maxmemory_limit(call->maxmemory, call->limit);
     return eviction_ceiling(call, room, quarters, wanted_bytes);
+}
+
+/* The growth limit has the same reserve as the capacity. A request that pays with evictions may add as much. */
+static uint64_t growth_ceiling(const struct store_call *call, unsigned quarters, uint64_t wanted_bytes)
+{
+    if (store_op_moves(call->op) || call->has_moved)
+        quarters = ALL_QUARTERS;
+    uint64_t limit = call->growth.bytes, plain = limit + (store_with_quarters(call->limit, quarters) - call->limit);
+    uint64_t held = databases_bytes(call->databases);
+    if (call->maxmemory == NULL || call->growth.is_critical || (held <= plain && wanted_bytes <= plain - held))
+        return plain;
+    uint64_t paid = limit + eviction_credit(call), reserve = store_with_reserve(call->limit) - call->limit;
+    uint64_t bound = MAX(limit, call->start_bytes) + reserve;
+    return MAX(plain, MIN(paid, bound));
+}
+
+static uint64_t ceiling_for(const struct store_call *call, unsigned quarters, uint64_t wanted_bytes)
+{
+    uint64_t counted = counted_ceiling(call, quarters, wanted_bytes);
+    uint64_t real = call->growth.bytes != 0 ? growth_ceiling(call, quarters, wanted_bytes) : UINT64_MAX;
+    return MIN(counted, real);
 }
 
 uint64_t store_ceiling(const struct store_call *call)
@@ -551,6 +585,7 @@ void store_lift_limit(struct store_call *call)
 {
     call->limit = UINT64_MAX;
     call->maxmemory = NULL;
+    call->growth = (struct growth_limit){0};
 }
 
 void store_count_lookups(const struct store_call *call, struct lookups lookups)
@@ -585,8 +620,10 @@ bool store_may_grow(struct store_call *call, size_t bytes)
     if (has_room(call, bytes))
         return true;
     bool is_cache = call->keyspace != NULL && pool_of(call->maxmemory, keyspace_number(call->keyspace)) != POOL_COMMON;
-    reply_put_error(call->out, "OOM command not allowed when used memory > 'maxmemory'.%s",
-                    is_cache ? " The write does not fit into this database's share of cache-databases." : "");
+    const char *reason = is_cache ? " The write does not fit into this database's share of cache-databases." : "";
+    if (ceiling_for(call, 0, bytes) < counted_ceiling(call, 0, bytes))
+        reason = STORE_OOM_SHORT;
+    reply_put_error(call->out, STORE_OOM "%s", reason);
     return false;
 }
 

@@ -59,6 +59,7 @@ struct store_call {
     bool awaited;                 /* somebody on this node waits for the reply. Otherwise it is thrown away */
     size_t answer_bytes_max;      /* how large `out` may become. If it becomes larger, store.c replaces the reply by an
                                    * error, so the operation may stop putting more */
+    bool lacks_memory;            /* answer_bytes_max of this query is lower than usual, because memory is short */
     bool too_large;               /* the operation has left out a part of its reply for this reason */
     size_t answer_began;          /* where the reply of this operation begins in `out` */
     size_t dropped_bytes[2];      /* of this request's replies that were replaced by such an error, by is_read */
@@ -71,6 +72,7 @@ struct store_call {
     uint32_t feature_level;       /* the level in force (store/feature.h) */
     uint64_t limit;               /* databases_bytes() must not grow beyond this capacity ... */
     const struct maxmemory *maxmemory; /* ... nor beyond what these settings allow; NULL: there are none */
+    struct growth_limit growth;        /* ... nor beyond this */
     size_t start_bytes;                /* databases_bytes() before the request; valid with `maxmemory` */
     unsigned reserve_quarters;         /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;                   /* random bits. For a log entry they are the same on every node */
@@ -83,6 +85,7 @@ struct store_call {
     bool is_scripted;          /* a script or a function has called the operation */
     bool is_alone;             /* it is the only operation of its entry */
     bool is_spared;            /* the operation may use the whole reserve */
+    bool has_moved;            /* its script has taken a job (store_op_moves), so it may pass the growth limit, too */
     bool is_repeated;          /* a trial has run the operation, and its client has got that answer */
     struct opened *opened;     /* the collections of store_open(), the newest first */
     struct news *news;         /* may be NULL, like the next one */
@@ -224,6 +227,7 @@ void store_wake(struct collection *ready, size_t database, struct text name, enu
 
 /* Returns the size limit of one answer, given the store's memory limit. */
 size_t store_answer_bytes_max(uint64_t memory_bytes_max);
+size_t store_answer_bytes_short(uint64_t memory_bytes_max); /* an entry may answer this much even if memory is short */
 
 /* Returns whether it is worth putting this many more bytes. It is not if the reply will be thrown away or replaced. */
 bool store_may_put(struct store_call *call, size_t size);
@@ -251,6 +255,15 @@ uint64_t store_seed(const struct store_call *call, const struct collection *coll
 uint64_t store_next_random(uint64_t *state);
 
 /* ---- Room ---- */
+
+#define STORE_OOM       "OOM command not allowed when used memory > 'maxmemory'."
+#define STORE_OOM_SHORT " A member of the cluster is short of memory." /* follows if the growth limit is the reason */
+
+/* Workers take their jobs with these commands. So they may pass the growth limit, although maxmemory refuses them. */
+static inline bool store_op_moves(enum store_op op)
+{
+    return op == STORE_LMOVE || op == STORE_BLMOVE || op == STORE_RPOPLPUSH || op == STORE_BRPOPLPUSH;
+}
 
 #define STORE_SHORT_BYTES_MAX (64 * 1024) /* of a command while the disks are short of room */
 

@@ -23,6 +23,7 @@
 #define FEATURE_LONG_SCRIPTS 8 /* a script that keeps changing data gets more time, and its DEL logs fewer keys */
 #define FEATURE_LINE_INDEX   8 /* the lines of waiters are an index in memory, and their room grows with the limit */
 #define FEATURE_TIMEOUTS     8 /* one entry ends many waiters whose time is over */
+#define FEATURE_GROWTH_LIMIT 8 /* a request may have a second limit, which follows the members' real memory */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

@@ -11,6 +11,9 @@
 #define OP_HEAD_BYTES    7  /* an operation without its arguments */
 #define STAMP_TAIL_BYTES 10 /* a stamp without the user's name */
 
+#define GROWTH_MARK  UINT32_MAX
+#define GROWTH_BYTES 13 /* a growth limit with its mark */
+
 /* ---- Building ---- */
 
 static void put_u16(struct mailraft_buffer *bytes, uint16_t value)
@@ -211,6 +214,7 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
     need_level(contents, operation->feature_level);
     contents->is_for_user |= !operation->is_for_node;
     contents->grows |= operation->grows;
+    contents->adds |= operation->grows && !store_op_moves((enum store_op)op);
     contents->is_costly |= store_op_is_costly((enum store_op)op);
     contents->changes |= !operation->read && !operation->script;
     if (operation->grows || operation->script)
@@ -249,6 +253,16 @@ static void check_tried(struct store_contents *contents, struct cursor *cursor)
     need_level(contents, FEATURE_SCRIPTS);
 }
 
+static struct growth_limit take_growth(struct cursor *cursor)
+{
+    if (cursor->left < GROWTH_BYTES || bytes_get_u32(cursor->at) != GROWTH_MARK)
+        return (struct growth_limit){0};
+    const uint8_t *taken = take(cursor, GROWTH_BYTES);
+    struct growth_limit growth = {bytes_get_u64(taken + 4), taken[12] != 0};
+    cursor->invalid |= growth.bytes == 0 || growth.bytes > INT64_MAX;
+    return growth;
+}
+
 /* Takes the stamp from the end of what is left. */
 static void check_stamp(struct store_contents *contents, struct cursor *cursor)
 {
@@ -273,6 +287,10 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
         check_settled(contents, &cursor);
     if ((contents->flags & STORE_TRIED) != 0)
         check_tried(contents, &cursor);
+    if (settled)
+        contents->settled.growth = take_growth(&cursor);
+    if (contents->settled.growth.bytes != 0)
+        need_level(contents, FEATURE_GROWTH_LIMIT);
     check_watches(contents, &cursor);
     check_ops(contents, &cursor);
     contents->needs_trial = contents->script != 0 || (contents->flags & STORE_JOINS) != 0;
@@ -299,6 +317,7 @@ bool store_request_peek(const void *bytes, size_t size, size_t *database, struct
     const uint8_t *flags = take(&cursor, 1);
     if (flags != NULL && (*flags & STORE_SETTLED) != 0)
         take(&cursor, STORE_SETTLED_BYTES);
+    take_growth(&cursor);
     take(&cursor, 2 * sizeof(uint32_t)); /* the counts of watches and operations */
     const uint8_t *head = take(&cursor, OP_HEAD_BYTES);
     argument->size = take_u32(&cursor);
@@ -347,11 +366,22 @@ static void put_settled(struct mailraft_buffer *command, unsigned flags, const s
     mailraft_buffer_put(command, settled->secret, KEYSPACE_SECRET_BYTES);
 }
 
+static void put_growth(struct mailraft_buffer *command, struct growth_limit growth)
+{
+    if (growth.bytes == 0)
+        return;
+    put_u32(command, GROWTH_MARK);
+    put_u64(command, growth.bytes);
+    uint8_t is_critical = growth.is_critical;
+    mailraft_buffer_put(command, &is_critical, 1);
+}
+
 void store_request_settle(const void *bytes, size_t size, const struct store_settled *settled,
                           struct mailraft_buffer *command)
 {
     const uint8_t *from = bytes;
     put_settled(command, from[0] | STORE_SETTLED, settled);
+    put_growth(command, settled->growth);
     mailraft_buffer_put(command, from + 1, size - 1);
 }
 
@@ -364,4 +394,5 @@ void store_request_tried(const struct store_settled *settled, const struct store
     put_u64(command, (uint64_t)tried->moment.time_us);
     put_u64(command, (uint64_t)tried->wall_offset_us);
     mailraft_buffer_put(command, &watches_all, 1);
+    put_growth(command, settled->growth);
 }

@@ -32,6 +32,13 @@
  *                (8 bytes)                 i64  the wall clock's lead over that time, microseconds
  *                00                        u8   1: all keys count as watched
  *
+ * Limited:   from FEATURE_GROWTH_LIMIT on, a settled request may have a growth limit (base/headroom.h). It comes just
+ *            before the number of watches:
+ *
+ *                ff ff ff ff               u32  no request has this many watches
+ *                00 00 00 20 00 00 00 00   u64  the limit, here 512 MiB
+ *                00                        u8   1: memory is critical
+ *
  * Signed:    with the flag STORE_SIGNED, all bytes between the last operation and the stamp are the rights of a user.
  * Stamped:   with the flag STORE_STAMPED, the request ends with the name of its user, the size of that name (u16), and
  *            a version of the users (u64).
@@ -54,6 +61,7 @@ struct store_settled { /* what the leader adds to a request */
         uint64_t capacity; /* in the effects of a trial */
     };
     const uint8_t *secret; /* KEYSPACE_SECRET_BYTES */
+    struct growth_limit growth;
 };
 
 struct store_tried { /* the circumstances of a trial */
@@ -70,6 +78,7 @@ struct store_contents {
     size_t watches, ops;             /* how many there are */
     size_t arguments_max;            /* how many arguments the longest operation has */
     bool grows;                      /* an operation may need more memory (struct store_operation) */
+    bool adds;                       /* such an operation does more than move an element */
     bool changes;                    /* an operation may change the data, so this is no query */
     bool is_costly;                  /* a write may be much work (work.h) */
     enum store_op script;            /* the last operation that needs a trial; 0: there is none */

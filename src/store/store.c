@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/board.h"
 #include "base/buffer.h"
@@ -12,6 +13,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "data/journal.h"
+#include "data/defrag.h"
 #include "data/snapshot_codec.h"
 #include "data/tidy.h"
 #include "data/walk.h"
@@ -29,6 +31,9 @@
 #include "store/users/stored_users.h"
 #include "store/waiting/waiters.h"
 
+#define QUERY_BYTES_SHORT (1024 * 1024) /* a query may answer this much even if memory is short */
+#define DEFRAGMENT_STEPS  64
+
 struct store {
     size_t memory_bytes_max;     /* as given to store_new() */
     struct scripts *scripts;     /* NULL: not enabled */
@@ -43,6 +48,7 @@ struct store {
     struct running_function running;
     struct known_users *users;
     struct leases *leases;
+    const struct headroom *headroom; /* NULL: none */
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
@@ -61,6 +67,7 @@ struct store {
     bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
     uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
     uint64_t last_capacity;     /* of the last one that has */
+    uint64_t growth_limit;      /* of the present entry; 0: none */
     struct use_sketch uses;     /* empty unless the policy needs it */
 };
 
@@ -76,19 +83,33 @@ static void put_read_error(struct mailraft_buffer *out, const struct store_conte
 
 /* ---- Preparing: on the leader, before a request is logged ---- */
 
+/* Leaves the limit out while neither the data nor an answer can reach it. */
+static struct growth_limit growth_for(const struct store *store, const struct mailraft_proposal *proposal)
+{
+    uint64_t capacity = proposal->memory_bytes_max;
+    if (store->headroom == NULL || proposal->feature_level < FEATURE_GROWTH_LIMIT)
+        return (struct growth_limit){0};
+    struct growth_limit growth = store->headroom->growth;
+    bool is_near = growth.bytes < store_with_reserve(capacity) ||
+                   growth.bytes < proposal->memory_bytes + store_answer_bytes_max(capacity);
+    return is_near ? growth : (struct growth_limit){0};
+}
+
 static struct store_settled settle(const struct store *store, const struct mailraft_proposal *proposal)
 {
     static const uint8_t none[KEYSPACE_SECRET_BYTES];
     _Static_assert(MAILRAFT_RANDOM_BYTES >= 8 + KEYSPACE_SECRET_BYTES, "enough random bits for both");
     return (struct store_settled){.limit = proposal->memory_bytes_max,
                                   .random = bytes_get_u64(proposal->random),
-                                  .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8};
+                                  .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8,
+                                  .growth = growth_for(store, proposal)};
 }
 
 /* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. If keys are
  * evicted, commands that are not applied yet do not count, because their keys may be evictable. */
 static bool check_room(const struct store *store, const struct mailraft_proposal *proposal,
-                       const struct store_contents *contents, struct mailraft_buffer *answer)
+                       const struct store_contents *contents, struct growth_limit growth,
+                       struct mailraft_buffer *answer)
 {
     if ((contents->needs_trial && !contents->changes) || leases_is_end(*contents))
         return true;
@@ -97,9 +118,11 @@ static bool check_room(const struct store *store, const struct mailraft_proposal
     uint64_t limit = store->memory.maxmemory;
     limit = limit != 0 && limit < proposal->memory_bytes_max ? limit : proposal->memory_bytes_max;
     uint64_t held = store->memory.evicts ? store->memory.fixed_bytes : proposal->memory_bytes;
-    if (!contents->grows || (held <= limit && proposal->size <= limit - held))
+    bool fits = held <= limit && proposal->size <= limit - held;
+    bool is_short = growth.is_critical || (growth.bytes != 0 && held + proposal->size > growth.bytes);
+    if (!contents->grows || (fits && (!is_short || !contents->adds)))
         return true;
-    reply_put_error(answer, "OOM command not allowed when used memory > 'maxmemory'.");
+    reply_put_error(answer, STORE_OOM "%s", fits ? STORE_OOM_SHORT : "");
     return false;
 }
 
@@ -139,9 +162,9 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
         mailraft_buffer_put(command, STORE_RENEWED, strlen(STORE_RENEWED));
         return false;
     }
-    if (!check_room(store, proposal, &contents, command))
-        return false;
     struct store_settled settled = settle(store, proposal);
+    if (!check_room(store, proposal, &contents, settled.growth, command))
+        return false;
     store_request_settle(proposal->request, proposal->size, &settled, command);
     return true;
 }
@@ -351,8 +374,17 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                .user = contents->stamp.name,
                                .limit = contents->settled.limit,
                                .maxmemory = has_settings ? settings : NULL,
+                               .growth = contents->settled.growth,
                                .start_bytes = has_settings ? databases_bytes(store->databases) : 0,
                                .random = contents->settled.random};
+}
+
+/* Lowers the limit of an answer to this node's free memory, but not below `least`. Returns whether it has done so. */
+static bool fit_answer(const struct store *store, struct store_call *call, size_t least)
+{
+    int64_t free_bytes = headroom_with(store->headroom, 1);
+    call->answer_bytes_max = MIN(store->answer_bytes_max, (size_t)MAX(free_bytes, (int64_t)least));
+    return call->answer_bytes_max < store->answer_bytes_max;
 }
 
 /* Lets a call count hits, misses and uses. */
@@ -376,6 +408,7 @@ static void begin_trial(void *context, const struct mailraft_trial *given)
 {
     struct store *store = context;
     trial_begin(&store->trial, store->databases, given);
+    store->trial.headroom = store->headroom;
 }
 
 static enum mailraft_verdict try_command(void *context, const void *command, size_t size,
@@ -448,6 +481,7 @@ static void repeat_trial(struct store *store, struct store_contents *contents, u
     call.random = 0;
     store_lift_limit(&call);
     store->capacity = contents->settled.capacity;
+    store->growth_limit = contents->settled.growth.bytes;
     call.is_repeated = true;
     contents->watches = 0;
     run(store, contents, &call);
@@ -496,6 +530,8 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
         store->capacity = call.limit;
+        store->growth_limit = call.growth.bytes;
+        fit_answer(store, &call, store_answer_bytes_short(store->memory_bytes_max));
         if (store->counts_logged)
             let_count(store, &call);
         else
@@ -539,6 +575,7 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
     if (evicts)
         pools_measure(&before, store->databases, &store->maxmemory);
     store->capacity = UINT64_MAX;
+    store->growth_limit = 0;
     store->news.point = (struct log_point){entry->index, 0};
     if (is_tried && !execute(store, entry, err))
         return false;
@@ -548,6 +585,8 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
     serve_waiters(store, entry);
     if (evicts) {
         eviction_backstop(store->databases, &store->maxmemory, store->capacity, &before);
+        if (store->growth_limit != 0)
+            eviction_stop_growth(store->databases, &store->maxmemory, store->growth_limit, &before);
         serve_waiters(store, entry); /* an evicted stream ends XREADGROUP */
     }
     databases_tidy_fields(store->databases, passed_us);
@@ -724,6 +763,7 @@ static void run_query(struct store *store, struct text query, int64_t time_us, b
     let_count(store, &call);
     call.leases = store->leases;
     call.random = next_random(store);
+    call.lacks_memory = contents.is_for_user && fit_answer(store, &call, QUERY_BYTES_SHORT);
     if (foresees && contents.is_for_user)
         databases_foresight(store->databases)->until_ms = time_us / 1000;
     run(store, &contents, &call);
@@ -832,6 +872,20 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     store->leases = leases_new();
     replace_databases(store, databases_new());
     return store;
+}
+
+void store_heed(struct store *store, const struct headroom *headroom)
+{
+    store->headroom = headroom;
+}
+
+bool store_defragment(void *context)
+{
+    const struct store *store = context;
+    for (int i = 0; i < DEFRAGMENT_STEPS; i++)
+        if (!databases_defragment(store->databases, store->headroom->move))
+            return false;
+    return true;
 }
 
 void store_limit_work(struct store *store, uint64_t items)

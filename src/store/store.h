@@ -30,6 +30,7 @@
 
 #include "data/keyspace.h"
 #include "lua/interpreter.h"
+#include "base/headroom.h"
 #include "mailraft/machine.h"
 #include "store/eviction/view.h"
 
@@ -113,6 +114,13 @@ struct store;
  * feature_highest:  the highest feature level that this program knows. FEATURE_HIGHEST, except in tests that play an
  *                   older program. */
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest);
+
+/* Lets the store log the growth limit, and keep answers and scripts within the free memory. A query whose answer does
+ * not fit gets STORE_LACKS_MEMORY, and may be asked again. headroom: borrowed; may be NULL. */
+#define STORE_LACKS_MEMORY "-OOM the node has too little free memory for this answer. Try again, or ask for less\r\n"
+void store_heed(struct store *store, const struct headroom *headroom);
+
+bool store_defragment(void *context); /* machine_defragment of raft/settings.h; needs a headroom */
 void store_free(struct store *store); /* NULL is fine */
 
 /* Replaces store_free() in a process that is about to end. Freeing takes about a second for each million keys, so the

@@ -7,7 +7,7 @@
 #include "config/address.h"
 #include "mailraftd/backups/inlet.h"
 #include "mailraftd/lone/lone.h"
-#include "mailraftd/memory_limit.h"
+#include "mailraftd/sizing.h"
 #include "mailraftd/backups/new_cluster.h"
 #include "mailraftd/owner.h"
 #include "mailraftd/backups/rewind.h"
@@ -81,7 +81,7 @@ static struct config *find_config(struct tool *tool)
     if (config == NULL)
         return NULL;
     memory_limit_find("", &memory);
-    config_fit_memory(config, memory.bytes); /* the node warns of a limit that is too high */
+    sizing_fit(config, &memory); /* the node warns of a limit that is too high */
     config->node.pid = getpid();
     return config;
 }

@@ -292,6 +292,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'mailraft_memory_short{job="mailraft",instance="a"}', values: 1 1}
+      - {series: 'mailraft_memory_short{job="mailraft",instance="good"}', values: 0 1}
+    alert_rule_test:
+      - alertname: MailraftMemoryShort
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: critical}
+            exp_annotations: {summary: "a is short of real memory, so the data cannot grow."}
+
+  - interval: 1m
+    input_series:
       - {series: 'mailraft_backup_timestamp_seconds{job="mailraft",instance="a"}', values: -90000x80 stale}
     alert_rule_test:
       - {alertname: MailraftBackupOld, eval_time: 1h, exp_alerts: []}

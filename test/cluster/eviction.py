@@ -87,10 +87,11 @@ def configure(count, **settings):
     members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}",
                 "admin": f"127.0.0.1:{7200 + id}"} for id in range(1, count + 1)]
     for id in range(1, count + 1):
-        Path(f"{id}.json").write_text(json.dumps({
+        config = {
             "id": id, "data_dir": f"data{id}", "max_memory_bytes": LIMIT, "disk_stall_ms": 60000, "busy_poll_us": 0,
             "client_timeout_ms": 60000, "election_timeout_ms": {"min": 500, "max": 900},
-            "cluster": {"name": "cache", "secret": "a secret of this cluster", "members": members}} | settings))
+            "cluster": {"name": "cache", "secret": "a secret of this cluster", "members": members}} | settings
+        Path(f"{id}.json").write_text(json.dumps({key: value for key, value in config.items() if value is not None}))
 
 
 def run_nodes(*ids):

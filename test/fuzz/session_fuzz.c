@@ -521,6 +521,8 @@ static void desk_open(void)
                                          .request_bytes_max = REQUEST_MAX,
                                          .memory_bytes_max = MEMORY_MAX,
                                          .connections_max = CLIENTS_MAX,
+                                         .subscription_bytes_max = 256 * 1024 * 1024,
+                                         .monitor_bytes_max = 64 * 1024 * 1024,
                                          .flight_bytes_max = 16 * 1024,
                                          .tracking_bytes_max = 4096,
                                          .password = password,

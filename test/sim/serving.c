@@ -19,6 +19,7 @@
 
 #define LOOK_EVERY       8    /* entries between two looks at the state */
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
+#define DEFRAGMENT_EVERY 200  /* entries */
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
 /* A command that has only read is not logged if its answer is larger: a sixteenth of an entry
@@ -184,6 +185,8 @@ static bool apply_one(const struct mailraft_machine *store, const struct mailraf
     struct mailraft_entry copy = *entry;
     size_t older_news = all_news->size; /* of the entries before it */
 
+    if ((entry->index + (uint64_t)the_sim->life->machine->id) % DEFRAGMENT_EVERY == 0)
+        the_sim->life->headroom.is_fragmented = true;
     if (is_new && copy.reply == NULL)
         copy.reply = &reply;
     entry = &copy;
@@ -343,6 +346,15 @@ static void machine_trial_end(void *context, struct mailraft_buffer *effects)
     leave(life);
 }
 
+static bool machine_defragment(void *context)
+{
+    struct life *life = context;
+    bool has_more = store_defragment(enter(life)->context);
+
+    leave(life);
+    return has_more;
+}
+
 /* ---- The service ---- */
 
 /* The limits are so small that clients reach them now and then. */
@@ -359,6 +371,8 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .script_timeouts = SCRIPT_TIMEOUTS_ALL(SCRIPT_US_MAX),
                      .request_bytes_max = 2048,
                      .connections_max = 100,
+                     .subscription_bytes_max = 256 * 1024 * 1024,
+                     .monitor_bytes_max = 64 * 1024 * 1024,
                      .flight_bytes_max = 16 * 1024,
                      .tracking_bytes_max = 456,
                      .pid = node->pid},
@@ -404,6 +418,9 @@ void serving_begin(struct life *life)
     settings.sessions.first.has_budgets = the_sim->evictions != NULL && sim_flip_coin();
     if (settings.sessions.first.has_budgets)
         flooder_draw_budgets(the_sim, settings.sessions.first.budgets);
+    life->headroom = (struct headroom){.bytes = HEADROOM_PLENTY, .margin_bytes = 4 << 20, .move = memory_move};
+    settings.sessions.headroom = node->headroom = &life->headroom;
+    node->machine_defragment = machine_defragment;
     life->service = service_new(&settings);
     if (the_sim->work_max != 0)
         store_limit_work(model_of(life)->context, the_sim->work_max);

@@ -71,6 +71,16 @@ void memory_free(void *memory)
     free(block_of(memory));
 }
 
+void *memory_move(void *memory)
+{
+    size_t size = block_of(memory)->size;
+    void *moved = memcpy(memory_new(size), memory, size);
+
+    explicit_bzero(memory, size);
+    memory_free(memory);
+    return moved;
+}
+
 void memory_forget(struct life *life)
 {
     while (life->blocks != NULL)

@@ -686,10 +686,17 @@ static struct introduction introduce(const struct mailbox *mailbox)
 {
     const struct mailbox_settings *settings = &mailbox->settings;
 
-    return (struct introduction){
-        settings->data_id,         settings->cluster_uuid,     settings->rejoin_empty,
-        settings->feature_allowed, settings->memory_bytes_max, network_version(settings->feature_highest),
-        settings->lease_us,        settings->format_allowed,   mailbox->stance};
+    return (struct introduction){settings->data_id,
+                                 settings->cluster_uuid,
+                                 settings->rejoin_empty,
+                                 settings->feature_allowed,
+                                 settings->memory_bytes_max,
+                                 settings->guarded_bytes_max,
+                                 settings->takes_large_entries,
+                                 network_version(settings->feature_highest),
+                                 settings->lease_us,
+                                 settings->format_allowed,
+                                 mailbox->stance};
 }
 
 static void path_connect(struct sim *sim, struct path *path)

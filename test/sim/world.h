@@ -83,9 +83,10 @@ struct life {
     bool abandoned; /* a thread was left running at the end (thread_abandon) */
     bool paused;
     bool has_led;
-    int64_t slow_us;        /* the store takes this long for an entry or a query that has the word "slow" ... */
-    bool hangs;             /* ... and makes no progress meanwhile */
-    _Atomic uint64_t steps; /* for node_settings.machine_steps; the store's own take no simulated time */
+    int64_t slow_us;          /* the store takes this long for an entry or a query that has the word "slow" ... */
+    bool hangs;               /* ... and makes no progress meanwhile */
+    _Atomic uint64_t steps;   /* for node_settings.machine_steps; the store's own take no simulated time */
+    struct headroom headroom; /* of a node that serves clients; scenarios and squeezes lower it */
     struct events postponed_threads, postponed_mail;
     /* After a pause, waiting mail arrives until this time. Later mail must not overtake it. */
     int64_t mail_in_us;
@@ -461,6 +462,7 @@ void thread_work(int64_t us);                    /* the running thread takes thi
 void thread_load(const struct machine *machine); /* it loads a snapshot; now and then longer than any timeout */
 
 void memory_forget(struct life *life); /* frees all memory of the life */
+void *memory_move(void *memory);       /* a memory_mover that spoils the old block */
 size_t memory_count(const struct life *life);
 
 struct log *log_of_machine(struct machine *machine);

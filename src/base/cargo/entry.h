@@ -32,6 +32,10 @@
 #define ENTRY_HEAD_BYTES 40
 #define ENTRY_BYTES_MAX  (1u << 30) /* of a whole entry; every config sets a lower limit */
 
+/* The default limits rise to these once all members take large entries. The rest of an entry is for heads and WATCH. */
+#define LARGE_REQUEST_BYTES ((size_t)32 * 1024 * 1024)
+#define LARGE_ENTRY_BYTES   ((size_t)33 * 1024 * 1024)
+
 /* The wall clock offset is how far the leader's wall clock is ahead of the cluster's time
  * (raft/requests/cluster_time.h). */
 enum entry_kind {

@@ -106,7 +106,8 @@ static const struct directive DIRECTIVES[] = {
     REFUSED("import-mode", YES_NO, "no", "keys always expire. mailraft-move --follow holds the dates by itself"),
     TRANSLATED("busy-reply-threshold lua-time-limit", NUMBER, "5000", NULL),
     TRANSLATED("tracking-table-max-keys", TEXT, NULL, "tracking_keys"),
-    WARNED("proto-max-bulk-len", TEXT, NULL, "a request may have 8 MiB, unless a JSON config sets max_request_bytes"),
+    WARNED("proto-max-bulk-len", TEXT, NULL,
+           "a request may have 32 MiB, or 8 on a small node, unless a JSON config sets max_request_bytes"),
     WARNED("lua-enable-insecure-api lua-enable-deprecated-api", YES_NO, "no", "scripts run in a fixed sandbox"),
     HARMLESS(WORDS, "client-output-buffer-limit"),
     HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "

@@ -21,6 +21,7 @@
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define SNAPSHOT_SHARE      8                  /* a snapshot gets an eighth of the time that each letter has taken */
+#define DEFRAGMENT_US_MAX   20000              /* at a time */
 #define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
 #define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
@@ -35,7 +36,9 @@ struct applier {
     struct pile *answers; /* the server's pile */
     struct pile *watcher; /* NULL: none */
     struct shortcut *shortcut;
-    _Atomic raft_index *shown_index; /* settings.applied_index */
+    _Atomic raft_index *shown_index;   /* settings.applied_index */
+    bool (*defragment)(void *context); /* settings.machine_defragment */
+    struct headroom *headroom;
     struct log *log;
     struct thread thread;
 
@@ -563,6 +566,34 @@ static void load(struct applier *applier, struct snapshot *snapshot)
         send_news(applier);
 }
 
+/* ---- Defragmentation ---- */
+
+static bool must_defragment(const struct applier *applier)
+{
+    return applier->defragment != NULL && applier->headroom != NULL && applier->headroom->is_fragmented;
+}
+
+/* Defragments for as long as the last letter has taken. If memory is short, it takes eight times as long, so that the
+ * writes cannot make new gaps faster. */
+static void defragment_if_due(struct applier *applier, int64_t taken_us)
+{
+    if (!must_defragment(applier))
+        return;
+    int64_t now_us = clock_now_us(), factor = headroom_with(applier->headroom, -2) < 0 ? 8 : 1;
+    int64_t until_us = now_us + clock_earlier((now_us - taken_us) * factor, DEFRAGMENT_US_MAX);
+    send_off(applier);
+    while (applier->defragment(applier->machine->context))
+        if (clock_now_us() >= until_us)
+            return;
+    applier->headroom->is_fragmented = false;
+}
+
+void applier_check_fragmentation(struct applier *applier)
+{
+    if (must_defragment(applier) && applier->rests % 2 == 1)
+        pile_put(applier->pile, LANE_INNER, letter_new(LETTER_DEFRAGMENT));
+}
+
 /* ---- The thread ---- */
 
 static void say_applied(struct applier *applier, size_t entry_bytes)
@@ -613,7 +644,7 @@ static struct letter *await_next(struct applier *applier)
 {
     int64_t now_us, due_us = snapshotter_due_us(applier->snapshotter);
     send_off(applier);
-    if (due_us == 0)
+    if (due_us == 0 || must_defragment(applier))
         return try_next(applier);
     shortcut_lend(applier->shortcut, (struct read_point){applier->applied_index, applier->time_us});
     applier->rests++;
@@ -639,6 +670,8 @@ static size_t handle(struct applier *applier, struct letter *letter)
         return 0;
     case LETTER_BARRIER:
         applier_reply(&letter->proposer, OUTCOME_READ, letter->index, NO_ONE, NULL);
+        break;
+    case LETTER_DEFRAGMENT:
         break;
     case LETTER_QUERIES_END:
         refuse_deferred(applier);
@@ -683,6 +716,7 @@ static void work(struct applier *applier, struct letter *letter)
     if (applier->ends)
         return;
     write_if_due(applier, taken_us);
+    defragment_if_due(applier, taken_us);
 }
 
 static void applier_main(void *context)
@@ -734,7 +768,9 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->machine = settings->machine;
     applier->pile = pile_new();
     applier->snapshotter = snapshotter_new(settings, keeper, applier->pile, &applier->standing, &applier->calls);
-    applier->credit = credit_new(UNHANDLED_BYTES_MAX);
+    applier->credit = credit_new(settings_queue_bytes(settings, UNHANDLED_BYTES_MAX));
+    applier->defragment = settings->machine_defragment;
+    applier->headroom = settings->headroom;
     applier->answers = answers;
     applier->watcher = settings->watcher;
     applier->shortcut = settings->shortcut;

@@ -13,7 +13,7 @@
  *            snapshotter.h does this work, and that of the scrub.
  * Scrub:     a snapshot whose portions are thrown away, one for each LETTER_SCRUB (scrub.h). Entries never wait for it.
  *            The applier gives it up for a real snapshot, and if the state machine keeps 1 MiB for it.
- * Bounds:    about 16 MiB of large answers and news may be unhandled. Above that, the applier waits. The receivers
+ * Bounds:    up to 16 MiB of large answers and news may be unhandled. Above that, the applier waits. The receivers
  *            must handle them without waiting for the applier. */
 #ifndef RAFT_APPLIER_H
 #define RAFT_APPLIER_H
@@ -71,6 +71,9 @@ void applier_save(struct applier *applier, struct snapshot *snapshot);
 
 /* Takes over a LETTER_SCRUB, and sends it back as a LETTER_SCRUBBED. The state machine must have snapshots. */
 void applier_scrub(struct applier *applier, struct letter *step);
+
+/* Wakes the applier if it waits although the headroom asks for defragmentation. */
+void applier_check_fragmentation(struct applier *applier);
 
 /* Replaces the state by a snapshot. Copies its description, but takes over the open file. The next entry to apply is
  * the one after it. A LETTER_APPLIED tells when this is done. */

@@ -94,6 +94,8 @@ void configuration_encode(const struct configuration *configuration, struct mail
         buffer_put_u32(payload, configuration->lease_us);
     if (configuration->format > 0)
         buffer_put_u32(payload, configuration->format);
+    if (configuration->has_large_entries)
+        buffer_put_u32(payload, 1);
 }
 
 /* ---- Decoding ---- */
@@ -197,7 +199,7 @@ static bool take_listed(struct payload *payload, const struct configuration *con
     return *id == 0 || configuration_has(configuration, *id);
 }
 
-/* Takes the lease and the format. Either is left out if it is 0 and nothing follows. */
+/* Takes the lease, the format and the flag for large entries. Each is left out if it is 0 and nothing follows. */
 static bool take_options(struct payload *payload, struct configuration *configuration)
 {
     if (payload->left == 0)
@@ -206,7 +208,11 @@ static bool take_options(struct payload *payload, struct configuration *configur
         return false;
     if (payload->left == 0)
         return configuration->lease_us > 0;
-    return take_u32(payload, &configuration->format) && configuration->format > 0;
+    if (!take_u32(payload, &configuration->format) || configuration->format == 0)
+        return false;
+    uint32_t flag = 0;
+    configuration->has_large_entries = configuration->format >= FORMAT_SIZES && payload->left > 0;
+    return !configuration->has_large_entries || (take_u32(payload, &flag) && flag == 1);
 }
 
 static bool take_all(struct payload *payload, struct configuration *configuration)

@@ -18,7 +18,8 @@
  *                    u32  joining_id
  *                    u32  leaving_id
  *                    u32  lease_us; 0: no leases. Left out if it and the format are both 0
- *                    u32  format; left out if it is 0 */
+ *                    u32  format; left out if it is 0
+ *                    u32  1: entries may be large; otherwise left out */
 #ifndef RAFT_CONFIGURATION_H
 #define RAFT_CONFIGURATION_H
 
@@ -40,8 +41,8 @@
 #define FORMAT_HEALING 2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
 #define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
 #define FORMAT_READS   4 /* a follower asks for a read index, and answers queries itself (requests/barriers.h) */
-#define FORMAT_NEXT    5 /* not released yet: all new kinds of entries, requests and files go here */
-#define FORMAT_HIGHEST FORMAT_NEXT
+#define FORMAT_SIZES   5 /* members report their memory (repair/growth.h), and may agree on large entries */
+#define FORMAT_HIGHEST FORMAT_SIZES /* not released yet: all new kinds of entries, requests and files go here */
 
 enum suffrage {
     VOTER = 0,
@@ -57,6 +58,7 @@ struct configuration {
     uint32_t format;                         /* the highest one that all members know, or 0; only grows */
     char version[CONFIGURATION_VERSION_MAX]; /* of the program that raised either, for errors of older ones */
     uint32_t lease_us;                       /* how long a promise lasts (lease.h); 0: there are no leases */
+    bool has_large_entries;                  /* all members take entries of LARGE_ENTRY_BYTES */
     struct members members;
     struct data_id data_ids[MEMBERS_MAX]; /* by position in members, like the next ones */
     uint64_t memory_bytes_max[MEMBERS_MAX];

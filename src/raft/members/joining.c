@@ -29,15 +29,39 @@ static struct allowance allowed_by_all(const struct server *server, struct allow
     return (struct allowance){MAX(all.level, least.level), MAX(all.format, least.format)};
 }
 
+uint64_t joining_memory_of(const struct server *server, int position, uint32_t format)
+{
+    const struct peer *peer = &server->peers[position];
+    bool is_guarded = format >= FORMAT_SIZES;
+    if (position == server->self)
+        return is_guarded ? server->settings.memory_bytes_max : settings_unguarded_bytes(&server->settings);
+    return is_guarded && peer->hello.guarded_bytes_max != 0 ? peer->hello.guarded_bytes_max
+                                                            : peer->hello.memory_bytes_max;
+}
+
 /* Notes how much memory a member has, as it said when it last connected. Returns whether that is news. */
-static bool update_memory(const struct server *server, int position, uint64_t *listed)
+static bool update_memory(const struct server *server, int position, uint32_t format, uint64_t *listed)
 {
     uint64_t before = *listed;
-    if (position == server->self)
-        *listed = server->settings.memory_bytes_max;
-    else if (server->peers[position].incarnation != 0)
-        *listed = server->peers[position].hello.memory_bytes_max;
+    if (position == server->self || server->peers[position].incarnation != 0)
+        *listed = joining_memory_of(server, position, format);
     return *listed != before;
+}
+
+/* Notes whether all members take large entries. Returns whether that is news. A member that has not connected to us
+ * changes nothing. */
+static bool update_large_entries(const struct server *server, struct configuration *next)
+{
+    bool before = next->has_large_entries;
+    next->has_large_entries = next->format >= FORMAT_SIZES && server->settings.takes_large_entries;
+    for (int i = 0; i < next->members.count; i++) {
+        const struct peer *peer = &server->peers[server_find(server, next->members.list[i].id)];
+        if (peer->id != server->settings.id)
+            next->has_large_entries &= peer->incarnation != 0 ? peer->hello.takes_large_entries : before;
+    }
+    if (before && !next->has_large_entries)
+        log_warn(server->log, "Lowering the size of requests: a member lacks the memory, disk or settings for 32 MiB");
+    return next->has_large_entries != before;
 }
 
 /* Notes the addresses that a member has in its own config. Returns whether they are news. */
@@ -55,10 +79,10 @@ static bool update_addresses(const struct server *server, int position, struct m
 
 static bool update_members(const struct server *server, struct configuration *next)
 {
-    bool changed = false;
+    bool changed = update_large_entries(server, next);
     for (int i = 0; i < next->members.count; i++) {
         int position = server_find(server, next->members.list[i].id);
-        changed |= update_memory(server, position, &next->memory_bytes_max[i]);
+        changed |= update_memory(server, position, next->format, &next->memory_bytes_max[i]);
         if (data_id_equal(&next->data_ids[i], quorum_present_data_id(server, position)))
             changed |= update_addresses(server, position, &next->members.list[i]);
     }

@@ -30,6 +30,7 @@ static struct vitals vitals_of(const struct server *server)
     return (struct vitals){.trusted_until_us = heard_us + server->settings.election_timeout_max_us,
                            .disk_owes_us = disk_owes ? server->now_us - asked_us : 0,
                            .machine_hangs = server_machine_hangs(server),
+                           .lacks_memory = growth_is_short(server, growth_report(server).bytes),
                            .room = server->room.own,
                            .log_bytes = compaction_bytes_after(server, 0),
                            .digest_mismatches = server->digests.mismatches,

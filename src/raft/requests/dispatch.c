@@ -62,7 +62,7 @@ static void flush_answers(struct server *server, struct peer *peer)
 static bool is_stuffed(const struct server *server, const struct peer *peer)
 {
     return peer->answers_bytes + mailbox_waiting_bytes(server->mailbox, peer->id, CHANNEL_CLIENTS) >
-           DISPATCH_WAITING_MAX;
+           settings_queue_bytes(&server->settings, DISPATCH_WAITING_MAX);
 }
 
 /* Makes the answers that wait for a member those of its present connection. */

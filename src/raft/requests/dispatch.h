@@ -12,7 +12,7 @@
 
 #include "raft/server.h"
 
-#define DISPATCH_WAITING_MAX (64 * 1024 * 1024)
+#define DISPATCH_WAITING_MAX (64 * 1024 * 1024) /* less on a small node: settings_queue_bytes() */
 #define DISPATCH_SMALL_BYTES 256
 
 /* Takes a LETTER_FLOWING. If a member's large request is still arriving, sends it a REPLY_PROGRESS. The member cannot

@@ -92,7 +92,7 @@ static uint64_t index_for(const struct server *server, const struct letter *lett
 void forward_ask(struct server *server, enum request_kind kind)
 {
     struct letter *letter = server->letter;
-    if (letter->request.size > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES) {
+    if (letter->request.size > server_entry_bytes_max(server) - ENTRY_HEAD_BYTES) {
         applier_reply(&letter->proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL); /* the leader would drop the message */
         return;
     }

@@ -87,6 +87,7 @@ static bool prepare(struct server *server, const void *request, size_t size, str
                                          .memory_bytes = server->machine.bytes + server->proposals.pending_bytes,
                                          .memory_bytes_max = configuration_memory(&server->configuration)};
     draw_random(server, proposal.random);
+    growth_decide(server);
     return machine->prepare(machine->context, &proposal, command);
 }
 
@@ -148,7 +149,7 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
     buffer_clear(&command);
     if (!prepare(server, request, size, &command))
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &command);
-    else if (command.size + (proposer->is_tagged ? TAG_BYTES : 0) > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES)
+    else if (command.size + (proposer->is_tagged ? TAG_BYTES : 0) > server_entry_bytes_max(server) - ENTRY_HEAD_BYTES)
         applier_reply(proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL);
     else if (needs_trial(server, &command))
         keep(server, &server->trials.waiting, command.bytes, command.size, proposer);

@@ -126,6 +126,7 @@ struct status *route_status(const struct server *server)
         .term_begin_index = server->term_begin_index,
         .memory_bytes = server->machine.bytes,
         .memory_bytes_max = configuration_memory(&server->configuration),
+        .has_large_entries = server->configuration.has_large_entries,
         .parted = server->digests.parted,
         .feature_level = server->configuration.feature_level,
         .lease_us = server->configuration.lease_us,

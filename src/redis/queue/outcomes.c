@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -61,10 +62,26 @@ static void refuse_unloggable(struct exchange *exchange)
     buffer_fini(&error);
 }
 
-/* Returns whether a query's answer is large, and there is no room for it now. Asking again later saves memory. */
-static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
+/* Returns whether a query's answer must wait, because there is no room for it. Asking again later saves memory. If
+ * memory stays short for client_timeout_us, the answer is replaced by an error. */
+static bool is_too_early(struct exchange *exchange, struct mailraft_buffer *answer)
 {
-    return !exchange->is_logged && exchange->then.finish == NULL && !queue_admit(exchange->session, answer_bytes);
+    struct session *session = exchange->session;
+    const struct sessions *sessions = session->sessions;
+    bool is_refused = answer->size == strlen(STORE_LACKS_MEMORY) && text_begins(text_from_buffer(answer), "-OOM");
+    if (exchange->is_logged || exchange->then.finish != NULL)
+        return false;
+    if (!is_refused && answer->size <= ANSWER_SMALL)
+        return session->choked && sessions->connection.load(session->connection).lacks_memory;
+    if (!is_refused && !sessions->connection.load(session->connection).lacks_memory)
+        return !queue_admit(session, answer->size);
+    if (exchange->put_off_us == 0)
+        exchange->put_off_us = clock_now_us();
+    if (clock_now_us() - exchange->put_off_us < sessions->settings.client_timeout_us)
+        return !queue_admit(session, is_refused ? CONNECTION_NEVER_ADMITTED : answer->size);
+    buffer_fini(answer);
+    mailraft_buffer_put(answer, STORE_LACKS_MEMORY, strlen(STORE_LACKS_MEMORY));
+    return false;
 }
 
 /* Hands the leader's answer to the command, or to the client if the command does not want it. */
@@ -86,7 +103,7 @@ static void take_answer(struct exchange *exchange, struct letter *letter)
 
 static void take_read(struct exchange *exchange, struct letter *letter)
 {
-    if (pipeline_has_overtaken(exchange) || is_too_early(exchange, letter->reply.bytes.size)) {
+    if (pipeline_has_overtaken(exchange) || is_too_early(exchange, &letter->reply.bytes)) {
         ask_again(exchange);
         return;
     }

@@ -20,6 +20,10 @@
 #define COUNTED_MAX      (4 * 1024 * 1024)
 #define COUNTED_RESUME   (2 * 1024 * 1024)
 
+/* The requests of choked sessions do not count against flight_bytes_max, because they would keep all other clients out.
+ * Instead, a session may have only this much while it is choked, or while those requests take as much again. */
+#define COUNTED_CROWDED (8 * 1024)
+
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
 #define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
 
@@ -49,6 +53,8 @@ void queue_recount(struct exchange *exchange)
     session->queue.counted += counted - exchange->counted;
     session->sessions->counted += counted - exchange->counted;
     exchange->counted = counted;
+    if (session->choked)
+        queue_set_choked(session, true);
 }
 
 static struct exchange *new_exchange(struct sessions *sessions)
@@ -134,6 +140,8 @@ static void pop(struct session *session)
         session->blocking = NULL;
     session->queue.exchange_count--;
     session->queue.counted -= exchange->counted;
+    if (session->choked)
+        queue_set_choked(session, true);
     session->sessions->counted -= exchange->counted;
     if (exchange->is_kept)
         session->queue.kept_bytes -= exchange->counted;
@@ -454,9 +462,17 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number)
 /* ---- Answers ---- */
 
 /* Stops sending requests until the connection has drained. */
+void queue_set_choked(struct session *session, bool choked)
+{
+    size_t bytes = choked ? session->queue.counted : 0;
+    session->sessions->choked_bytes += bytes - session->queue.choked_bytes;
+    session->queue.choked_bytes = bytes;
+    session->choked = choked;
+}
+
 static void choke(struct session *session)
 {
-    session->choked = true;
+    queue_set_choked(session, true);
     precedence_remove_applicant(session);
     if (session->blocking != NULL)
         precedence_remove_straggler(session->blocking);
@@ -505,8 +521,10 @@ void queue_let_go(struct session *session)
 
 bool queue_is_full(const struct session *session)
 {
+    const struct sessions *sessions = session->sessions;
+    bool is_crowded = session->choked || sessions->choked_bytes >= sessions->settings.flight_bytes_max;
     return session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
-           session->queue.counted >= COUNTED_MAX || session->queue.throttled_bytes > 0;
+           session->queue.counted >= (is_crowded ? COUNTED_CROWDED : COUNTED_MAX) || session->queue.throttled_bytes > 0;
 }
 
 static void read_on(struct session *session)

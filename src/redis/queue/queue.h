@@ -68,6 +68,8 @@ bool queue_may_ask(const struct session *session);
 /* Returns whether the answer to a query may be sent now. If not, the session sends nothing until there is room. */
 bool queue_admit(struct session *session, size_t answer_bytes);
 
+void queue_set_choked(struct session *session, bool choked); /* also counts its requests in sessions->choked_bytes */
+
 /* Answers an exchange. Afterwards the buffer may hold other bytes. It still belongs to the caller. */
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);
 

@@ -103,6 +103,7 @@ struct exchange {
     TAILQ_ENTRY(exchange) in_list;
     struct exchange_list *list; /* sessions->unanswered, sessions->timers, or NULL */
     int64_t arrived_us; /* client_timeout_us counts from here: when it came, or after a wait that does not count */
+    int64_t put_off_us; /* when a shortage of memory first delayed its answer; 0: never */
     int64_t wake_us;    /* in sessions->timers: when `then` is called, whatever has come */
 
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
@@ -158,6 +159,7 @@ struct queue_state {
     size_t counted;                   /* bytes of all its exchanges */
     size_t throttled_bytes;           /* `counted` when a throttle last held `unsent`; 0: none holds it */
     size_t kept_bytes, message_bytes; /* the parts of this that are answers and messages */
+    size_t choked_bytes;              /* its share of sessions->choked_bytes */
     int64_t script_due_us;            /* the script that was sent last may run until this time */
 };
 
@@ -388,6 +390,7 @@ enum {
 
 struct sessions {
     struct sessions_settings settings;
+    size_t usual_request_bytes; /* settings.request_bytes_max without large entries */
     struct connection_calls connection;
     const struct queue_hooks *hooks;
     struct pile *pile; /* the clients' thread's own */
@@ -472,6 +475,7 @@ struct sessions {
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
     size_t message_bytes;     /* the part of this that is messages */
     size_t sleeping_bytes;    /* the part that is blocking commands which sleep; the store limits those */
+    size_t choked_bytes;      /* the part that belongs to choked sessions */
     size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
     struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
     int64_t checked_us;       /* when clients with transactions were last checked for silence */

@@ -5,6 +5,7 @@
 #include "admin/client_stats.h"
 #include "base/cargo/member.h"
 #include "base/footprint.h"
+#include "base/headroom.h"
 #include "base/secret.h"
 #include "mailraft/buffer.h"
 #include "net/clients.h"
@@ -58,10 +59,13 @@ struct sessions_settings {
     bool list_all_clients;      /* see roll_call.h */
     int64_t client_timeout_us;
     struct script_timeouts script_timeouts;
-    int64_t lua_limit_ms;      /* stops no script: in Redis, other clients get -BUSY after this time */
-    int64_t heartbeat_us;      /* how long a follower waits for its own copy (local_reads.h) */
-    int64_t leader_timeout_us; /* an outage begins if no leader has answered this node for this long (outage.h) */
-    size_t request_bytes_max;  /* of one request */
+    int64_t lua_limit_ms;          /* stops no script: in Redis, other clients get -BUSY after this time */
+    int64_t heartbeat_us;          /* how long a follower waits for its own copy (local_reads.h) */
+    int64_t leader_timeout_us;     /* an outage begins if no leader has answered this node for this long (outage.h) */
+    size_t request_bytes_max;      /* of one request ... */
+    bool takes_large_requests;     /* ... unless this is set, and all members take large entries (base/cargo/entry.h) */
+    size_t subscription_bytes_max; /* of all subscriptions at this node */
+    size_t monitor_bytes_max;      /* of the lines for MONITOR that wait until its rights are confirmed */
     size_t flight_bytes_max;   /* of the requests of all clients that have no answer yet; beyond it, nothing is read */
     size_t memory_bytes_max;   /* of the data, on this node: reported by CONFIG */
     size_t tracking_bytes_max; /* of the keys and prefixes that are tracked for all clients (tracking.h) */
@@ -78,6 +82,7 @@ struct sessions_settings {
     uint64_t (*resident_bytes)(void);                    /* of the process, or 0; NULL: not known */
     struct allocator_figures (*measure_allocator)(void); /* NULL: not known */
     void (*shut_down)(void);                             /* stops the process; NULL: clients may not */
+    const struct headroom *headroom;                     /* borrowed; NULL: none */
     struct client_stats *stats;                          /* borrowed; NULL: none */
     struct shortcut *shortcut;                           /* borrowed; NULL: none */
     struct store *store;                                 /* borrowed, only for calls from any thread; NULL: none */

@@ -87,7 +87,8 @@ void throttle_release(struct session *session)
 size_t throttle_counted(const struct sessions *sessions)
 {
     size_t most = sessions->settings.flight_bytes_max;
-    size_t spared = sessions->sleeping_bytes + (sessions->throttled_bytes < most ? sessions->throttled_bytes : most);
+    size_t spared = sessions->sleeping_bytes + sessions->choked_bytes +
+                    (sessions->throttled_bytes < most ? sessions->throttled_bytes : most);
     return sessions->counted > spared ? sessions->counted - spared : 0;
 }
 

@@ -1,5 +1,6 @@
 #include "redis/transactions/transaction.h"
 
+#include <sys/param.h>
 #include <assert.h>
 #include <string.h>
 
@@ -252,11 +253,12 @@ static bool set_literal(struct transaction *transaction, struct queued_command *
                         const struct mailraft_buffer *answer)
 {
     struct session *session = transaction->session;
+    const struct sessions_settings *settings = &session->sessions->settings;
     struct text literal = {(const uint8_t *)"+OK\r\n", 5};
     if (answer->size > 0)
         literal = (struct text){answer->bytes, answer->size};
     if (!gathering_allows(session, transaction->bytes.size, 4 + literal.size) ||
-        session->sessions->gathered + literal.size > 2 * session->sessions->settings.flight_bytes_max)
+        session->sessions->gathered + literal.size > 2 * MAX(settings->flight_bytes_max, settings->request_bytes_max))
         return false;
     queued->is_literal = true;
     queued->at = transaction->bytes.size;

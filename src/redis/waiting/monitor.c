@@ -12,8 +12,6 @@
 /* A line is cut at about this size, because all clients wait while it is written. */
 #define LINE_BYTES_MAX (64 * 1024)
 
-#define WAITING_BYTES_MAX (64 * 1024 * 1024) /* of all lines that wait for the users */
-
 void run_monitor(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
@@ -142,7 +140,7 @@ bool monitor_send(struct sessions *sessions)
 {
     size_t all = sessions->monitor_lines.size;
     size_t due = sessions->is_stamping && !sessions->outage.lasts ? sessions->monitor_confirmed_bytes : all;
-    if (all - due > WAITING_BYTES_MAX) {
+    if (all - due > sessions->settings.monitor_bytes_max) {
         disconnect_all(sessions);
         due = all;
     }

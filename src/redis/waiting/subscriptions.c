@@ -14,8 +14,7 @@
 #include "redis/queue/queue.h"
 #include "redis/waiting/tracking.h"
 
-#define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
-#define STEPS_PER_TELL     100                 /* handing a message to a subscriber takes about as long */
+#define STEPS_PER_TELL 100 /* handing a message to a subscriber takes about as long */
 
 #define SKIPPED "it has subscribed, and this node has skipped messages"
 
@@ -399,7 +398,7 @@ static bool has_room(const struct session *session, enum subscription_kind kind,
     }
     size_t all = audience->forest.bytes + session->sessions->census->forest.bytes +
                  audience->count * (sizeof(struct subscription) + sizeof(struct topic));
-    return added == 0 || (all + added) + (own + added) <= AUDIENCE_BYTES_MAX;
+    return added == 0 || (all + added) + (own + added) <= session->sessions->settings.subscription_bytes_max;
 }
 
 static void subscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)

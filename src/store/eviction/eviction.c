@@ -61,6 +61,16 @@ uint64_t eviction_ceiling(const struct store_call *call, uint64_t common_room, u
     return most(plain, least(sum(plain, credit), sum(call->start_bytes, overshoot)));
 }
 
+uint64_t eviction_credit(const struct store_call *call)
+{
+    struct pools pools;
+    pools_measure(&pools, call->databases, call->maxmemory);
+    size_t number = call->keyspace != NULL ? pool_of(call->maxmemory, keyspace_number(call->keyspace)) : POOL_COMMON;
+    uint64_t evictable = pools.list[number].evictable_bytes;
+    uint64_t own = least(evictable, own_evictable_bytes(call, pool_policy(call->maxmemory, number)));
+    return (number == POOL_COMMON ? pools_evictable_bytes(&pools) : evictable) - own;
+}
+
 /* ---- Walking ---- */
 
 static size_t evictable_in(const struct databases *databases, const struct maxmemory *settings, size_t pool,
@@ -193,8 +203,19 @@ void store_evict(struct store_call *call)
                       may_evict ? (int64_t)evict_victims(call, text_u64(list, 0), text_behind(rest, uses.size)) : 0);
 }
 
+/* Evicts this many bytes from a pool. The entry's own keys go last. Returns how many bytes it has freed. */
+static uint64_t purge_pool(struct databases *databases, struct purge *purge, size_t pool, uint64_t bytes)
+{
+    uint64_t index = databases_moment(databases).index;
+    purge->excess_bytes[pool] = (int64_t)bytes;
+    for (purge->version_max = index - 1; purge->version_max <= index && purge->excess_bytes[pool] > 0;
+         purge->version_max++)
+        eviction_walk(databases, purge->settings, pool, evict, purge);
+    return (uint64_t)((int64_t)bytes - purge->excess_bytes[pool]);
+}
+
 /* An entry pays only for its own growth, so a lowered limit stalls nobody. A cache also gives up the room that the
- * entry has added to the common pool. The entry's own keys go last. */
+ * entry has added to the common pool. */
 void eviction_backstop(struct databases *databases, const struct maxmemory *settings, uint64_t capacity,
                        const struct pools *before)
 {
@@ -209,10 +230,32 @@ void eviction_backstop(struct databases *databases, const struct maxmemory *sett
         if (bytes <= kept || pools.list[i].evictable_bytes == 0)
             continue;
         kept = most(kept, store_with_reserve(pool_limit(&pools, settings, capacity, i)));
-        purge.excess_bytes[i] = (int64_t)(bytes - least(bytes, kept));
-        for (purge.version_max = index - 1; purge.version_max <= index && purge.excess_bytes[i] > 0;
-             purge.version_max++)
-            eviction_walk(databases, settings, i, evict, &purge);
+        purge_pool(databases, &purge, i, bytes - least(bytes, kept));
     }
     count_evicted(databases, &purge, index);
+}
+
+/* Each cache pays for its own growth. For that of the common pool, the caches pay first. */
+void eviction_stop_growth(struct databases *databases, const struct maxmemory *settings, uint64_t limit,
+                          const struct pools *before)
+{
+    uint64_t bytes = databases_bytes(databases), bytes_before = 0;
+    for (size_t i = 0; i < POOL_COUNT; i++)
+        bytes_before += before->list[i].bytes;
+    uint64_t owed = bytes - least(bytes, most(limit, bytes_before));
+    if (owed == 0)
+        return;
+    struct pools pools;
+    pools_measure(&pools, databases, settings);
+    struct purge purge = {.settings = settings};
+    for (size_t i = 0; i < POOL_COMMON; i++) {
+        uint64_t added = pools.list[i].bytes - least(pools.list[i].bytes, before->list[i].bytes);
+        owed -= least(owed, purge_pool(databases, &purge, i, least(owed, added)));
+    }
+    uint64_t common = pools.list[POOL_COMMON].bytes;
+    owed = least(owed, common - least(common, before->list[POOL_COMMON].bytes));
+    for (size_t i = 0; i < POOL_COUNT; i++)
+        if (pools.list[i].evictable_bytes > 0)
+            owed -= least(owed, purge_pool(databases, &purge, i, owed));
+    count_evicted(databases, &purge, databases_moment(databases).index);
 }

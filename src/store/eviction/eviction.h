@@ -49,4 +49,13 @@ void eviction_walk(struct databases *databases, const struct maxmemory *settings
 void eviction_backstop(struct databases *databases, const struct maxmemory *settings, uint64_t capacity,
                        const struct pools *before);
 
+/* ---- The growth limit (base/headroom.h), from FEATURE_GROWTH_LIMIT on ---- */
+
+/* Returns how many bytes could be evicted for an operation. */
+uint64_t eviction_credit(const struct store_call *call);
+
+/* Evicts as much as an entry has added above the growth limit. Chooses the keys as the backstop does. */
+void eviction_stop_growth(struct databases *databases, const struct maxmemory *settings, uint64_t limit,
+                          const struct pools *before);
+
 #endif

@@ -43,7 +43,7 @@ struct parsed_rights {
     void *user; /* NULL: the place is empty */
 };
 
-enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, TIMED_OUT_IDLE, CANCELLED };
+enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, TIMED_OUT_IDLE, OUT_OF_MEMORY, CANCELLED };
 
 struct scripts {
     struct script_settings settings;
@@ -61,6 +61,7 @@ struct scripts {
     struct script_timeouts timeouts; /* of the request, at its feature level */
     int64_t began_us, changed_us;    /* when it began, and when it last changed data ... */
     bool has_changed;                /* ... unless it has done so since the last look at the clock */
+    size_t began_bytes;              /* held_bytes() when it began */
     bool is_slow;                    /* the log has named it */
     int64_t line_second;             /* in which redis.log() has written ... */
     int line_count;                  /* ... this many lines */
@@ -94,6 +95,20 @@ static void log_if_slow(struct scripts *scripts, int64_t now_us)
              scripts->script.sha, (now_us - scripts->began_us) / 1000, scripts->trial->op_count);
 }
 
+/* Returns the memory that the trial needs for itself. Its effects are copied twice on their way to the log. */
+static size_t held_bytes(const struct scripts *scripts)
+{
+    return scripts_lua_bytes(scripts) + scripts->trial->journal.bytes + 3 * scripts->trial->op_bytes.size;
+}
+
+/* A small script always goes on, because it may be a worker's. */
+static bool lacks_memory(const struct scripts *scripts)
+{
+    const struct headroom *headroom = scripts->trial->headroom;
+    return headroom_with(headroom, 2) < 2 * (int64_t)scripts->trial->op_bytes.size &&
+           held_bytes(scripts) > scripts->began_bytes + (size_t)headroom->margin_bytes / 8;
+}
+
 /* Returns whether the script must stop. Otherwise counts a step, so a script looks hung only if it cannot be
  * stopped. */
 static bool must_stop(void *context)
@@ -109,6 +124,8 @@ static bool must_stop(void *context)
         stop(scripts, TIMED_OUT_IDLE);
     else if (now_us - scripts->began_us >= scripts->timeouts.total_us)
         stop(scripts, TIMED_OUT);
+    else if (lacks_memory(scripts))
+        stop(scripts, OUT_OF_MEMORY);
     if (scripts->state != RUNS || scripts->trial->is_full)
         return true;
     databases_count_step(scripts->trial->databases);
@@ -195,6 +212,7 @@ static bool answer_command(struct scripts *scripts, const struct text *words, si
     size_t op_count = scripts->trial->op_count;
     run_command(scripts, op, &call);
     note_write(scripts, &STORE_OPERATIONS[op], scripts->trial->op_count > op_count);
+    scripts->call.has_moved |= store_op_moves(op) && scripts->trial->op_count > op_count;
     store_bound_answer(&call, began);
     return true;
 }
@@ -504,6 +522,7 @@ void scripts_begin(struct scripts *scripts, const struct store_contents *request
     scripts->timeouts = feature_level >= FEATURE_LONG_SCRIPTS ? timeouts : SCRIPT_TIMEOUTS_ALL(timeouts.older_us);
     scripts->began_us = scripts->changed_us = now_us;
     scripts->has_changed = scripts->is_slow = false;
+    scripts->began_bytes = held_bytes(scripts);
     buffer_clear(&scripts->denials);
     scripts->denial_count = 0;
     transcript_begin(&scripts->transcript, (request->flags & STORE_MONITORED) != 0);
@@ -556,6 +575,8 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
         return MAILRAFT_POSTPONED;
     if (state == KILLED)
         reply_put_error(answer, "ERR Script killed by user with SCRIPT KILL... script: %s", scripts->script.sha);
+    else if (state == OUT_OF_MEMORY)
+        reply_put_error(answer, "OOM the leader has too little free memory for this script, which was undone");
     else if (state == TIMED_OUT || state == TIMED_OUT_IDLE)
         reply_put_error(answer, "ERR the script took too long, and was undone; script_timeout_ms is %" PRId64,
                         (state == TIMED_OUT ? scripts->timeouts.total_us : scripts->timeouts.idle_us) / 1000);
@@ -567,7 +588,9 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
             scripts->trial->given.effects_bytes_max);
     if (state != RUNS && scripts->settings.log != NULL)
         log_warn(scripts->settings.log, "Stopped a script sha=%s cause=\"%s\"", scripts->script.sha,
-                 state == KILLED ? "SCRIPT KILL" : "script_timeout_ms");
+                 state == KILLED          ? "SCRIPT KILL"
+                 : state == OUT_OF_MEMORY ? "memory"
+                                          : "script_timeout_ms");
     return MAILRAFT_REFUSED;
 }
 

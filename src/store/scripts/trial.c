@@ -124,6 +124,7 @@ bool trial_join(struct trial *trial, const struct store_contents *command, const
     trial->cache_op_count = 0;
     trial->is_full = trial->is_overworked = false;
     trial->limit = store_ceiling(call);
+    trial->growth = call->growth;
     trial->capacity = call->feature_level >= FEATURE_EVICTION ? call->limit : 0;
     if (trial->commands == 1 && databases_secret(trial->databases) == NULL) {
         memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
@@ -291,8 +292,10 @@ void trial_end(struct trial *trial, struct mailraft_buffer *effects)
     databases_close_journal(trial->databases);
     collection_clear(&trial->ready);
     if (trial->op_count > 0 || trial->journal.met_expired) {
-        struct store_settled settled = {
-            .limit = limit_before(trial), .capacity = trial->capacity, .secret = trial->secret};
+        struct store_settled settled = {.limit = limit_before(trial),
+                                        .capacity = trial->capacity,
+                                        .secret = trial->secret,
+                                        .growth = trial->growth};
         store_request_tried(&settled, &trial->tried, effects);
         put_from(effects, &trial->watch_bytes, trial->watches.watches_at);
         put_from(effects, &trial->op_bytes, trial->ops.ops_at);

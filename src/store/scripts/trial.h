@@ -21,6 +21,7 @@
 #include "store/request.h"
 
 struct trial {
+    const struct headroom *headroom; /* of this node; NULL: none */
     struct mailraft_trial given;
     struct databases *databases; /* NULL: no trial runs */
     size_t commands;             /* how many have joined */
@@ -34,6 +35,7 @@ struct trial {
     struct journal journal;
     struct store_tried tried;
     uint64_t limit, capacity;              /* store_ceiling() of the last command, and its capacity for the effects */
+    struct growth_limit growth;            /* of that command, likewise */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
     uint64_t worked;          /* by the writes of all commands */

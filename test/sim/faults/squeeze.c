@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #define TURN_SHARE     0.12 /* of the calls begin or end a squeeze */
+#define SHORT_SHARE    0.15 /* of the nodes are short of real memory during a squeeze */
 #define ROOM_BYTES_MIN 100  /* about what the string's key takes */
 #define ROOM_BYTES_MAX 600
 
@@ -22,6 +23,21 @@ static bool fill(struct squeeze *squeeze, const struct server *leader)
     return true;
 }
 
+/* Makes some nodes short of real memory, or gives all of them plenty. */
+static void set_headrooms(bool is_short)
+{
+    for (int i = 0; i < the_sim->machine_count; i++) {
+        struct life *life = the_sim->machines[i]->life;
+
+        if (life == NULL)
+            continue;
+        life->headroom.bytes = HEADROOM_PLENTY;
+        if (is_short && sim_chance(the_sim, SHORT_SHARE))
+            life->headroom.bytes =
+                sim_flip_coin() ? ROOM_BYTES_MIN : -sim_draw(the_sim, 0, life->headroom.margin_bytes);
+    }
+}
+
 raft_id squeeze_call(struct squeeze *squeeze)
 {
     struct ballast *ballast = &squeeze->ballast;
@@ -34,6 +50,8 @@ raft_id squeeze_call(struct squeeze *squeeze)
     bool turns = sim_chance(the_sim, TURN_SHARE);
 
     squeeze->is_on ^= turns;
+    if (turns)
+        set_headrooms(squeeze->is_on);
     if (squeeze->is_on)
         return fill(squeeze, sim_server(the_sim, leader)) ? leader : NO_ONE;
     if (turns || squeeze->bytes > 1)
@@ -43,5 +61,6 @@ raft_id squeeze_call(struct squeeze *squeeze)
 
 void squeeze_end(struct squeeze *squeeze)
 {
+    set_headrooms(false);
     ballast_hang_up(&squeeze->ballast);
 }

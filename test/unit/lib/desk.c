@@ -442,6 +442,8 @@ void desk_open_unconnected(void)
                                          .heartbeat_us = DESK_TIMEOUT_US,
                                          .leader_timeout_us = DESK_OUTAGE_US,
                                          .request_bytes_max = DESK_REQUEST_MAX,
+                                         .subscription_bytes_max = 256 * 1024 * 1024,
+                                         .monitor_bytes_max = 64 * 1024 * 1024,
                                          .flight_bytes_max = DESK_FLIGHT_MAX,
                                          .tracking_bytes_max = 4096,
                                          .connections_max = CLIENTS_MAX};

@@ -1,4 +1,5 @@
 #include "mailraftd/config.h"
+#include "mailraftd/sizing.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -107,29 +108,73 @@ Test(config, a_config_with_only_the_required_settings_gets_the_defaults)
 
 #define MIB ((size_t)1024 * 1024)
 
-/* Completes a config for a node that can have this much memory. Returns how much of it the data may take. */
-static size_t memory_of(const char *text, size_t available, bool fits)
+/* Completes a config for a node that can have this much memory. */
+static const struct config *fitted(const char *text, size_t available)
 {
     struct config *config = read_good(text, 0);
-    cr_assert_eq(config_fit_memory(config, available), fits);
+    strcpy(config->node.data_dir, "/proc/missing/data"); /* that file system reports no limit */
+    sizing_fit(config, &(struct memory_limit){.bytes = available});
+    return config;
+}
+
+/* Returns how much of that memory the data may take. */
+static size_t memory_of(const char *text, size_t available, bool fits)
+{
+    const struct config *config = fitted(text, available);
+    cr_assert_eq(config->memory_fits, fits);
     cr_assert_eq(config->service.sessions.memory_bytes_max, config->node.memory_bytes_max);
     cr_assert_eq(config->service.clients.output_excess_max, config->node.memory_bytes_max);
     return config->node.memory_bytes_max;
 }
 
-Test(config, the_data_may_take_two_fifths_of_the_memory_that_buffers_leave)
+Test(config, the_default_limit_follows_the_rule_of_the_manual)
+{
+    cr_assert_eq(memory_of(WITH(""), (128 + 3600) * MIB, true), 2000 * MIB);
+    cr_assert_eq(memory_of(WITH(",'log_cache_bytes':'180mb'"), (128 + 3600) * MIB, true), 1900 * MIB);
+    cr_assert_eq(memory_of(WITH(""), 128 * MIB, true), 16 * MIB);
+    cr_assert_eq(memory_of(WITH(""), MIB, true), MIB, "the least that a config may say");
+}
+
+Test(config, without_the_guard_the_data_may_take_two_fifths_of_the_memory_that_buffers_leave)
 {
     size_t buffers = (64 + 256 + 8 + 3 * 32) * MIB; /* requests, answers, the log's cache, and requests of 3 nodes */
-    cr_assert_eq(memory_of(WITH(""), 64 * 1024 * MIB, true), (64 * 1024 * MIB - buffers) / 5 * 2);
-    cr_assert_eq(memory_of(WITH(""), 1024 * MIB, true), (1024 * MIB - buffers) / 5 * 2);
-    cr_assert_eq(memory_of(WITH(""), 256 * MIB, true), 32 * MIB, "buffers are hardly ever full");
-    cr_assert_eq(memory_of(WITH(""), MIB, true), MIB, "the least that a config may say");
+    cr_assert_eq(fitted(WITH(""), 1024 * MIB)->node.unguarded_bytes_max, (1024 * MIB - buffers) / 5 * 2);
+    cr_assert_eq(fitted(WITH(""), 256 * MIB)->node.unguarded_bytes_max, 32 * MIB, "buffers are hardly ever full");
+    struct config *config = read_good(WITH(""), 0);
+    sizing_fit(config, &(struct memory_limit){.bytes = 1024 * MIB, .counts_addresses = true});
+    cr_assert_eq(config->node.memory_bytes_max, config->node.unguarded_bytes_max);
+}
+
+Test(config, only_the_budgets_that_a_config_does_not_name_follow_the_memory)
+{
+    const struct config *config = fitted(WITH(""), 128 * MIB);
+    cr_assert_eq(config->service.clients.output_total_max, 32 * MIB);
+    cr_assert_eq(config->service.sessions.tracking_bytes_max, 4 * MIB);
+    cr_assert_eq(config->node.log_cache_bytes, 2 * MIB);
+    cr_assert_eq(config->service.sessions.request_bytes_max, 8 * MIB);
+    config = fitted(WITH(",'client_output_bytes':'64mb','tracking_bytes':'32mb','log_cache_bytes':'8mb'"), 128 * MIB);
+    cr_assert_eq(config->service.clients.output_bytes_max, 64 * MIB);
+    cr_assert_eq(config->service.sessions.tracking_bytes_max, 32 * MIB);
+    cr_assert_eq(config->node.log_cache_bytes, 8 * MIB);
+    cr_assert_eq(fitted(WITH(""), 65536 * MIB)->service.clients.output_total_max, 256 * MIB);
+}
+
+Test(config, large_requests_need_memory_and_default_sizes)
+{
+    cr_assert(fitted(WITH(""), 2048 * MIB)->service.sessions.takes_large_requests);
+    cr_assert_not(fitted(WITH(""), 1024 * MIB)->node.takes_large_entries);
+    cr_assert_not(fitted(WITH(",'segment_bytes':'32mb'"), 2048 * MIB)->node.takes_large_entries);
+    cr_assert_not(fitted(WITH(",'max_entry_bytes':'16mb'"), 2048 * MIB)->node.takes_large_entries);
+    cr_assert_not(fitted(WITH(",'max_request_bytes':'8mb'"), 2048 * MIB)->service.sessions.takes_large_requests);
+    const struct config *config = fitted(WITH(",'max_entry_bytes':'40mb'"), 2048 * MIB);
+    cr_assert(config->node.takes_large_entries && !config->service.sessions.takes_large_requests);
+    cr_assert_eq(config->service.sessions.request_bytes_max, 20 * MIB);
 }
 
 Test(config, a_limit_that_is_too_high_for_the_node_is_noticed)
 {
     cr_assert_eq(memory_of(WITH(",'max_memory_bytes':300000000"), 1024 * MIB, true), 300000000);
-    cr_assert_eq(memory_of(WITH(",'max_memory_bytes':400000000"), 1024 * MIB, false), 400000000);
+    cr_assert_eq(memory_of(WITH(",'max_memory_bytes':600000000"), 1024 * MIB, false), 600000000);
     cr_assert_eq(memory_of(WITH(",'max_memory_bytes':60000000000"), 64 * 1024 * MIB, true), 60000000000);
     cr_assert_eq(memory_of(WITH(",'max_memory_bytes':70000000000"), 64 * 1024 * MIB, false), 70000000000);
 }
@@ -150,9 +195,9 @@ Test(config, budgets_are_declared_only_if_the_config_names_them)
 Test(config, budgets_may_take_three_quarters_of_the_default_limit)
 {
     struct mailraft_error err = {0};
-    const struct config *config = read_good(WITH(",'cache_databases':'1=24mb'"), 0);
-    cr_assert(config_check_budgets(config, 256 * MIB, &err), "%s", err.message);
-    cr_assert_not(config_check_budgets(config, 255 * MIB, &err));
+    const struct config *config = read_good(WITH(",'cache_databases':'1=75mb'"), 0);
+    cr_assert(sizing_check_caches(config, &(struct memory_limit){.bytes = 308 * MIB}, &err), "%s", err.message);
+    cr_assert_not(sizing_check_caches(config, &(struct memory_limit){.bytes = 307 * MIB}, &err));
     cr_assert_not_null(strstr(err.message, "three quarters of the default limit"), "%s", err.message);
 }
 

@@ -60,6 +60,8 @@ static void make_configs(void)
                      .script_timeouts = SCRIPT_TIMEOUTS_ALL((int64_t)WAIT_MS * 1000),
                      .request_bytes_max = 32 * 1024,
                      .connections_max = 100,
+                     .subscription_bytes_max = 256 * 1024 * 1024,
+                     .monitor_bytes_max = 64 * 1024 * 1024,
                      .flight_bytes_max = 1024 * 1024},
         .clients = {.listen = self->client,
                     .connections_max = 100,

@@ -550,3 +550,52 @@ Test(eviction, a_follower_learns_from_the_log_which_keys_are_read_often)
     twins.follower.read(twins.follower.context, request.bytes, request.size, twins.proposal.time_us, &twins.answer);
     cr_assert_str_eq(twins_answer(), ":8");
 }
+
+/* ---- The growth limit ---- */
+
+static struct headroom headroom = {.bytes = HEADROOM_PLENTY};
+
+/* Stops the growth at the present size, which it returns. Only the leader knows of that. */
+static size_t stop_growth(void)
+{
+    store_heed(twins.leader.context, &headroom);
+    return headroom.growth.bytes = twins.proposal.memory_bytes = twins.standing.memory_bytes;
+}
+
+Test(eviction, at_the_growth_limit_a_write_evicts_only_as_much_as_it_adds)
+{
+    set_policy(POLICY_VOLATILE_LRU);
+    write_keys("kept", 0, 100, "");
+    write_keys("old", 100, 300, EXPIRING);
+    size_t bytes = stop_growth();
+    headroom.growth.bytes -= 10000;
+    write_keys("new", 100, 50, EXPIRING);
+    cr_assert_eq(evicted(), 50);
+    cr_assert_str_eq(ask(WRITE_MANY " return 1|0|20"), ":1");
+    cr_assert(twins.standing.memory_bytes <= bytes && twins.standing.memory_bytes > bytes - 300);
+    cr_assert_eq(count_keys("kept", 100), 100);
+    headroom.growth.is_critical = true;
+    cr_assert_str_eq(ask("set|more|v"), OOM STORE_OOM_SHORT);
+    cr_assert_not_null(strstr(ask(WRITE_MANY "|0|40"), STORE_OOM_SHORT));
+}
+
+Test(eviction, at_the_growth_limit_only_workers_go_on_without_a_policy)
+{
+    cr_assert_str_eq(ask("rpush|jobs|a|b|c"), ":3");
+    stop_growth();
+    cr_assert_str_eq(ask("rpush|jobs|d"), OOM STORE_OOM_SHORT);
+    cr_assert_not_null(strstr(ask(WRITE_MANY "|0|1"), STORE_OOM_SHORT));
+    headroom.growth.is_critical = true;
+    cr_assert_str_eq(ask("lmove|jobs|active|left|right"), "$1 a");
+    cr_assert_str_eq(ask("eval|return redis.call('set', redis.call('rpoplpush', 'jobs', 'active'), 'locked')|0"),
+                     "+OK");
+    cr_assert_str_eq(ask("eval|return redis.call('set', redis.call('lpop', 'jobs'), '" VALUE "')|0"), "+OK");
+}
+
+Test(eviction, there_is_no_growth_limit_below_its_level)
+{
+    twins.proposal.feature_level = FEATURE_GROWTH_LIMIT - 1;
+    write_keys("old", 0, 1, "");
+    stop_growth();
+    write_keys("new", 0, 1, "");
+}

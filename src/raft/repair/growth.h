@@ -1,0 +1,33 @@
+/* growth.h - the leader stops the growth of the state before any member runs out of memory.
+ *
+ * All members hold the same state, so they would be killed together. The counted size of the state cannot prevent that,
+ * because it leaves out buffers and the gaps between values. So each member reports, with each acknowledgement, the
+ * size at which its state would use up its headroom (base/headroom.h). The lowest report is the *growth limit*. The
+ * state machine logs it with its commands.
+ *
+ * A report may lie below the present size. The limit is then that size, and falls as the state shrinks. So nothing has
+ * to be removed, and the state machine's reserve above the limit is still free.
+ *
+ * Learners count, too. A member that is silent or loads a snapshot does not. Below FORMAT_SIZES there is no limit. */
+#ifndef RAFT_GROWTH_H
+#define RAFT_GROWTH_H
+
+#include "base/cargo/message.h"
+#include "base/headroom.h"
+
+struct server;
+
+struct growth {
+    raft_index stop_index; /* the last entry when the reports fell below the state's size; 0: they are above it */
+    bool has_stopped;      /* that entry is applied, so the limit can only fall */
+    int64_t short_us;      /* when a member was last short of memory; 0: the end of the shortage is logged */
+};
+
+struct growth_limit growth_report(const struct server *server);    /* returns this node's own */
+bool growth_is_short(const struct server *server, uint64_t limit); /* returns whether the state can hardly grow */
+
+void growth_begin(struct server *server);    /* forgets all reports, because this node begins to lead */
+void growth_answered(struct server *server); /* notes the report in the present RESPONSE_APPEND_ENTRIES */
+void growth_decide(struct server *server);   /* sets the growth limit in the leader's struct headroom */
+
+#endif

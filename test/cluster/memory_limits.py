@@ -1,0 +1,319 @@
+"""memory_limits.py TEST - the worst loads for memory, on three nodes with default settings. It is run as lone.py is.
+
+The limit of a node is only a file that it reads, so the test measures what the kernel would charge: the resident
+memory, plus the buffers of its sockets. Each load prints the peaks of all nodes, in MiB."""
+import contextlib
+import itertools
+import re
+import socket
+import subprocess
+import threading
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import redis
+from allocator import MIB, bytes_of
+from eviction import configure, error_of, follower, kill, leader, member, metric, nodes
+from lone import MAILRAFTD, main
+from processes import WAIT_S, error_text, spawn, wait_for
+
+SHORT = "A member of the cluster is short of memory"
+FILL = """for i = ARGV[1], ARGV[1] + ARGV[2] - 1 do redis.call('SETRANGE', i, ARGV[3] - 1, 'v') end"""
+limits = {}
+acknowledged = []
+serials = itertools.count(step=10000)
+
+
+# ---- Nodes ----
+
+def run_limited(mib_by_id):
+    for id, mib in mib_by_id.items():
+        limits[id] = mib * MIB
+        Path(f"group{id}").mkdir(exist_ok=True)
+        Path(f"group{id}/memory.max").write_text(str(limits[id]))
+        enter = f'ln -sfn . group{id}/memory; mount --bind group{id} /sys/fs/cgroup; exec "$@"'  # for both versions
+        nodes[id] = spawn("unshare", "-m", "sh", "-ec", enter, "-", MAILRAFTD, f"{id}.json", log=f"log{id}")
+    for id in mib_by_id:
+        wait_for("a node", lambda id=id: member(id).dbsize() >= 0)
+
+
+def start(*mibs, **settings):
+    configure(len(mibs), **{"max_memory_bytes": None, "client_timeout_ms": 10000} | settings)
+    run_limited(dict(enumerate(mibs, 1)))
+
+
+def socket_bytes():
+    """Returns the memory of the sockets of each process."""
+    sums = Counter()
+    listing = subprocess.check_output(["ss", "-tmnpHO"], text=True)
+    for pid, received, queued in re.findall(r"pid=(\d+).*skmem:\(r(\d+),.*?,w(\d+)", listing):
+        sums[int(pid)] += int(received) + int(queued)
+    return sums
+
+
+def measure(peaks):
+    """Raises the peak of each node, and shows the node what its sockets take."""
+    sockets = socket_bytes()
+    for id, node in list(nodes.items()):
+        with contextlib.suppress(OSError, StopIteration):  # the load may have killed it
+            peaks[id] = max(peaks[id], bytes_of(node.pid, "VmHWM") + sockets[node.pid])
+            Path(f"/proc/{node.pid}/clear_refs").write_text("5")  # resets VmHWM
+        Path("stat").write_text(f"sock {sockets[node.pid]}\n")
+        Path("stat").rename(f"group{id}/memory.stat")
+
+
+def run_watched(load):
+    """Runs a load beside a writer that notes its acknowledged writes. Fails if a node passes its limit."""
+    done, peaks = threading.Event(), Counter()
+
+    def watch():
+        while not done.wait(0.05):
+            measure(peaks)
+        measure(peaks)
+
+    def write(user):
+        while not done.wait(0.01):
+            with contextlib.suppress(redis.RedisError):
+                user.sadd("acknowledged", serial := next(serials))
+                acknowledged.append(serial)
+
+    with ThreadPoolExecutor() as pool:
+        helpers = pool.submit(watch), pool.submit(write, member(leader(), db=15))
+        try:
+            load()
+        finally:
+            done.set()
+    for helper in helpers:
+        helper.result()
+    print(load.__name__, *(peak // MIB for peak in peaks.values()), flush=True)
+    assert all(0 < peaks[id] < limits[id] and node.poll() is None for id, node in nodes.items()), (load.__name__, peaks)
+
+
+# ---- Clients ----
+
+def capacity():
+    return member(leader()).info("memory")["maxmemory"]
+
+
+def succeeds(call, *arguments):
+    """Returns False after -OOM. Any other error fails the test."""
+    try:
+        call(*arguments)
+    except redis.ResponseError as error:
+        assert "OOM " in error_text(error), error
+        return False
+    return True
+
+
+def batch_of(size):
+    return max(1, min(2000, MIB // 4 // size))
+
+
+def fill(size, share=0.97):
+    """Adds keys until the data take this share of the limit. Returns the first name of each batch."""
+    user, firsts, goal = member(leader()), [], capacity() * share
+    while user.info("memory")["used_memory"] < goal:
+        firsts.append(next(serials))
+        wait_for("room", lambda: succeeds(user.eval, FILL, 0, firsts[-1], batch_of(size), size))
+    return firsts
+
+
+def refill(size, share=0.97):
+    member(leader()).flushdb()
+    return fill(size, share)
+
+
+def together(count, work):
+    """Calls work() in this many threads, each with a client of the next node. Returns the results."""
+    with ThreadPoolExecutor(count) as pool:
+        return list(pool.map(work, [member(id) for id in itertools.islice(itertools.cycle(nodes), count)]))
+
+
+@contextlib.contextmanager
+def hanging(count, request):
+    """Connects clients to each node that send a request, as far as their sockets take it, and never read."""
+    with contextlib.ExitStack() as stack:
+        for id in list(nodes) * count:
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", 7000 + id), WAIT_S))
+            connection.send(request)
+        yield
+
+
+# ---- Loads ----
+
+def hanging_subscribers():
+    refill(1000)
+    user = member(leader())
+    for count, size in (24, 10_000), (24, 2 * MIB), (200, 1000):
+        with hanging(count, b"SUBSCRIBE news\r\n"):
+            wait_for("the subscribers", lambda count=count: user.pubsub_numsub("news")[0][1] == count * len(nodes))
+            for _ in range(2 * limits[1] // count // size // batch_of(size)):
+                pipeline = user.pipeline(transaction=False)
+                for _ in range(batch_of(size)):
+                    pipeline.publish("news", b"m" * size)
+                pipeline.execute()
+        wait_for("their end", lambda: user.pubsub_numsub("news")[0][1] == 0)
+
+
+def hanging_readers():
+    user = member(leader())
+    user.flushdb()
+    user.mset({"small": "v" * 15_000, "large": "v" * MIB})
+    fill(1000)
+    for count, request in ((200, b"GET small\r\n" * 2000), (200, b"GET large\r\n" * 100),
+                           (20, b"INCR n\r\nGET large\r\n" * 100)):
+        with hanging(count, request):
+            for id in list(nodes) * 20:
+                assert len(member(id).get("small")) == 15_000
+                wait_for("a large answer", lambda id=id: member(id).get("large"))
+
+
+def large_answers():
+    user = member(leader())
+    user.flushdb()
+    user.set("large", "v" * (MIB // 4))
+    fill(1000)
+    for share in 8, 2.1:
+        keys = ["large"] * int(max(capacity(), 32 * MIB) / share / (MIB // 4))
+        results = together(9, lambda reader, keys=keys: succeeds(reader.mget, keys))
+        assert share < 8 or all(results)
+
+
+def large_requests():
+    refill(1000, 0.4)
+    value = b"v" * (int(member(1).config_get("proto-max-bulk-len")["proto-max-bulk-len"]) - 100)
+    fill(1000, 0.95 - len(value) / capacity())
+    assert member(follower()).set("large", value) and member(1).delete("large")
+    together(18, lambda user: [succeeds(user.set, "large", value) and user.delete("large") for _ in range(2)])
+
+
+def many_writers():
+    refill(1000, 0.6)
+    together(300, lambda user: [succeeds(user.set, f"hot{n}", b"v" * 200_000) for n in range(5)])
+
+
+def greedy_scripts():
+    refill(1000)
+    for script in ("local t = {} for i = 1, 1e9 do t[i] = string.rep('v', 10000) .. i end",
+                   "local v = string.rep('v', 1000) for i = 1, 1e9 do redis.call('SET', 'hot', v) end"):
+        assert re.search("memory|too large", error_of(member(follower()).eval, script, 0))
+
+
+def drifting_sizes():
+    """Each round leaves an eighth of its values, which hold on to nearly all pages of their size."""
+    user = member(leader())
+    user.flushdb()
+    for size in 270, 600, 1250, 2600, 16400:
+        for first in fill(size, 0.9):
+            user.eval("for i = 1, ARGV[2] - 1 do if i % 8 > 0 then redis.call('DEL', ARGV[1] + i) end end", 0, first,
+                      batch_of(size))
+
+
+def a_drifting_cache():
+    user = member(leader())
+    user.flushdb()
+    user.config_set("cache-databases", f"0={capacity() * 3 // 4 - MIB}")
+    for size in 600, 1250, 2600, 5200:
+        for _ in range(capacity() // size // batch_of(size)):
+            user.eval(FILL, 0, next(serials), batch_of(size), size)
+    user.config_set("cache-databases", "")
+
+
+def rewriting_during_a_snapshot():
+    firsts, user = refill(1010), member(leader())
+    for id in nodes:
+        with contextlib.suppress(redis.ResponseError):  # one may be under way
+            member(id).bgsave()
+    for first in firsts:
+        user.eval(FILL, 0, first, batch_of(1010), 1)
+    for id in nodes:
+        with contextlib.suppress(redis.ResponseError):
+            member(id).bgsave()
+    refill(70_000)
+
+
+def receiving_a_snapshot_while_full():
+    refill(1010)
+    member(late := follower()).save()
+    kill(late)
+    user, known = member(leader()), set(Path(f"data{leader()}/log").glob("*.seg"))
+    while any(path.exists() for path in known):
+        for _ in range(500):
+            user.set("hot", b"v" * 100_000)
+        user.save()
+    run_limited({late: limits[late] // MIB})
+    wait_for("the snapshot", lambda: "Got a snapshot" in Path(f"log{late}").read_text())
+    index = user.info("raft")["raft_commit_index"]
+    wait_for("the log", lambda: member(late).info("raft")["raft_applied_index"] >= index)
+
+
+def run_worst_loads(mib):
+    start(mib, mib, mib)
+    assert capacity() >= (mib - 128) * MIB // 1.8, "the manual's rule"
+    for load in (hanging_subscribers, hanging_readers, large_answers, large_requests, many_writers, greedy_scripts,
+                 drifting_sizes, a_drifting_cache, rewriting_during_a_snapshot, receiving_a_snapshot_while_full):
+        run_watched(load)
+    for id in nodes:
+        assert acknowledged and all(member(id, db=15).smismember("acknowledged", acknowledged))
+
+
+# ---- Tests ----
+
+def no_load_takes_more_than_128_mib():
+    run_worst_loads(128)
+
+
+def no_load_takes_more_than_1_gib():
+    run_worst_loads(1024)
+
+
+def one_small_member_stops_the_growth_of_all():
+    start(4096, 4096, 128, max_memory_bytes="1gb", client_timeout_ms=3000)
+    if leader() == 3:
+        member(3).execute_command("RAFT TRANSFER 1")
+    user = member(1)
+
+    def flood():
+        assert SHORT in error_of(lambda: [user.rpush("jobs", *[b"j" * 1000] * 200) for _ in range(1000)])
+
+    run_watched(flood)
+    assert user.info()["used_memory"] > 50 * MIB and user.lmove("jobs", "active") and user.lpop("active")
+    Path("group3/memory.stat").write_text(f"sock {8 * MIB}\n")
+    wait_for("the metric", lambda: [metric(id, "mailraft_memory_short") for id in nodes] == [0, 0, 1])
+    wait_for("the log", lambda: "short of memory short=3" in Path(f"log{leader()}").read_text())
+    assert "too little free memory" in error_of(member(3).lrange, "jobs", 0, 40000)
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(member(3).lrange, "jobs", 0, 4999)
+        wait_for("the read", lambda: waiting.done() or "lrange" in str(member(3).client_list()))
+        user.ltrim("jobs", 0, 4999)
+        assert len(waiting.result()) == 5000
+    wait_for("room", lambda: user.rpush("jobs", b"j" * MIB))
+
+
+def requests_of_32_mib_need_the_memory_of_all_members():
+    def refusal(size):
+        return error_of(member(1).set, "large", b"v" * size)
+
+    start(2048, 2048, 1024)
+    assert refusal(8 * MIB).endswith(f"max_request_bytes is {8 * MIB}")
+    kill(3)
+    run_limited({3: 2048})
+    for id in nodes:
+        wait_for("the limit", lambda id=id: member(id).config_get("proto-*") == {"proto-max-bulk-len": str(32 * MIB)})
+    assert refusal(32 * MIB).endswith(f"max_request_bytes is {32 * MIB}")
+    kill(gone := leader())
+    assert member(follower()).set("large", b"v" * (32 * MIB - 50)) and member(leader()).set("small", "v")
+    run_limited({gone: 1024})
+    assert member(gone).strlen("large") == 32 * MIB - 50
+    wait_for("the limit", lambda: member(leader()).config_get("proto-*") == {"proto-max-bulk-len": str(8 * MIB)})
+
+
+def a_cluster_with_a_way_back_keeps_the_former_limits():
+    start(4096, 4096, 4096, feature_level_max=7)
+    assert capacity() == (4096 - 424) * MIB // 5 * 2
+    assert error_of(member(1).set, "large", b"v" * 8 * MIB).endswith(f"max_request_bytes is {8 * MIB}")
+
+
+if __name__ == "__main__":
+    main(globals())

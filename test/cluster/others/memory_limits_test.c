@@ -1,0 +1,13 @@
+/* Tests of nodes under a limit of memory, which a sanitizer would use up. test/cluster/memory_limits.py has a function
+ * for each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(memory_limits, .timeout = 900);
+
+#define SCRIPTED(Name) TEST_DOES(memory_limits, Name, isolated_run("test/cluster/memory_limits.py", #Name))
+
+SCRIPTED(no_load_takes_more_than_128_mib)
+SCRIPTED(one_small_member_stops_the_growth_of_all)
+SCRIPTED(requests_of_32_mib_need_the_memory_of_all_members)
+SCRIPTED(a_cluster_with_a_way_back_keeps_the_former_limits)
