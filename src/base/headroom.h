@@ -2,12 +2,6 @@
  *
  * The *margin* is the last part below that limit, and the *headroom* is what is free below the margin.
  *
- *     headroom                what happens
- *     below one margin        free pages are returned at once, and the data are defragmented (mailraftd/memory_watch.h)
- *     below half a margin     large answers wait, and clients that do not read are closed (net/clients.h)
- *     below 0                 the leader stops the growth of the data (raft/repair/growth.h)
- *     half a margin below 0   memory is *critical*: a write cannot even take the place of evicted keys
- *
  * Threads:   one thread measures, and all may read. The figure differs between nodes, so it must never decide what an
  *            entry does. Only the growth limit may, which the leader logs. */
 #ifndef BASE_HEADROOM_H
@@ -21,6 +15,16 @@
 #include "base/memory.h"
 
 #define HEADROOM_PLENTY (INT64_C(1) << 60)
+
+/* Levels of the headroom, in quarters of the margin, and what happens below each. */
+enum watermark {
+    WATERMARK_TIGHT = 8,     /* clients that do not read get less room (net/clients.h) */
+    WATERMARK_RECLAIM = 4,   /* free pages are returned, and the data are defragmented (mailraftd/memory_watch.h) */
+    WATERMARK_OUTPUT = 2,    /* large answers wait */
+    WATERMARK_GROWTH = 0,    /* the data stop growing (raft/repair/growth.h) */
+    WATERMARK_CRITICAL = -2, /* a write cannot even take the place of evicted keys, and large scripts are undone */
+    WATERMARK_LAST = -3      /* the clients with most output are closed, even if they read */
+};
 
 /* How large the data may become, as far as the real memory goes. All zeros: there is no such limit. */
 struct growth_limit {
@@ -36,17 +40,17 @@ struct headroom {
     struct growth_limit growth; /* of the cluster, while this node leads. Only the server's thread uses it */
 };
 
-/* Returns the headroom plus some quarters of the margin. headroom: NULL if nothing is measured. */
-static inline int64_t headroom_with(const struct headroom *headroom, int quarters)
+/* Returns how far the headroom is above a watermark. headroom: NULL if nothing is measured. */
+static inline int64_t headroom_above(const struct headroom *headroom, enum watermark mark)
 {
     if (headroom == NULL)
         return HEADROOM_PLENTY;
-    return atomic_load_explicit(&headroom->bytes, memory_order_relaxed) + headroom->margin_bytes / 4 * quarters;
+    return atomic_load_explicit(&headroom->bytes, memory_order_relaxed) - headroom->margin_bytes / 4 * mark;
 }
 
-static inline bool headroom_is_critical(const struct headroom *headroom)
+static inline bool headroom_is_below(const struct headroom *headroom, enum watermark mark)
 {
-    return headroom_with(headroom, 2) < 0;
+    return headroom_above(headroom, mark) < 0;
 }
 
 #endif

@@ -146,6 +146,15 @@ void letter_give_credit(struct letter *letter)
     letter->credit = NULL;
 }
 
+struct letter *letter_split_credit(struct letter *letter)
+{
+    struct letter *holder = letter_new(LETTER_REPLY);
+    holder->credit = letter->credit;
+    holder->credit_bytes = letter->credit_bytes;
+    letter->credit = NULL;
+    return holder;
+}
+
 void letter_free(struct letter *letter)
 {
     if (letter == NULL)

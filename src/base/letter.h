@@ -118,10 +118,10 @@ enum letter_kind {
     LETTER_TRY,           /* run commands in a trial (raft/machine/trials.h) [trial: given, untried; entries] */
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
+    LETTER_DEFRAGMENT,    /* only wakes the applier */
 
     /* To the applier, the keeper or the log reader, in the lane of their other work. */
-    LETTER_DEFRAGMENT, /* only wakes the applier */
-    LETTER_SCRUB,      /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
+    LETTER_SCRUB, /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
 
     /* To the applier, in the control lane. */
     LETTER_PORTION_SAVED, /* the answer to LETTER_SAVE_PORTION [error: NULL, or why the snapshot was given up] */
@@ -293,6 +293,9 @@ void letter_free(struct letter *letter);          /* also frees what the letter 
 
 /* Gives the letter's credit back before the letter is freed, because its sender must not wait for that. */
 void letter_give_credit(struct letter *letter);
+
+/* Moves the credit of a letter into a new one, which is a reply to nobody. */
+struct letter *letter_split_credit(struct letter *letter);
 
 /* Replies that a proposer has read, and whose memory it uses for its next requests. A small request comes back as its
  * own reply, so a busy proposer allocates nothing. All zeros: an empty pool. For one thread. */

@@ -45,7 +45,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t feature_level;     /* the level in force, as the sender's log says; 0: it does not know */
     uint32_t format_allowed;    /* the highest format that the sender lets the cluster use (configuration.h) */
     uint64_t memory_bytes_max;  /* how much memory the sender has for the state machine's state; 0: no limit */
-    uint64_t guarded_bytes_max; /* takes its place from FORMAT_SIZES on; 0: it stays */
+    uint64_t guarded_bytes_max; /* replaces memory_bytes_max from FORMAT_SIZES on, unless it is 0 */
     bool takes_large_entries;   /* see raft/settings.h */
     uint32_t lease_us;          /* the longest lease that the sender allows (raft/requests/lease.h); 0: none */
     uint32_t stance;            /* enum stance */

@@ -58,7 +58,7 @@ void mailbox_free(struct mailbox *mailbox)
         return;
     for (int i = 0; i < PEERS_MAX; i++)
         for (int channel = 0; channel < CHANNEL_COUNT; channel++)
-            credit_free(mailbox->shared.credits[i][channel]);
+            credit_abandon(mailbox->shared.credits[i][channel]); /* a letter for the clients may still have some */
     memory_free(mailbox->calls);
     complaints_fini(&mailbox->shared.complaints);
     speaker_fini(&mailbox->shared.self);

@@ -13,10 +13,12 @@
 #define LARGE_MARGIN_SHARE 16
 #define LARGE_MARGIN_BYTES (256 * 1024 * 1024)
 
+#define SOCKET_RESERVE_BYTES (8 * 1024 * 1024) /* the buffers of sockets may grow by this between two looks */
+
 #define BYTES_PER_US 4000 /* no load takes memory faster */
 #define PAUSE_US_MIN 2000
 #define PAUSE_US_MAX 1000000
-#define DETAILS_US   50000 /* between two looks at the sockets and the gaps, which cost more */
+#define DETAILS_US   20000 /* between two looks at the sockets and the gaps, which cost more */
 
 struct memory_watch {
     const struct memory_limit *limit;
@@ -34,22 +36,26 @@ struct memory_watch {
 static void measure(struct memory_watch *watch)
 {
     int64_t margin = watch->headroom->margin_bytes;
-    int64_t usable = (int64_t)watch->limit->bytes - margin - (int64_t)watch->socket_bytes;
+    int64_t usable = (int64_t)watch->limit->bytes - margin -
+                     (int64_t)(watch->socket_bytes + MIN(SOCKET_RESERVE_BYTES, watch->limit->bytes / 16));
     uint64_t resident = footprint_resident_bytes();
     watch->purged_bytes = MIN(watch->purged_bytes, resident);
     if ((int64_t)resident > usable - margin && resident - watch->purged_bytes > (uint64_t)margin / 16) {
         allocator_purge();
         resident = watch->purged_bytes = footprint_resident_bytes();
     }
-    watch->headroom->bytes = usable - (int64_t)resident;
+    if (resident != 0) /* it is unknown while the process has no free descriptor */
+        watch->headroom->bytes = usable - (int64_t)resident;
 }
 
 /* Some gaps outlast a defragmentation. Only new ones are a reason for another. */
 static void look_at_gaps(struct memory_watch *watch)
 {
     struct headroom *headroom = watch->headroom;
-    bool is_short = headroom->bytes < headroom->margin_bytes;
-    if (headroom->is_fragmented || (!is_short && watch->gap_bytes == 0))
+    if (headroom->is_fragmented)
+        return;
+    bool is_short = headroom_is_below(headroom, WATERMARK_RECLAIM);
+    if (!is_short && watch->gap_bytes == 0)
         return;
     uint64_t gap_bytes = allocator_gap_bytes();
     watch->gap_bytes = is_short ? MIN(watch->gap_bytes, gap_bytes) : 0;
@@ -70,7 +76,7 @@ static void keep_watch(void *context)
             look_at_gaps(watch);
         }
         measure(watch);
-        int64_t pause_us = headroom_with(watch->headroom, -2) / BYTES_PER_US;
+        int64_t pause_us = headroom_above(watch->headroom, WATERMARK_OUTPUT) / BYTES_PER_US;
         end = pile_take(watch->pile, LANE_CONTROL, now_us + MIN(MAX(pause_us, PAUSE_US_MIN), PAUSE_US_MAX), &now_us);
     }
     letter_free(end);
@@ -89,6 +95,7 @@ struct memory_watch *memory_watch_start(const struct memory_limit *limit, struct
     *watch = (struct memory_watch){.limit = limit, .headroom = headroom, .pile = pile_new()};
     headroom->margin_bytes =
         (int64_t)MIN(limit->bytes / SMALL_MARGIN_SHARE, limit->bytes / LARGE_MARGIN_SHARE + LARGE_MARGIN_BYTES);
+    headroom->bytes = HEADROOM_PLENTY;
     headroom->move = allocator_move;
     measure(watch);
     if (thread_start(&watch->thread, "memory", keep_watch, watch, err))

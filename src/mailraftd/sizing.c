@@ -50,6 +50,9 @@ static void fit_budgets(struct config *config, uint64_t available)
         if ((config->named_sizes & BUDGETS[i].named) == 0 && (*bytes == 0 || *bytes > share))
             *bytes = share;
     }
+    /* A single request must not fill the room for input, because all others would then wait for the slowest sender. */
+    size_t *input = &config->service.clients.input_bytes_max, request = config->service.sessions.request_bytes_max;
+    *input = MAX(*input, request + request / 2);
 }
 
 /* ---- Data: these functions need the budgets as they are before fit_budgets() ---- */

@@ -363,9 +363,11 @@ static bool take_letter(struct clients *clients)
     int64_t now_us;
     if (letter == NULL)
         letter = pile_try(clients->pile, LANE_CLIENTS, &now_us);
-    if (letter != NULL)
-        calls->letter(calls->context, letter);
-    return letter != NULL;
+    if (letter == NULL)
+        return false;
+    connections_withhold_credit(&clients->connections, letter);
+    calls->letter(calls->context, letter);
+    return true;
 }
 
 static bool is_door(const struct clients *clients, const void *what)

@@ -24,7 +24,9 @@
  *            are more than output_total_max behind, the slowest is closed.
  * Memory:    as the headroom runs out (base/headroom.h), these limits on all output fall, down to a quarter of the
  *            margin. Answers that are put off then get another chance each second, so that their sessions can give up.
- *            Any client that does not read may be closed for their sake.
+ *            Any client that does not read may be closed for their sake. The answer to a write cannot be put off.
+ *            Instead, its credit (base/credit.h) is withheld for a moment, which slows down the thread that sent it.
+ *            Only below WATERMARK_LAST is a client closed although it reads.
  * Kernel:    a container also pays for the buffers of its sockets, which grow to megabytes each. So the n-th client
  *            gets an n-th of socket_bytes for each direction.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference. The Unix socket has no TLS.

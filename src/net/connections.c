@@ -44,6 +44,7 @@ void connections_init(struct connections *connections, const struct clients_sett
 void connections_fini(struct connections *connections)
 {
     memory_free(connections->scratch);
+    letter_list_free(&connections->withheld);
     complaints_fini(&connections->complaints);
 }
 

@@ -45,11 +45,13 @@ struct connections {
     size_t count;         /* connections with a session: all but those that are leaving */
     size_t midway_count, leaving_count;
     struct connection_totals totals;
-    size_t input_bytes;      /* size of all connections' own input buffers */
-    size_t output_bytes;     /* that wait to be sent, on all connections */
-    size_t message_bytes;    /* the part of them that counts as messages */
-    int64_t idle_checked_us; /* when the output of clients that do not read was last added up */
-    int64_t retried_us;      /* when all answers that were put off last got another chance */
+    size_t input_bytes;          /* size of all connections' own input buffers */
+    size_t output_bytes;         /* that wait to be sent, on all connections */
+    size_t message_bytes;        /* the part of them that counts as messages */
+    int64_t idle_checked_us;     /* when the output of clients that do not read was last added up */
+    int64_t retried_us;          /* when all answers that were put off last got another chance */
+    struct letter_list withheld; /* hold the credit of answers (connections_withhold_credit) ... */
+    int64_t withheld_us;         /* ... since this time */
 
     struct connection_list all;
     struct connection_list strangers; /* the oldest first */
@@ -80,6 +82,9 @@ void connections_handle(struct connection *connection, uint32_t events); /* for 
 void connections_resume(struct connections *connections);
 void connections_check(struct connections *connections); /* closes connections that have been too slow for too long */
 void connections_flush(struct connections *connections); /* sends output, and frees what is broken */
+
+/* Takes the credit out of a letter with the answer to a write, if memory is short. See Memory in clients.h. */
+void connections_withhold_credit(struct connections *connections, struct letter *letter);
 
 /* Returns whether the next round has work without any event. */
 bool connections_busy(const struct connections *connections);

@@ -11,8 +11,8 @@
 /* A chunk has room for as many bytes as wait already, between these two. Most clients never need more than a small one.
  * If more bytes are put at once, the chunk is as large as they are. */
 #define CHUNK_BYTES_MIN 512
-#define CHUNK_BYTES_MAX (64 * 1024)
-#define PARTS_MAX       64 /* chunks that one call sends */
+#define CHUNK_BYTES_MAX (64 * 1024 - sizeof(struct chunk)) /* with its head, it fills a size class of malloc */
+#define PARTS_MAX       64                                 /* chunks that one call sends */
 
 struct chunk {
     struct chunk *next;

@@ -8,55 +8,56 @@
 #define SEND_EARLY_BYTES   (256 * 1024) /* as much output as this does not wait for the end of the round, ... */
 #define SEND_CROWDED_BYTES (4 * 1024)   /* ... or as this, while too much waits in all */
 #define FULL_BYTES_MIN     (256 * 1024) /* no connection is full with less output than this, ... */
-#define FULL_BYTES_SHORT   (16 * 1024)  /* ... or than this, while the headroom is below two margins */
+#define FULL_BYTES_SHORT   (16 * 1024)  /* ... or than this, while memory is tight */
 
 /* While far too much output waits, a client counts as idle if it has read nothing for this long. */
-#define IDLE_US       200000
-#define IDLE_SHORT_US 8000 /* without headroom */
-#define IDLE_CHECKS   4    /* during that time */
+#define IDLE_US  200000
+#define CHECK_US 10000 /* between two looks at such clients, while memory is tight */
 
-#define RETRY_US 1000000 /* see Memory in clients.h */
+/* See Memory in clients.h. */
+#define RETRY_US    1000000
+#define WITHHOLD_US (2 * IDLE_US) /* so clients that do not read are closed meanwhile */
 
 /* ---- Limits ---- */
 
-/* Lowers a limit on all output, so that the headroom keeps some quarters of the margin. */
-static size_t fit(const struct connections *set, size_t usual, int quarters)
+/* Lowers a limit on all output, so that the headroom stays above a watermark. */
+static size_t fit(const struct connections *set, size_t usual, enum watermark mark)
 {
     const struct headroom *headroom = set->settings.headroom;
     if (headroom == NULL)
         return usual;
-    int64_t room = (int64_t)set->output_bytes + headroom_with(headroom, -quarters);
+    int64_t room = (int64_t)set->output_bytes + headroom_above(headroom, mark);
     return MIN(usual, (size_t)MAX(room, headroom->margin_bytes / 4));
 }
 
 static size_t total_bytes_max(const struct connections *set)
 {
-    return fit(set, set->settings.output_total_max, 2);
+    return fit(set, set->settings.output_total_max, WATERMARK_OUTPUT);
 }
 
 static size_t reads_bytes_max(const struct connections *set)
 {
-    return fit(set, set->settings.output_total_max + set->settings.output_excess_max / 2, 2);
+    return fit(set, set->settings.output_total_max + set->settings.output_excess_max / 2, WATERMARK_OUTPUT);
 }
 
 static size_t idle_bytes_max(const struct connections *set)
 {
-    return fit(set, set->settings.output_total_max + set->settings.output_excess_max, 1);
+    return fit(set, set->settings.output_total_max + set->settings.output_excess_max, WATERMARK_GROWTH);
 }
 
 static bool is_tight(const struct connections *set)
 {
-    return headroom_with(set->settings.headroom, -8) < 0;
+    return headroom_is_below(set->settings.headroom, WATERMARK_TIGHT);
 }
 
 static bool lacks_memory(const struct connections *set)
 {
-    return set->output_bytes > fit(set, SIZE_MAX, 2);
+    return set->output_bytes > fit(set, SIZE_MAX, WATERMARK_OUTPUT);
 }
 
 static int64_t idle_us(const struct connections *set)
 {
-    return headroom_with(set->settings.headroom, 0) < 0 ? IDLE_SHORT_US : IDLE_US;
+    return headroom_is_below(set->settings.headroom, WATERMARK_LAST) ? 0 : IDLE_US;
 }
 
 /* ---- Counting ---- */
@@ -71,6 +72,8 @@ static void set_put_off(struct connection *connection, size_t bytes)
     connection->put_off_bytes = bytes;
     if (bytes == 0)
         return;
+    if (TAILQ_EMPTY(list))
+        connection->set->retried_us = connection->set->now_us;
     struct connection *before = TAILQ_LAST(list, connection_list);
     while (before != NULL && before->put_off_bytes > bytes)
         before = TAILQ_PREV(before, connection_list, in_put_off);
@@ -108,7 +111,8 @@ static void wait_for_reader(struct connection *connection)
 /* Returns how much waiting output makes a connection full: see Output in clients.h. */
 static size_t full_bytes(const struct connections *set)
 {
-    size_t full = set->settings.output_bytes_max / 2, total = total_bytes_max(set);
+    size_t full = set->settings.output_bytes_max / 2,
+           total = fit(set, set->settings.output_total_max, WATERMARK_RECLAIM);
     size_t left = set->output_bytes < total && TAILQ_EMPTY(&set->put_off) ? total - set->output_bytes : 0;
     if (left < full)
         full = left;
@@ -291,22 +295,45 @@ static void resume_put_off(struct connections *set)
 {
     size_t expected = set->output_bytes;
     struct connection *connection;
-    bool retries_all = headroom_with(set->settings.headroom, -2) < 0 && set->now_us - set->retried_us >= RETRY_US;
-    if (retries_all)
+    bool is_retry_due = set->now_us - set->retried_us >= RETRY_US;
+    if (is_retry_due)
         set->retried_us = set->now_us;
-    while ((retries_all || expected <= reads_bytes_max(set)) && (connection = TAILQ_FIRST(&set->put_off)) != NULL) {
-        expected += connection->put_off_bytes;
+    while ((connection = TAILQ_FIRST(&set->put_off)) != NULL) {
+        bool awaits_memory = connection->put_off_bytes == CONNECTION_NEVER_ADMITTED || lacks_memory(set);
+        if (awaits_memory ? !is_retry_due : expected > reads_bytes_max(set))
+            return;
+        expected += awaits_memory ? 0 : connection->put_off_bytes;
         set_put_off(connection, 0);
         connection->drained = true;
         connection_mark_resumed(connection);
     }
 }
 
+static bool must_withhold(const struct connections *set)
+{
+    return lacks_memory(set) && !set->reading_ended;
+}
+
+void connections_withhold_credit(struct connections *connections, struct letter *letter)
+{
+    if (letter->credit == NULL || letter->kind != LETTER_REPLY || letter->reply.outcome == OUTCOME_READ ||
+        !must_withhold(connections))
+        return;
+    if (connections->withheld.first == NULL)
+        connections->withheld_us = connections->now_us;
+    letter_list_add(&connections->withheld, letter_split_credit(letter));
+}
+
+static bool delays_answers(const struct connections *set)
+{
+    return !TAILQ_EMPTY(&set->put_off) || set->withheld.first != NULL;
+}
+
 /* Returns when check_crowding() has work. */
 static int64_t crowding_due_us(const struct connections *set)
 {
-    bool is_crowded = set->output_bytes > idle_bytes_max(set) || !TAILQ_EMPTY(&set->put_off);
-    return is_crowded ? set->idle_checked_us + idle_us(set) / IDLE_CHECKS : CLOCK_NEVER;
+    bool is_crowded = set->output_bytes > idle_bytes_max(set) || delays_answers(set);
+    return is_crowded ? set->idle_checked_us + (is_tight(set) ? CHECK_US : IDLE_US / 4) : CLOCK_NEVER;
 }
 
 static void check_crowding(struct connections *set)
@@ -314,10 +341,12 @@ static void check_crowding(struct connections *set)
     if (set->now_us < crowding_due_us(set))
         return;
     set->idle_checked_us = set->now_us;
-    if (!TAILQ_EMPTY(&set->put_off))
+    if (delays_answers(set))
         close_idle(set, total_bytes_max(set) / (is_tight(set) ? 4 : 1), !is_tight(set));
     close_idle(set, idle_bytes_max(set), false);
     resume_put_off(set);
+    if (!must_withhold(set) || set->now_us - set->withheld_us >= WITHHOLD_US)
+        letter_list_free(&set->withheld);
 }
 
 void sending_check(struct connections *set)

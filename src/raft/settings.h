@@ -58,7 +58,7 @@ struct node_settings {
     uint32_t format_level;      /* this machine has had no format below this feature level; 0: formats need none */
     uint32_t format_allowed;    /* the highest format that the operator allows (configuration.h) */
     size_t memory_bytes_max;    /* of the state machine's state; the smallest of all members counts; 0: no limit */
-    size_t unguarded_bytes_max; /* takes its place while there is no growth limit (repair/growth.h); 0: it stays */
+    size_t unguarded_bytes_max; /* replaces memory_bytes_max below FORMAT_SIZES, unless it is 0 */
     int64_t machine_stall_us;   /* a leader whose state machine makes no progress in a call for this long steps down */
 
     enum birth birth;

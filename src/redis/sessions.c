@@ -469,7 +469,9 @@ static void gathered(void *context)
     if (precedence_has_moved(sessions) || has_recalled)
         send_held(sessions);
     throttle_go_on(sessions);
-    if (sessions->throttled_bytes > 0 || sessions->choked_bytes > 0)
+    /* Each reply moves the line. But none may be coming if those ahead in it had only a part of a request. */
+    bool has_much_room = throttle_counted(sessions) < sessions->settings.flight_bytes_max / 2;
+    if (sessions->throttled_bytes > 0 || (has_much_room && !sessions->startup.holds_requests))
         let_go_on(sessions);
     evictor_check(sessions);
     errands_send(sessions);

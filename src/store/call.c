@@ -555,7 +555,8 @@ static uint64_t counted_ceiling(const struct store_call *call, unsigned quarters
     return eviction_ceiling(call, room, quarters, wanted_bytes);
 }
 
-/* The growth limit has the same reserve as the capacity. A request that pays with evictions may add as much. */
+/* The growth limit has the same reserve as the capacity. A request may pass the limit by what can be evicted
+ * for it, but that request alone may add at most the size of the reserve. */
 static uint64_t growth_ceiling(const struct store_call *call, unsigned quarters, uint64_t wanted_bytes)
 {
     if (store_op_moves(call->op) || call->has_moved)

@@ -382,7 +382,10 @@ static struct store_call call_for(struct store *store, const struct store_conten
 /* Lowers the limit of an answer to this node's free memory, but not below `least`. Returns whether it has done so. */
 static bool fit_answer(const struct store *store, struct store_call *call, size_t least)
 {
-    int64_t free_bytes = headroom_with(store->headroom, 1);
+    if (store->headroom == NULL)
+        return false;
+    int64_t any = headroom_above(store->headroom, WATERMARK_GROWTH), margin = store->headroom->margin_bytes;
+    int64_t free_bytes = MAX(any, MIN(any + margin / 2, margin / 3)); /* only a moderate answer may use the margin */
     call->answer_bytes_max = MIN(store->answer_bytes_max, (size_t)MAX(free_bytes, (int64_t)least));
     return call->answer_bytes_max < store->answer_bytes_max;
 }

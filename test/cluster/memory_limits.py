@@ -180,11 +180,28 @@ def large_answers():
         assert share < 8 or all(results)
 
 
+def large_answers_to_writes():
+    def transact(user):
+        return user.pipeline().persist("large").mget(["large"] * 4).execute()[1]
+
+    user = member(leader())
+    user.flushdb()
+    user.set("large", "v" * MIB)
+    fill(1000)
+    assert set(together(30, lambda user: len(transact(user)))) == {4}
+    for request in (b"MULTI\r\nPERSIST large\r\nMGET large large\r\nEXEC\r\n",
+                    b"""EVAL "return redis.call('MGET', 'large', 'large')" 0\r\n"""):
+        with hanging(100, request):
+            together(3, lambda user: user.eval("return redis.call('DEL', 'none')", 0))
+
+
 def large_requests():
     refill(1000, 0.4)
     value = b"v" * (int(member(1).config_get("proto-max-bulk-len")["proto-max-bulk-len"]) - 100)
     fill(1000, 0.95 - len(value) / capacity())
-    assert member(follower()).set("large", value) and member(1).delete("large")
+    with hanging(1, b"*2\r\n$3\r\nGE"):
+        assert member(follower()).set("large", value) and member(1).delete("large")
+    assert not any("incomplete requests" in Path(f"log{id}").read_text() for id in nodes)
     together(18, lambda user: [succeeds(user.set, "large", value) and user.delete("large") for _ in range(2)])
 
 
@@ -251,8 +268,9 @@ def receiving_a_snapshot_while_full():
 def run_worst_loads(mib):
     start(mib, mib, mib)
     assert capacity() >= (mib - 128) * MIB // 1.8, "the manual's rule"
-    for load in (hanging_subscribers, hanging_readers, large_answers, large_requests, many_writers, greedy_scripts,
-                 drifting_sizes, a_drifting_cache, rewriting_during_a_snapshot, receiving_a_snapshot_while_full):
+    for load in (hanging_subscribers, hanging_readers, large_answers, large_answers_to_writes, large_requests,
+                 many_writers, greedy_scripts, drifting_sizes, a_drifting_cache, rewriting_during_a_snapshot,
+                 receiving_a_snapshot_while_full):
         run_watched(load)
     for id in nodes:
         assert acknowledged and all(member(id, db=15).smismember("acknowledged", acknowledged))
@@ -307,6 +325,14 @@ def requests_of_32_mib_need_the_memory_of_all_members():
     run_limited({gone: 1024})
     assert member(gone).strlen("large") == 32 * MIB - 50
     wait_for("the limit", lambda: member(leader()).config_get("proto-*") == {"proto-max-bulk-len": str(8 * MIB)})
+
+
+def a_small_disk_takes_no_requests_of_32_mib():
+    subprocess.run("mkdir disk && mount -t tmpfs -o size=256m none disk", shell=True, check=True)
+    start(4096, data_dir="disk/new/data")
+    assert error_of(member(1).set, "large", b"v" * 8 * MIB).endswith(f"max_request_bytes is {8 * MIB}")
+    kill(1)
+    subprocess.run(["umount", "disk"], check=True)
 
 
 def a_cluster_with_a_way_back_keeps_the_former_limits():

@@ -167,11 +167,11 @@ struct message {
     raft_term conflict_term;   /* ... the term that this entry has in the sender's log; 0: there is no such entry ... */
     raft_index conflict_index; /* ... and the first entry of that term; without such an entry the last index plus 1 */
     enum mailraft_room room;   /* if entries_appended is true: how much room the sender's disk has for the log */
-    uint64_t growth_bytes;     /* likewise, these two: its report about memory (raft/repair/growth.h); 0: none */
-    bool is_memory_critical;
-    bool loading;        /* the sender's state machine is loading a snapshot */
-    bool is_damaged;     /* the sender has not healed damage to its files yet (raft/repair/healing.h) */
-    bool wants_snapshot; /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
+    uint64_t growth_bytes;     /* how large the sender's state can become (raft/repair/growth.h); 0: no report */
+    bool is_memory_critical;   /* part of that report */
+    bool loading;              /* the sender's state machine is loading a snapshot */
+    bool is_damaged;           /* the sender has not healed damage to its files yet (raft/repair/healing.h) */
+    bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
 
     /* REQUEST_INSTALL_SNAPSHOT, RESPONSE_INSTALL_SNAPSHOT: prev_index and prev_term name the snapshot by its last
      * entry. In a response, match_index is prev_index once the follower has everything up to it; otherwise 0. */

@@ -579,7 +579,7 @@ static void defragment_if_due(struct applier *applier, int64_t taken_us)
 {
     if (!must_defragment(applier))
         return;
-    int64_t now_us = clock_now_us(), factor = headroom_with(applier->headroom, -2) < 0 ? 8 : 1;
+    int64_t now_us = clock_now_us(), factor = headroom_is_below(applier->headroom, WATERMARK_OUTPUT) ? 8 : 1;
     int64_t until_us = now_us + clock_earlier((now_us - taken_us) * factor, DEFRAGMENT_US_MAX);
     send_off(applier);
     while (applier->defragment(applier->machine->context))
@@ -590,7 +590,10 @@ static void defragment_if_due(struct applier *applier, int64_t taken_us)
 
 void applier_check_fragmentation(struct applier *applier)
 {
-    if (must_defragment(applier) && applier->rests % 2 == 1)
+    if (!must_defragment(applier))
+        return;
+    bool waits_for_letter = applier->rests % 2 == 1;
+    if (waits_for_letter)
         pile_put(applier->pile, LANE_INNER, letter_new(LETTER_DEFRAGMENT));
 }
 

@@ -12,8 +12,8 @@ struct growth_limit growth_report(const struct server *server)
     const struct headroom *headroom = server->settings.headroom;
     if (headroom == NULL || server->format < FORMAT_SIZES || server_loads(server))
         return (struct growth_limit){0};
-    int64_t bytes = (int64_t)server->machine.bytes + headroom_with(headroom, 0);
-    return (struct growth_limit){(uint64_t)MAX(bytes, 1), headroom_is_critical(headroom)};
+    int64_t bytes = (int64_t)server->machine.bytes + headroom_above(headroom, WATERMARK_GROWTH);
+    return (struct growth_limit){(uint64_t)MAX(bytes, 1), headroom_is_below(headroom, WATERMARK_CRITICAL)};
 }
 
 bool growth_is_short(const struct server *server, uint64_t limit)
@@ -68,8 +68,8 @@ static void log_shortage(struct server *server, uint64_t limit, raft_id id)
     }
 }
 
-/* Returns the limit while a report is below the state's size. Entries from before the stop may still grow the state.
- * The limit rises with them, because they would otherwise use up the reserve. */
+/* Returns the lowest size that the state has had since the stop. The stop counts only from when all earlier entries are
+ * applied. Otherwise their growth would use up the reserve above the limit. */
 static uint64_t stop(struct server *server, uint64_t former_limit)
 {
     struct growth *growth = &server->growth;

@@ -6,6 +6,8 @@
 
 /* ---- Requests that wait for an answer ---- */
 
+#define PASSED_CREDIT_MIN (64 * 1024)
+
 void forward_settle(struct server *server, uint64_t number, enum outcome outcome, raft_index index, raft_id leader_id,
                     struct mailraft_buffer *answer)
 {
@@ -14,6 +16,13 @@ void forward_settle(struct server *server, uint64_t number, enum outcome outcome
     server->forwarding.bytes -= forwarded->bytes;
     server->forwarding.awaiting_log -= forwarded->awaits_log;
     slots_remove(&server->forwarding.requests, number);
+}
+
+void forward_pass_credit(const struct server *server)
+{
+    struct letter *letter = server->letter;
+    if (server->settings.headroom != NULL && letter->credit != NULL && letter->credit_bytes >= PASSED_CREDIT_MIN)
+        pile_put(server->settings.watcher, LANE_INNER, letter_split_credit(letter));
 }
 
 static bool is_command(const struct forwarded *forwarded)
@@ -201,6 +210,7 @@ void forward_answered(struct server *server)
         else
             take_reply(server, &reply, at == letter->body.size ? &letter->large : &none);
     }
+    forward_pass_credit(server);
 }
 
 /* ---- Routes that have ended ---- */

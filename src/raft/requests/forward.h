@@ -48,6 +48,10 @@ struct forwarding {
 void forward_settle(struct server *server, uint64_t number, enum outcome outcome, raft_index index, raft_id leader_id,
                     struct mailraft_buffer *answer);
 
+/* Sends the credit of the present letter to the clients' thread, behind the large answers that the letter has brought.
+ * Otherwise nothing would bound the answers on that thread's pile. */
+void forward_pass_credit(const struct server *server);
+
 /* ---- Asking ---- */
 
 /* Sends the present letter, a client's request, to the leader that we follow, with the next forward_flush(). */

@@ -78,6 +78,7 @@ void tags_answered(struct server *server)
         forward_settle(server, letter->number, letter->reply.outcome, letter->reply.index, NO_ONE,
                        &letter->reply.bytes);
     server_discard(server, &letter->reply.bytes);
+    forward_pass_credit(server);
 }
 
 void tags_answered_many(struct server *server)

@@ -68,11 +68,11 @@ static bool is_too_early(struct exchange *exchange, struct mailraft_buffer *answ
 {
     struct session *session = exchange->session;
     const struct sessions *sessions = session->sessions;
-    bool is_refused = answer->size == strlen(STORE_LACKS_MEMORY) && text_begins(text_from_buffer(answer), "-OOM");
+    bool is_refused = text_equals(text_from_buffer(answer), text_from(STORE_LACKS_MEMORY));
     if (exchange->is_logged || exchange->then.finish != NULL)
         return false;
     if (!is_refused && answer->size <= ANSWER_SMALL)
-        return session->choked && sessions->connection.load(session->connection).lacks_memory;
+        return session->choked && headroom_is_below(sessions->settings.headroom, WATERMARK_TIGHT);
     if (!is_refused && !sessions->connection.load(session->connection).lacks_memory)
         return !queue_admit(session, answer->size);
     if (exchange->put_off_us == 0)

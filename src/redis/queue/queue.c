@@ -21,7 +21,7 @@
 #define COUNTED_RESUME   (2 * 1024 * 1024)
 
 /* The requests of choked sessions do not count against flight_bytes_max, because they would keep all other clients out.
- * Instead, a session may have only this much while it is choked, or while those requests take as much again. */
+ * Instead, a choked session may have only this much. So may all sessions, once choked_bytes reach flight_bytes_max. */
 #define COUNTED_CROWDED (8 * 1024)
 
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
@@ -461,7 +461,6 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number)
 
 /* ---- Answers ---- */
 
-/* Stops sending requests until the connection has drained. */
 void queue_set_choked(struct session *session, bool choked)
 {
     size_t bytes = choked ? session->queue.counted : 0;
@@ -470,6 +469,7 @@ void queue_set_choked(struct session *session, bool choked)
     session->choked = choked;
 }
 
+/* Stops sending requests until the connection has drained. */
 static void choke(struct session *session)
 {
     queue_set_choked(session, true);

@@ -32,6 +32,8 @@
 #define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
 #define LINE_BYTES_SHOWN 500
 
+#define SMALL_ANSWER_BYTES (64 * 1024) /* a script may answer this much even if memory is short */
+
 #define DENIALS_NOTED 128 /* for one request; as many as ACL LOG usually keeps */
 
 #define NOT_BUSY "NOTBUSY No scripts in execution right now."
@@ -105,7 +107,7 @@ static size_t held_bytes(const struct scripts *scripts)
 static bool lacks_memory(const struct scripts *scripts)
 {
     const struct headroom *headroom = scripts->trial->headroom;
-    return headroom_with(headroom, 2) < 2 * (int64_t)scripts->trial->op_bytes.size &&
+    return headroom_above(headroom, WATERMARK_CRITICAL) < 2 * (int64_t)scripts->trial->op_bytes.size &&
            held_bytes(scripts) > scripts->began_bytes + (size_t)headroom->margin_bytes / 8;
 }
 
@@ -559,9 +561,18 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
         run_command(scripts, op, call);
 }
 
+/* Nothing else bounds the answers that wait for their commit, or for a slow member. An answer may be logged, too. */
+static bool lacks_memory_for(const struct scripts *scripts, const struct mailraft_buffer *answer)
+{
+    return answer->size > SMALL_ANSWER_BYTES &&
+           headroom_above(scripts->trial->headroom, WATERMARK_CRITICAL) < 3 * (int64_t)answer->size;
+}
+
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer)
 {
     scripts->user = NULL;
+    if (lacks_memory_for(scripts, answer))
+        stop(scripts, OUT_OF_MEMORY);
     enum script_state state = atomic_exchange(&scripts->state, IDLE);
     if (state == RUNS) /* its last command may have been the slow one */
         log_if_slow(scripts, clock_now_us());
