@@ -37,6 +37,7 @@ struct connection {
     struct output output;
     size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
     size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
+    size_t sent_bytes;    /* since the output was last empty */
     bool has_reads;       /* the output holds an answer that connection_admit() has allowed */
     int64_t waiting_us;   /* when it came to the blocked or leaving list, or to its end again */
     int64_t read_us;      /* when it came to such a list, or was found to have read there */

@@ -10,9 +10,11 @@
 #define FULL_BYTES_MIN     (256 * 1024) /* no connection is full with less output than this, ... */
 #define FULL_BYTES_SHORT   (16 * 1024)  /* ... or than this, while memory is tight */
 
-/* While far too much output waits, a client counts as idle if it has read nothing for this long. */
-#define IDLE_US  200000
-#define CHECK_US 10000 /* between two looks at such clients, while memory is tight */
+/* While far too much output waits, a client counts as idle if it has read nothing for this long, ... */
+#define IDLE_US        200000
+#define READER_IDLE_US 2000000 /* ... or this long, if memory is tight and it has read READER_BYTES of its backlog */
+#define READER_BYTES   (512 * 1024) /* more than the kernel takes for a client that never reads */
+#define CHECK_US       10000        /* between two looks at such clients, while memory is tight */
 
 /* See Memory in clients.h. */
 #define RETRY_US    1000000
@@ -53,11 +55,6 @@ static bool is_tight(const struct connections *set)
 static bool lacks_memory(const struct connections *set)
 {
     return set->output_bytes > fit(set, SIZE_MAX, WATERMARK_OUTPUT);
-}
-
-static int64_t idle_us(const struct connections *set)
-{
-    return headroom_is_below(set->settings.headroom, WATERMARK_LAST) ? 0 : IDLE_US;
 }
 
 /* ---- Counting ---- */
@@ -142,6 +139,8 @@ void sending_send(struct connection *connection)
     bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
     uncount_output(connection, before - connection->output.bytes);
     connection->has_reads &= connection->output.bytes > 0;
+    connection->sent_bytes =
+        connection->output.bytes > 0 ? connection->sent_bytes + before - connection->output.bytes : 0;
     if (!good)
         connection_lose(connection, err.message);
     else if (connection->output.bytes > 0 && connection->is_stranger && connection_has_to_prove(connection))
@@ -251,23 +250,34 @@ static void check_blocked(struct connections *set)
         }
 }
 
-/* Returns how much waits for clients that have read nothing since a given time. */
-static size_t count_idle_bytes(struct connections *set, int64_t since_us)
+/* Returns the time since which a client must have read nothing to count as idle. A small node reaches its limits with
+ * few answers, so it waits longer for a client that may only be collecting its garbage. */
+static int64_t idle_since_us(const struct connection *connection)
+{
+    const struct connections *set = connection->set;
+    if (headroom_is_below(set->settings.headroom, WATERMARK_LAST))
+        return set->now_us;
+    bool is_reader = connection->sent_bytes > (size_t)connection->unread_bytes + READER_BYTES;
+    return set->now_us - (is_reader && is_tight(set) ? READER_IDLE_US : IDLE_US);
+}
+
+/* Returns how much waits for idle clients. */
+static size_t count_idle_bytes(struct connections *set)
 {
     size_t bytes = 0;
     struct connection *connection;
     TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (!connection_has_read_after(connection, since_us))
+        if (!connection_has_read_after(connection, idle_since_us(connection)))
             bytes += connection->output.bytes;
     return bytes;
 }
 
 /* Returns the idle client with most output, or NULL. only_reads: among those that have got large answers to reads. */
-static struct connection *find_fullest(const struct connections *set, int64_t since_us, bool only_reads)
+static struct connection *find_fullest(const struct connections *set, bool only_reads)
 {
     struct connection *connection, *fullest = NULL;
     TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (connection->read_us <= since_us && (connection->has_reads || !only_reads) &&
+        if (connection->read_us <= idle_since_us(connection) && (connection->has_reads || !only_reads) &&
             (fullest == NULL || connection->output.bytes > fullest->output.bytes))
             fullest = connection;
     return fullest;
@@ -277,10 +287,9 @@ static struct connection *find_fullest(const struct connections *set, int64_t si
  * client's large read would cost others their answers. */
 static void close_idle(struct connections *set, size_t bytes_max, bool only_reads)
 {
-    int64_t since_us = set->now_us - idle_us(set);
-    size_t idle_bytes = count_idle_bytes(set, since_us);
+    size_t idle_bytes = count_idle_bytes(set);
     struct connection *connection;
-    while (idle_bytes > bytes_max && (connection = find_fullest(set, since_us, only_reads)) != NULL) {
+    while (idle_bytes > bytes_max && (connection = find_fullest(set, only_reads)) != NULL) {
         struct mailraft_error err;
         error_raise(&err, &NETWORK_ERROR,
                     "more than %zu bytes of replies wait for clients that do not read, and the most for this one: %zu",

@@ -896,6 +896,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
         result->kinds[i] = faults_include(swarm->faults, (enum fault)i);
     event_schedule(swarm->sim, &swarm->next_proposal, 0);
     sim_run_until(swarm->sim, least(swarm_draw_times(swarm, 10, 60), plan->until_us), watch_step, swarm);
+    squeeze_mend(&swarm->squeeze);
     mend(swarm);
     if (faults_include(swarm->faults, DEPOSAL))
         depose_leaders(swarm);

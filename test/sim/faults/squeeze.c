@@ -50,7 +50,7 @@ raft_id squeeze_call(struct squeeze *squeeze)
     bool turns = sim_chance(the_sim, TURN_SHARE);
 
     squeeze->is_on ^= turns;
-    if (turns)
+    if (turns && !squeeze->is_mended)
         set_headrooms(squeeze->is_on);
     if (squeeze->is_on)
         return fill(squeeze, sim_server(the_sim, leader)) ? leader : NO_ONE;
@@ -59,8 +59,13 @@ raft_id squeeze_call(struct squeeze *squeeze)
     return NO_ONE;
 }
 
+void squeeze_mend(struct squeeze *squeeze)
+{
+    squeeze->is_mended = true;
+    set_headrooms(false);
+}
+
 void squeeze_end(struct squeeze *squeeze)
 {
-    set_headrooms(false);
     ballast_hang_up(&squeeze->ballast);
 }

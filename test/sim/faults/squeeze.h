@@ -10,13 +10,14 @@
 /* All zeros: the memory is not squeezed. */
 struct squeeze {
     struct ballast ballast;
-    bool is_on;
+    bool is_on, is_mended;
     int64_t bytes; /* of its one string, by the last answer */
 };
 
 /* Now and then begins or ends a squeeze, or fills what has become free. Returns the leader if it gets a filling now,
  * and otherwise NO_ONE. */
 raft_id squeeze_call(struct squeeze *squeeze);
-void squeeze_end(struct squeeze *squeeze); /* hangs up, and leaves the memory as it is */
+void squeeze_mend(struct squeeze *squeeze); /* no node is short of real memory from now on, because that is a fault */
+void squeeze_end(struct squeeze *squeeze);  /* hangs up, and leaves the memory as it is */
 
 #endif
