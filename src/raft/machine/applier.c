@@ -44,6 +44,7 @@ struct applier {
 
     _Atomic uint64_t calls;         /* of the state machine: how many have begun and how many have ended, together */
     _Atomic uint64_t rests;         /* waits for a letter, counted in the same way */
+    _Atomic size_t memory_bytes;    /* of the state; up to date before any answer leaves */
     _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
     _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
 
@@ -292,8 +293,9 @@ static void check_deadline(struct applier *applier)
     log_warn(applier->log, "The state machine leaves standing.deadline_us at 0: set it to MAILRAFT_NO_DEADLINE");
 }
 
-static void show_applied(const struct applier *applier, raft_index index)
+static void show_applied(struct applier *applier, raft_index index)
 {
+    applier->memory_bytes = applier->standing.memory_bytes;
     if (applier->shown_index != NULL)
         *applier->shown_index = index;
 }
@@ -850,6 +852,11 @@ int64_t applier_trial_began_us(const struct applier *applier)
 uint64_t applier_calls(const struct applier *applier)
 {
     return applier->calls;
+}
+
+size_t applier_memory_bytes(const struct applier *applier)
+{
+    return applier->memory_bytes;
 }
 
 uint64_t applier_rests(const struct applier *applier)

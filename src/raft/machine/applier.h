@@ -83,6 +83,10 @@ void applier_load(struct applier *applier, struct snapshot *snapshot);
  * While it stays the same, that call goes on. */
 uint64_t applier_calls(const struct applier *applier);
 
+/* Returns the size of the state. A LETTER_APPLIED has it, too, but the next request of a client that has just freed
+ * memory may overtake that letter. */
+size_t applier_memory_bytes(const struct applier *applier);
+
 /* Returns how many waits for a letter have begun and how many have ended, together. While this number is even and stays
  * the same, the applier works without a break. */
 uint64_t applier_rests(const struct applier *applier);

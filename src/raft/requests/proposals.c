@@ -84,7 +84,8 @@ static bool prepare(struct server *server, const void *request, size_t size, str
                                          .wall_offset_us = server->time.wall_offset_us,
                                          .feature_level = server->configuration.feature_level,
                                          .room = server->room.clients,
-                                         .memory_bytes = server->machine.bytes + server->proposals.pending_bytes,
+                                         .memory_bytes =
+                                             applier_memory_bytes(server->applier) + server->proposals.pending_bytes,
                                          .memory_bytes_max = configuration_memory(&server->configuration)};
     draw_random(server, proposal.random);
     growth_decide(server);

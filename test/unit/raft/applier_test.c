@@ -331,6 +331,7 @@ static void show_entries(struct scene *scene)
     struct letter *letter = pile_take(scene->server, LANE_CLIENTS, clock_now_us() + 1000000, &now_us);
     cr_assert_eq(letter->applied.deadline_us, 777, "what the machine says of itself is reported");
     cr_assert_eq(letter->applied.memory_bytes, 4711);
+    cr_assert_eq(applier_memory_bytes(scene->applier), 4711);
     letter_free(letter);
 
     static const char *const COMMANDS[] = {"add 1", "", "add 22", "", ""};
