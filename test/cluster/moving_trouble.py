@@ -10,7 +10,7 @@ from moving import (BOOKMARK, FAR_MS, FOLDER, Gate, assert_holds, await_end, awa
                     move, node, picture, start_following, start_mover, start_server, values, wait_for, write)
 from moving_live import as_user, info
 
-HUGE = b"x" * 9_000_000  # beyond max_request_bytes, and beyond the default backlog of Redis
+HUGE = b"x" * 9_000_000  # beyond the default backlog of Redis
 
 
 def left_out(said):
@@ -56,17 +56,19 @@ def commands_with_very_many_words_are_followed_exactly_once():
 
 def a_huge_element_is_named_and_left_out():
     origin = start_server("redis7")
-    origin("RPUSH", "early", *["x" * 100] * 3000, HUGE)
-    origin("RPUSH", "fitting", "x" * 60000, HUGE[:2 ** 23 - 1000], "x" * 60000, HUGE[:2 ** 23 - 1000])
+    limit = int(node("CONFIG", "GET", "proto-max-bulk-len")[1])
+    huge = b"x" * (limit + 2 ** 20)
+    origin("RPUSH", "early", *["x" * 100] * 3000, huge)
+    origin("RPUSH", "fitting", "x" * 60000, huge[:limit - 1000], "x" * 60000, huge[:limit - 1000])
     said = move(origin.url, node.url, status=1)
-    assert 'max_request_bytes is 8388608: db=0 key="early"' in said and node("DBSIZE") == 0, said
+    assert f'max_request_bytes is {limit}: db=0 key="early"' in said and node("DBSIZE") == 0, said
     assert "keys=1 kept=0 expired=0 left_out=1 " in move("--leave-out", origin.url, node.url)
     assert left_out(move("--compare", "--leave-out", origin.url, node.url)) == {"early"}
     assert node("KEYS", "*") == [b"fitting"] and node("DEL", "fitting") and origin("DEL", "fitting")
 
     mover = start_following(origin, "--leave-out")
     write(origin, "RPUSH early more", "HSET late a 1", "MULTI", "INCR count")
-    origin("HSET", "late", "b", 2, "c", HUGE, "d", 4)
+    origin("HSET", "late", "b", 2, "c", huge, "d", 4)
     write(origin, "INCR count", "EXEC", "HSET late e 5")
     origin("RESTORE", "restored", 0, origin("DUMP", "late"))
     await_followed(origin, mover)
