@@ -38,10 +38,11 @@ ifneq ($(MEMORY),)
 	/usr/bin/python3 -B test/bench/peers/memory.py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
 endif
 ifneq ($(LARGE),)
-	$(if $(filter-out crowd,$(LARGE)),$(error LARGE must be crowd))
+	$(if $(filter-out crowd keys,$(LARGE)),$(error LARGE must be crowd or keys))
 	@$(MAKE_ALL) $(JOBS) programs
 	@test/cluster/clients/install .build/clients
-	/usr/bin/python3 -B test/bench/peers/$(LARGE).py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
+	/usr/bin/python3 -B test/bench/peers/$(LARGE).py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(KEYS:%=--keys=%) \
+	    $(B) .build/clients
 endif
 ifneq ($(or $(BENCH_PARTS),$(if $(PEERS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS)$(SUBMIT),,all)),)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(if $(RELEASED),release-program RELEASES=$(BASELINE))
