@@ -612,9 +612,10 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
 {
     if (place >> KEYSPACE_PLACE_BITS != 0)
         return 0; /* a client made this cursor up: no key has such a place */
-    uint64_t hash = place << PLACE_SHIFT;
+    struct table_reader reader = {&keyspace->keys, place << PLACE_SHIFT, .prefetch_bytes = WALK_PREFETCH_BYTES};
+    uint64_t hash;
     bool more = true;
-    for (void **at = table_first(&keyspace->keys, &hash); at != NULL; at = table_next(&keyspace->keys, &hash)) {
+    for (void **at; (at = table_read(&reader, &hash)) != NULL;) {
         if (!more && hash >> PLACE_SHIFT != place)
             return place + 1;
         place = hash >> PLACE_SHIFT;

@@ -8,8 +8,9 @@
 #include "data/twins.h"
 #include "data/walk.h"
 
-#define US_PER_MS          1000
-#define KEY_PREFETCH_BYTES 384 /* a guess, because the size is in the key itself */
+#define US_PER_MS           1000
+#define KEY_PREFETCH_BYTES  384 /* a guess, because the size is in the key itself */
+#define WALK_PREFETCH_BYTES 256 /* likewise, if many keys are loaded in a row */
 
 struct keyspace {
     struct databases *databases; /* that it belongs to */

@@ -7,9 +7,11 @@
 
 /* A page has one slot less than a multiple of SLOT_STEP. So with its head, it just fits a size class of malloc. */
 #define SLOT_STEP  16
-#define SLOTS_MAX  63
 #define SPARE_MIN  6  /* a page shrinks if it still has room for this many more hashes afterwards */
 #define MERGED_MAX 40 /* two halves are merged if they have no more hashes than this together */
+
+#define SORT_BITS      7
+#define PREFETCH_COUNT 8 /* values that a reader loads ahead */
 
 /* The directory shrinks when the pages have halved to this many or fewer. Looking at more would pause the clients. */
 #define FLATTENED_PAGES_MAX 4096
@@ -19,10 +21,7 @@
 struct table_page {
     unsigned depth; /* the page holds all hashes that share this many upper bits; at most the table's depth */
     unsigned used;
-    struct slot {
-        uint64_t hash;
-        void *value; /* NULL: the slot is free */
-    } slots[];
+    struct table_slot slots[];
 };
 
 /* A page with its size. An entry of the directory holds both: the size is in the lowest bits of the address. So a
@@ -32,10 +31,10 @@ struct sized_page {
     size_t slot_count;
 };
 
-#define SIZE_MASK (SLOTS_MAX / SLOT_STEP)
+#define SIZE_MASK (TABLE_SLOTS_MAX / SLOT_STEP)
 
 _Static_assert(SIZE_MASK < _Alignof(max_align_t), "the address of a page leaves these bits free");
-_Static_assert(sizeof(struct table_page) + SLOTS_MAX * sizeof(struct slot) < TABLE_BYTES_LEAST,
+_Static_assert(sizeof(struct table_page) + TABLE_SLOTS_MAX * sizeof(struct table_slot) < TABLE_BYTES_LEAST,
                "the rest is for the directory and for malloc");
 
 /* ---- Within a page ---- */
@@ -72,7 +71,7 @@ static size_t distance(struct sized_page page, size_t from, size_t to)
 }
 
 /* Returns the slot with a hash, or the free slot where it belongs. */
-static struct slot *slot_of(struct sized_page page, uint64_t hash)
+static struct table_slot *slot_of(struct sized_page page, uint64_t hash)
 {
     size_t at = home_of(page, hash);
     while (page.at->slots[at].value != NULL && page.at->slots[at].hash != hash)
@@ -83,21 +82,21 @@ static struct slot *slot_of(struct sized_page page, uint64_t hash)
 /* Frees a slot. A later hash moves into the gap if the gap would part it from its home (Knuth, Algorithm 6.4R). */
 static void free_slot(struct sized_page page, size_t gap)
 {
-    struct slot *slots = page.at->slots;
+    struct table_slot *slots = page.at->slots;
     for (size_t at = next_slot(page, gap); slots[at].value != NULL; at = next_slot(page, at))
         if (distance(page, home_of(page, slots[at].hash), at) >= distance(page, gap, at)) {
             slots[gap] = slots[at];
             gap = at;
         }
-    slots[gap] = (struct slot){0};
+    slots[gap] = (struct table_slot){0};
     page.at->used--;
 }
 
 /* Returns the slot with the lowest hash from `least` on, or NULL. The loop finds the smallest distance above `least`.
  * For a lower hash or a free slot (hash 0), the subtraction wraps around, so the loop needs no branch to skip them. */
-static struct slot *lowest_slot(struct sized_page page, uint64_t least)
+static struct table_slot *lowest_slot(struct sized_page page, uint64_t least)
 {
-    struct slot *slot = slot_of(page, least);
+    struct table_slot *slot = slot_of(page, least);
     if (slot->value != NULL)
         return slot;
     uint64_t above = least + 1, nearest = UINT64_MAX;
@@ -169,7 +168,7 @@ static void add_page(struct table *table, uint64_t hash, unsigned depth, size_t 
     enter_page(table, hash, (struct sized_page){page, slot_count});
 }
 
-static void put(const struct table *table, struct slot slot)
+static void put(const struct table *table, struct table_slot slot)
 {
     struct sized_page page = page_of(table, slot.hash);
     *slot_of(page, slot.hash) = slot;
@@ -231,7 +230,7 @@ void **table_find(const struct table *table, uint64_t hash)
 {
     if (table->directory == NULL)
         return NULL;
-    struct slot *slot = slot_of(page_of(table, hash), hash);
+    struct table_slot *slot = slot_of(page_of(table, hash), hash);
     return slot->value != NULL ? &slot->value : NULL;
 }
 
@@ -242,16 +241,16 @@ void **table_add(struct table *table, uint64_t hash, void *value)
         table->directory = memory_new(sizeof *table->directory);
         add_page(table, hash, 0, 1);
     }
-    while (page_of(table, hash).at->used == capacity_of(SLOTS_MAX))
+    while (page_of(table, hash).at->used == capacity_of(TABLE_SLOTS_MAX))
         split(table, hash);
     struct sized_page page = page_of(table, hash);
     if (page.at->used == capacity_of(page.slot_count))
         resize(table, hash, page.at->used + 1);
     page = page_of(table, hash);
-    struct slot *slot = slot_of(page, hash);
+    struct table_slot *slot = slot_of(page, hash);
     if (slot->value != NULL)
         return &slot->value;
-    *slot = (struct slot){hash, value};
+    *slot = (struct table_slot){hash, value};
     page.at->used++;
     return NULL;
 }
@@ -259,7 +258,7 @@ void **table_add(struct table *table, uint64_t hash, void *value)
 void table_remove(struct table *table, uint64_t hash)
 {
     struct sized_page page = page_of(table, hash);
-    const struct slot *slot = slot_of(page, hash);
+    const struct table_slot *slot = slot_of(page, hash);
     assert(slot->value != NULL);
     free_slot(page, (size_t)(slot - page.at->slots));
     if (slots_for(page.at->used + SPARE_MIN) < page.slot_count)
@@ -288,7 +287,7 @@ void **table_first(const struct table *table, uint64_t *hash)
     uint64_t least = *hash;
     do {
         struct sized_page page = page_of(table, least);
-        struct slot *slot = page.at->used > 0 ? lowest_slot(page, least) : NULL;
+        struct table_slot *slot = page.at->used > 0 ? lowest_slot(page, least) : NULL;
         if (slot != NULL) {
             *hash = slot->hash;
             return &slot->value;
@@ -303,6 +302,55 @@ void **table_next(const struct table *table, uint64_t *hash)
     return ++*hash != 0 ? table_first(table, hash) : NULL;
 }
 
+/* Sorts the hashes of the next page. They are spread evenly, so a counting sort by their next bits leaves little to the
+ * insertion sort. */
+static void sort_page(struct table_reader *reader)
+{
+    struct sized_page page = page_of(reader->table, reader->least);
+    struct table_slot wanted[TABLE_SLOTS_MAX], *sorted = reader->sorted;
+    uint8_t places[(1 << SORT_BITS) + 1] = {0};
+    size_t count = 0, depth = page.at->depth;
+    for (size_t i = 0; i < page.slot_count; i++) {
+        wanted[count] = page.at->slots[i];
+        count += wanted[count].value != NULL && wanted[count].hash >= reader->least;
+    }
+    for (size_t i = 0; i < count; i++)
+        places[(wanted[i].hash << depth >> (64 - SORT_BITS)) + 1]++;
+    for (size_t i = 1; i < sizeof places; i++)
+        places[i] += places[i - 1];
+    for (size_t i = 0; i < count; i++)
+        sorted[places[wanted[i].hash << depth >> (64 - SORT_BITS)]++] = wanted[i];
+    for (size_t i = 1; i < count; i++) {
+        struct table_slot slot = sorted[i];
+        size_t at = i;
+        for (; at > 0 && sorted[at - 1].hash > slot.hash; at--)
+            sorted[at] = sorted[at - 1];
+        sorted[at] = slot;
+    }
+    reader->count = count;
+    reader->next = reader->prefetched = 0;
+    reader->least = (reader->least | UINT64_MAX >> depth) + 1;
+    reader->has_last_page = reader->least == 0;
+    memory_prefetch(page_of(reader->table, reader->least).at, TABLE_SLOTS_MAX * sizeof *sorted);
+}
+
+void **table_read(struct table_reader *reader, uint64_t *hash)
+{
+    void **value = NULL;
+    while (value == NULL) { /* the caller may have removed the next hash */
+        while (reader->next == reader->count) {
+            if (reader->has_last_page || reader->table->directory == NULL)
+                return NULL;
+            sort_page(reader);
+        }
+        while (reader->prefetched < reader->count && reader->prefetched < reader->next + PREFETCH_COUNT)
+            memory_prefetch(reader->sorted[reader->prefetched++].value, reader->prefetch_bytes);
+        *hash = reader->sorted[reader->next++].hash;
+        value = table_find(reader->table, *hash);
+    }
+    return value;
+}
+
 size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most)
 {
     /* These primes divide no size of a page. So each meets all slots, and favours none behind a gap. */
@@ -312,7 +360,7 @@ size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, 
     struct sized_page page = page_of(table, random);
     size_t count = 0, at = home_of(page, random), step = STEPS[(random >> 16) % sizeof STEPS] % page.slot_count;
     for (size_t i = 0; i < page.slot_count && count < most; i++) {
-        const struct slot *slot = &page.at->slots[at];
+        const struct table_slot *slot = &page.at->slots[at];
         at = at >= step ? at - step : at + page.slot_count - step;
         if (slot->value == NULL)
             continue;

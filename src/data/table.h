@@ -25,6 +25,13 @@
 
 #define TABLE_BYTES_LEAST 1088 /* the memory of a table with one page of the largest size */
 
+#define TABLE_SLOTS_MAX 63 /* of a page */
+
+struct table_slot {
+    uint64_t hash;
+    void *value; /* NULL: the slot is free */
+};
+
 /* All zeros: an empty table. Only table.c uses the fields. */
 struct table {
     uint8_t **directory; /* the page for each value of a hash's upper `depth` bits */
@@ -42,6 +49,19 @@ void **table_add(struct table *table, uint64_t hash, void *value);
  * *hash, and return the address of its value. They return NULL if there is none. */
 void **table_first(const struct table *table, uint64_t *hash);
 void **table_next(const struct table *table, uint64_t *hash);
+
+/* Reads hashes in order, like table_next(), but faster: it sorts each page once, and loads the next values' targets
+ * ahead. Set the first three fields, and leave the others 0. It may miss hashes that are added meanwhile. */
+struct table_reader {
+    const struct table *table;
+    uint64_t least;        /* the lowest hash that is not sorted yet */
+    size_t prefetch_bytes; /* for each value */
+    bool has_last_page;
+    size_t count, next, prefetched; /* these three are about `sorted` */
+    struct table_slot sorted[TABLE_SLOTS_MAX];
+};
+
+void **table_read(struct table_reader *reader, uint64_t *hash); /* stores the next hash; NULL: there is none */
 
 /* Copies up to `most` hashes from a random page, and returns how many. Begins to load what their values point to. */
 size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most);

@@ -88,15 +88,14 @@ static bool visit_database(struct databases *databases,
 {
     struct walk *walk = &databases->walk;
     const struct keyspace *keyspace = &databases->keyspaces[walk->cursor.database];
-    uint64_t hash = walk->cursor.hash;
+    struct table_reader reader = {&keyspace->keys, walk->cursor.hash, .prefetch_bytes = WALK_PREFETCH_BYTES};
+    uint64_t hash;
     bool more = true;
-    void **next = table_first(&keyspace->keys, &hash);
+    void **next = table_read(&reader, &hash);
     for (int steps = 1; next != NULL && more; steps++) {
         struct twins twins = twins_in(next);
         walk->cursor.hash = hash + 1;
-        next = table_next(&keyspace->keys, &hash);
-        if (next != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
-            memory_prefetch(*next, KEY_PREFETCH_BYTES);
+        next = table_read(&reader, &hash);
         for (size_t i = 0; i < twins.count; i++) {
             const struct key *key = twins.links[i];
             if (key->version <= walk->index && more)

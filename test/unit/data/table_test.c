@@ -53,6 +53,13 @@ static void check_all(void)
         next = is_in[i] ? &hashes[i] : next;
         is_right &= value_at(table_first(&table, &from)) == next && (next == NULL || from == *next);
     }
+    for (size_t first = 0; first < COUNT; first += COUNT / 3) {
+        struct table_reader reader = {.table = &table, .least = hashes[first]};
+        uint64_t hash;
+        for (size_t i = first; i < COUNT; i++)
+            is_right &= !is_in[i] || (value_at(table_read(&reader, &hash)) == &hashes[i] && hash == hashes[i]);
+        is_right &= table_read(&reader, &hash) == NULL;
+    }
     cr_assert(is_right);
 }
 
