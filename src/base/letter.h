@@ -96,8 +96,8 @@ enum letter_kind {
 
     /* Between the scribe and the file maker, in the control lane. */
     LETTER_MAKE_FILE,        /* make a file of the log [number: the file's, data_id, entry_bytes, spare_bytes,
-                              * is_aligned] */
-    LETTER_FILE_MADE,        /* the answer [number, error: NULL if the file has been made] */
+                              * is_aligned, least_bytes] */
+    LETTER_FILE_MADE,        /* the answer [number, error: NULL if the file has been made, surplus_bytes] */
     LETTER_FILE_MAKER_ENDED, /* the file maker's last letter */
 
     /* To the log reader, in the control lane. */
@@ -188,8 +188,9 @@ struct letter {
         };
         struct {
             struct ballot ballot;
-            struct run place; /* where the frame is */
-            int64_t took_us;  /* how long the write and the sync took */
+            struct run place;       /* where the frame is */
+            int64_t took_us;        /* how long the write and the sync took */
+            uint64_t surplus_bytes; /* of the disk (storage/file_maker.h); also in a LETTER_FILE_MADE */
         };
         struct {
             struct run place; /* which entries to read, and the run that they are in */
@@ -203,6 +204,7 @@ struct letter {
         struct {
             struct data_id data_id; /* of the folder that the file is for */
             size_t entry_bytes;     /* an entry of this size must fit into the file */
+            uint64_t least_bytes;   /* a lack of space makes the file no smaller than this */
             uint64_t spare_bytes;   /* of the disk, for the next snapshot; also in a LETTER_SPARE */
             bool is_aligned;        /* the file is for aligned frames */
         };

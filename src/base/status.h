@@ -11,6 +11,7 @@ struct snapshot_status {
     bool asked;          /* a client has asked for one, which has not ended yet */
     bool saving;         /* it is writing one ... */
     int64_t began_us;    /* ... since then (clock_now_us) */
+    uint64_t portions;   /* grows while a snapshot advances */
     uint64_t ended;      /* how many were written or given up since the node started ... */
     bool failed;         /* ... and whether the last of them was given up */
     int64_t took_us;     /* how long the last one took */

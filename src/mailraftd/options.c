@@ -51,7 +51,7 @@ const char OPTIONS_USAGE[] =
     "  --tls-cert FILE --tls-key FILE\n"
     "                        show this client certificate\n"
     "  --metrics-file FILE   note the time of success here. Default for a folder: mailraft.prom in it\n"
-    "  --timeout SECONDS     wait at most this long for each answer of the node. Default: 600\n"
+    "  --timeout SECONDS     wait at most this long for each answer. Default: while the node advances\n"
     "  --allow-stale         take old data if the node cannot catch up with a leader\n"
     "\n"
     "As TARGET, - is standard output. As REDIS.conf, and for --verify and --restore, it is standard input.\n"

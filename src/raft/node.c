@@ -96,13 +96,15 @@ static bool has_other_members(const void *context, const struct entry *config)
 
 static bool start_scribe(struct node *node, struct mailraft_error *err)
 {
-    struct scribe_settings settings = {.id = node->settings.id,
-                                       .pid = node->settings.pid,
-                                       .segment_bytes = node->settings.segment_bytes,
-                                       .entry_bytes_max = node->settings.entry_bytes_max,
-                                       .cache_bytes = node->settings.log_cache_bytes,
-                                       .healers = {has_other_members, &node->settings},
-                                       .archive = {node->settings.history_us, node->settings.history_bytes}};
+    struct scribe_settings settings = {
+        .id = node->settings.id,
+        .pid = node->settings.pid,
+        .segment_bytes = node->settings.segment_bytes,
+        .segment_bytes_min = node->settings.takes_large_entries ? segment_size(1, 0, LARGE_ENTRY_BYTES) : 0,
+        .entry_bytes_max = node->settings.entry_bytes_max,
+        .cache_bytes = node->settings.log_cache_bytes,
+        .healers = {has_other_members, &node->settings},
+        .archive = {node->settings.history_us, node->settings.history_bytes}};
     snprintf(settings.data_dir, sizeof settings.data_dir, "%s", node->settings.data_dir);
     snprintf(settings.cluster_name, sizeof settings.cluster_name, "%s", node->settings.cluster_name);
     node->scribe = scribe_start(&settings, node->pile, err);

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -9,6 +10,7 @@
 #include "storage/snapshot.h"
 
 #define TRIM_EVERY_US 10000000
+#define SEGMENT_SHARE 16 /* of the free space */
 
 struct file_maker {
     char data_dir[DISK_PATH_MAX];
@@ -53,6 +55,21 @@ static bool make_segment(struct file_maker *maker, struct segment_header *header
     return make_if_room(maker, header, err);
 }
 
+/* Returns the free space beyond these bytes. */
+static uint64_t space_beyond(const struct file_maker *maker, uint64_t bytes)
+{
+    char folder[DISK_PATH_MAX];
+    uint64_t left = disk_space(segment_folder(maker->data_dir, folder));
+    return left - MIN(left, bytes);
+}
+
+static uint64_t size_for(const struct file_maker *maker, const struct letter *request)
+{
+    uint64_t share = space_beyond(maker, request->spare_bytes) / SEGMENT_SHARE;
+    uint64_t most = MAX(share, MAX(request->least_bytes, SEGMENT_FIRST_BYTES));
+    return segment_size(request->number, MIN(maker->segment_bytes, most), request->entry_bytes);
+}
+
 /* Returns NULL if the segment was made, and an error otherwise. The caller frees the error. */
 static struct mailraft_error *make(struct file_maker *maker, const struct letter *request)
 {
@@ -60,7 +77,7 @@ static struct mailraft_error *make(struct file_maker *maker, const struct letter
     struct segment_header header = {.data_id = request->data_id,
                                     .number = request->number,
                                     .is_aligned = request->is_aligned,
-                                    .size = segment_size(request->number, maker->segment_bytes, request->entry_bytes)};
+                                    .size = size_for(maker, request)};
     maker->needed_bytes = 2 * header.size + request->spare_bytes;
     if (!make_segment(maker, &header, err))
         return err;
@@ -88,6 +105,7 @@ static void file_maker_main(void *context)
         struct letter *answer = letter_new(LETTER_FILE_MADE);
         answer->number = request->number;
         answer->error = make(maker, request);
+        answer->surplus_bytes = space_beyond(maker, maker->needed_bytes);
         pile_put(maker->answers, LANE_CONTROL, answer);
         letter_free(request);
     }
@@ -123,6 +141,7 @@ void file_maker_make(struct file_maker *maker, const struct segment_header *head
     letter->data_id = header->data_id;
     letter->is_aligned = header->is_aligned;
     letter->entry_bytes = entry_bytes;
+    letter->least_bytes = header->size;
     letter->spare_bytes = spare_bytes;
     pile_put(maker->pile, LANE_CONTROL, letter);
 }

@@ -6,6 +6,8 @@
  *            file_maker_close() the last letter is LETTER_FILE_MAKER_ENDED. All go to the control lane of `answers`.
  * Space:     a segment is only made if the disk has free space for two of its size, and for the next snapshot.
  *            Otherwise the node could never recover from a full disk, because only a snapshot shortens the log.
+ *            Each answer reports the *surplus*: the free space beyond what another such segment needs. On a small disk,
+ *            segments are smaller, because the log can only shrink by whole ones.
  * Archive:   the maker trims it (archive.h) before each segment, and every ten seconds after the first one.
  * Threads:   any thread may call these functions. Only the maker's own thread touches the disk. */
 #ifndef STORAGE_FILE_MAKER_H
@@ -23,7 +25,8 @@ struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes
                                     struct pile *answers, struct mailraft_error *err);
 
 /* Asks for a segment with the number, data id and version of this header. It gets room for at least one entry of
- * entry_bytes bytes. spare_bytes: how much of the disk must be left beside the log. */
+ * entry_bytes bytes. spare_bytes: how much of the disk must be left beside the log. A small disk does not
+ * make it smaller than header->size. */
 void file_maker_make(struct file_maker *maker, const struct segment_header *header, size_t entry_bytes,
                      uint64_t spare_bytes);
 

@@ -46,6 +46,8 @@ struct scribe {
     /* Only its own thread uses the rest. */
     size_t entry_bytes_max; /* the next segment gets room for such an entry; grows if a larger entry comes */
     uint64_t spare_bytes;   /* of the disk, for the next snapshot */
+    uint64_t surplus_bytes; /* as the file maker has last reported it; UINT64_MAX: it has not */
+    uint64_t segment_bytes_min;
     struct folder folder;
     struct appender appender;
     struct end_mark_file end_mark;
@@ -148,8 +150,10 @@ static bool must_wait(const struct scribe *scribe, const struct letter *request)
 static void make_next_file(struct scribe *scribe)
 {
     const struct tail *tail = &scribe->appender.tail;
-    struct segment_header next = {
-        .data_id = tail->header.data_id, .number = tail->header.number + 1, .is_aligned = tail->standing.is_aligned};
+    struct segment_header next = {.data_id = tail->header.data_id,
+                                  .number = tail->header.number + 1,
+                                  .size = scribe->segment_bytes_min,
+                                  .is_aligned = tail->standing.is_aligned};
     assert(!scribe->maker_works);
     scribe->maker_works = true;
     scribe->is_next_aligned = next.is_aligned;
@@ -168,6 +172,7 @@ static bool handle_file_made(struct scribe *scribe, struct letter *letter)
     if (letter->kind != LETTER_FILE_MADE)
         return false;
     scribe->maker_works = false;
+    scribe->surplus_bytes = letter->surplus_bytes;
     scribe->next_file = letter->error == NULL ? NEXT_FILE_MADE : NEXT_FILE_FAILED;
     if (letter->error != NULL)
         scribe->retry_due_us = clock_now_us() + SCRIBE_RETRY_US;
@@ -424,6 +429,7 @@ static bool write_frame(struct scribe *scribe, struct entry *const *entries, siz
     struct letter *letter = letter_new(LETTER_ENTRIES_SAVED);
     letter->number = number_of(&scribe->gathered, place.last);
     letter->place = place;
+    letter->surplus_bytes = scribe->surplus_bytes;
     letter->took_us = ended_us - began_us;
     answer(scribe, letter);
     tell_room(scribe, NULL);
@@ -633,6 +639,8 @@ struct scribe *scribe_start(const struct scribe_settings *settings, struct pile 
     scribe->pile = pile_new();
     scribe->answers = answers;
     scribe->entry_bytes_max = settings->entry_bytes_max;
+    scribe->segment_bytes_min = settings->segment_bytes_min;
+    scribe->surplus_bytes = UINT64_MAX;
     scribe->maker = file_maker_start(settings->data_dir, settings->segment_bytes, settings->archive, scribe->pile, err);
     if (scribe->maker == NULL)
         goto free;

@@ -46,10 +46,11 @@ struct scribe_settings {
     char data_dir[DISK_PATH_MAX]; /* absolute */
     raft_id id;
     char cluster_name[CLUSTER_NAME_MAX];
-    int32_t pid;            /* of this process; shown to others that find the folder locked */
-    uint64_t segment_bytes; /* the largest size of a segment, unless an entry needs more */
-    size_t entry_bytes_max; /* each segment but the first has room for an entry of this size */
-    size_t cache_bytes;     /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
+    int32_t pid;                /* of this process; shown to others that find the folder locked */
+    uint64_t segment_bytes;     /* the largest size of a segment, unless an entry needs more */
+    size_t entry_bytes_max;     /* each segment but the first has room for an entry of this size */
+    uint64_t segment_bytes_min; /* a lack of space makes no segment smaller than this */
+    size_t cache_bytes;         /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
     struct healers healers;
     struct archive_limits archive;
 };

@@ -124,7 +124,7 @@ static bool may_replace(struct tool *tool, const char *path, bool (*is_of_kind)(
 
 static int run_backup(struct tool *tool)
 {
-    struct backup_attempts attempts = {.tool = tool, .timeout_s = BACKUP_TIMEOUT_S};
+    struct backup_attempts attempts = {.tool = tool};
     attempts.settings = (struct backup_settings){.target = tool->arguments[0],
                                                  .metrics_file = tool_option(tool, "metrics-file"),
                                                  .advance = show_progress,
@@ -163,7 +163,7 @@ const struct subcommand BACKUP_COMMAND = {
             {"allow-stale", NULL, "take old data if no node has a leader"},
             {"metrics-file", "FILE", "note the time of success here. Default for a folder: mailraft.prom in it"},
             {"replace", NULL, "overwrite a file even if it holds something else"},
-            {"timeout", "SECONDS", "wait at most this long for the node's snapshot. Default: 600"},
+            {"timeout", "SECONDS", "wait at most this long for the node's snapshot. Default: while it advances"},
             {.name = NULL},
         },
     .run = run_backup,

@@ -23,6 +23,7 @@ struct backup {
     struct backup_settings settings; /* with all defaults */
     char path[DISK_PATH_MAX], metrics_file[DISK_PATH_MAX];
     time_t began_s;
+    bool has_deadline; /* the user has given a timeout, so progress earns the snapshot no more time */
     struct remote remote;
     bool is_connected;
     struct answer reply;     /* the node's last one */
@@ -80,8 +81,6 @@ static bool find_passwords(struct backup_settings *settings, const struct config
 
 static bool complete_client(struct client_settings *client, const struct config *config, struct mailraft_error *err)
 {
-    if (client->timeout_s == 0)
-        client->timeout_s = BACKUP_TIMEOUT_S;
     if (config != NULL && !take_config(client, config, err))
         return false;
     if ((client->certificate == NULL) != (client->key == NULL) || (client->key != NULL && client->authorities == NULL))
@@ -149,17 +148,21 @@ static bool ask(struct backup *work, const char *const *words, struct mailraft_e
 /* Lets the node save what it has. SAVE would not do, because it may take longer than such a node keeps a connection. */
 static bool save_stale(struct backup *work, struct mailraft_error *err)
 {
-    int64_t deadline_us = clock_now_us() + (int64_t)work->settings.client.timeout_s * 1000000;
+    int64_t since_us = clock_now_us(), portions = 0;
     if (!ask(work, (const char *[]){"BGSAVE", NULL}, err))
         return false;
     if (work->reply.type != '+' && !answer_is_error(work->reply, "ERR Background save already"))
         return refuse(work, "", err);
     do {
-        if (clock_now_us() > deadline_us)
+        if (clock_now_us() - since_us > (int64_t)work->settings.client.timeout_s * 1000000)
             return error_raise(err, &SERVER_ERROR, "The node has not written a snapshot within --timeout");
         nanosleep(&(struct timespec){.tv_nsec = LOOK_EVERY_NS}, NULL);
         if (!ask(work, (const char *[]){"INFO", "persistence", NULL}, err))
             return false;
+        int64_t before = portions;
+        portions = remote_info_number(work->reply.text, "raft_snapshot_portions");
+        if (portions != before && !work->has_deadline)
+            since_us = clock_now_us();
     } while (strstr(answer_string(work->reply), "rdb_bgsave_in_progress:0") == NULL);
     return strstr(answer_string(work->reply), "rdb_last_bgsave_status:ok") != NULL ||
            error_raise(err, &SERVER_ERROR, "The snapshot failed, and the node's log says why");
@@ -167,7 +170,10 @@ static bool save_stale(struct backup *work, struct mailraft_error *err)
 
 static bool save(struct backup *work, struct mailraft_error *err)
 {
-    if (!ask_once(work, (const char *[]){"RAFT", "BACKUP", NULL}))
+    if (!ask_once(work, (const char *[]){"RAFT", "BACKUP", work->has_deadline ? NULL : "PROGRESS", NULL}))
+        return false;
+    bool is_older_node = answer_is_error(work->reply, "ERR wrong number of arguments");
+    if (is_older_node && !ask_once(work, (const char *[]){"RAFT", "BACKUP", NULL}))
         return false;
     if (work->reply.type == ':') {
         work->needed_index = (raft_index)work->reply.number;
@@ -296,6 +302,9 @@ bool backup_fetch(const struct backup_settings *settings, struct backup_result *
     random_bytes(&transfer, sizeof transfer);
     snprintf(work->transfer, sizeof work->transfer, "%" PRIu64, transfer >> 1);
     work->settings = *settings;
+    work->has_deadline = settings->client.timeout_s != 0;
+    if (!work->has_deadline)
+        work->settings.client.timeout_s = BACKUP_TIMEOUT_S;
     work->began_s = (time_t)(clock_wall_us() / 1000000);
     bool good = choose_paths(work, err);
     if (good)

@@ -45,6 +45,7 @@ struct applier {
     _Atomic uint64_t calls;         /* of the state machine: how many have begun and how many have ended, together */
     _Atomic uint64_t rests;         /* waits for a letter, counted in the same way */
     _Atomic size_t memory_bytes;    /* of the state; up to date before any answer leaves */
+    _Atomic uint64_t portions;      /* of snapshots, that the keeper has saved */
     _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
     _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
 
@@ -617,6 +618,8 @@ static void say_applied(struct applier *applier, size_t entry_bytes)
 /* Returns whether this is a control letter. If so, handles and frees it. */
 static bool take_control(struct applier *applier, struct letter *letter)
 {
+    if (letter->kind == LETTER_PORTION_SAVED)
+        applier->portions++;
     if (letter->kind == LETTER_NO_MORE)
         applier->ends = true;
     else if (letter->kind == LETTER_PORTION_SAVED)
@@ -857,6 +860,11 @@ uint64_t applier_calls(const struct applier *applier)
 size_t applier_memory_bytes(const struct applier *applier)
 {
     return applier->memory_bytes;
+}
+
+uint64_t applier_portions(const struct applier *applier)
+{
+    return applier->portions;
 }
 
 uint64_t applier_rests(const struct applier *applier)

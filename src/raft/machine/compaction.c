@@ -1,16 +1,28 @@
 #include "raft/machine/compaction.h"
 
+#include <sys/param.h>
+
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/memory.h"
 #include "raft/server.h"
+#include "storage/segment.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
 #define HURRY_US 1000000  /* instead of RETRY_US, while the snapshot would replace damage */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
 #define STALL_US 30000000 /* how long a client's snapshot waits for a node that catches up no further */
 
+/* With this surplus and three times the state, a snapshot leaves as much free as the alerts about the disk ask for. */
+#define ROOMY_BYTES (512 * 1024 * 1024)
+
 /* ---- When ---- */
+
+/* Returns by how much the state must change before that matters for the disk. */
+static uint64_t spare_step(const struct server *server)
+{
+    return MIN(server->settings.segment_bytes, SEGMENT_FIRST_BYTES) / 4;
+}
 
 /* Returns the place of this node in the order in which the members write: the leader is the last one. */
 static int place(const struct server *server)
@@ -22,12 +34,10 @@ static int place(const struct server *server)
     return server->settings.id < server->leader_id ? ours : ours - 1;
 }
 
-static uint64_t waste_bytes_max(const struct server *server)
+/* Returns a limit that is at least snapshot_log_bytes, and differs a little between the members. */
+static uint64_t staggered(const struct server *server, uint64_t limit)
 {
-    uint64_t least = server->settings.snapshot_log_bytes, quarter = server->machine.bytes / 4;
-    uint64_t bytes = quarter > least ? quarter : least;
-    if (server->room.own != MAILRAFT_ROOM_ENOUGH && bytes > server->settings.segment_bytes)
-        return server->settings.segment_bytes; /* the log can hardly grow now, so it would never reach the limit */
+    uint64_t bytes = MAX(limit, server->settings.snapshot_log_bytes);
     uint64_t members = (uint64_t)server->configuration.members.count;
     return bytes + bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / members;
 }
@@ -41,12 +51,34 @@ uint64_t compaction_bytes_after(const struct server *server, raft_index index)
     return bytes;
 }
 
-/* Returns how much of the disk a new snapshot would free: the log since the last one, and data that was deleted. */
-static uint64_t waste_bytes(const struct server *server)
+/* Returns whether a snapshot would let a file of the log go, or would be much smaller than the last one. */
+static bool makes_room(const struct server *server, uint64_t deleted_bytes)
 {
     const struct compaction *compaction = &server->compaction;
-    bool shrunk = server->machine.bytes < compaction->state_bytes;
-    return compaction->log_bytes + (shrunk ? compaction->state_bytes - server->machine.bytes : 0);
+    const struct run *next = catalog_find(&server->raft_log.catalog, compaction->status.index + 1);
+    return (next != NULL && next->file < compaction->last_file) || deleted_bytes >= spare_step(server);
+}
+
+/* See When in compaction.h. */
+static bool is_due(const struct server *server)
+{
+    const struct compaction *compaction = &server->compaction;
+    uint64_t state = server->machine.bytes, deleted = compaction->state_bytes - MIN(compaction->state_bytes, state);
+    uint64_t waste = compaction->log_bytes + deleted, surplus = compaction->surplus_bytes;
+    if ((server->room.own != MAILRAFT_ROOM_ENOUGH || waste > surplus / 2) && makes_room(server, deleted))
+        return true;
+    if (waste < staggered(server, state / 4))
+        return false;
+    uint64_t entries = server->raft_log.appended_bytes - compaction->appended_bytes;
+    return surplus < 3 * state + ROOMY_BYTES || waste >= staggered(server, 2 * state) ||
+           entries + deleted >= staggered(server, MIN(state, compaction->state_bytes));
+}
+
+/* Counts the log behind a snapshot. Its padding counts as entries, because the catalog cannot tell them apart. */
+static void count_log(struct server *server, raft_index index)
+{
+    server->compaction.log_bytes = compaction_bytes_after(server, index);
+    server->compaction.appended_bytes = server->raft_log.appended_bytes - server->compaction.log_bytes;
 }
 
 void compaction_begin(struct server *server, const struct snapshot *newest)
@@ -54,10 +86,11 @@ void compaction_begin(struct server *server, const struct snapshot *newest)
     const struct catalog *catalog = &server->raft_log.catalog;
     server->compaction = (struct compaction){
         .status = {.index = newest->index, .saved_us = newest->written_us, .file_bytes = newest->file_bytes},
-        .state_bytes = newest->file_bytes};
+        .state_bytes = newest->file_bytes,
+        .surplus_bytes = UINT64_MAX};
     if (catalog->count > 0)
         server->compaction.last_file = catalog->list[catalog->count - 1].file;
-    server->compaction.log_bytes = compaction_bytes_after(server, newest->index);
+    count_log(server, newest->index);
 }
 
 void compaction_logged(struct server *server)
@@ -65,6 +98,7 @@ void compaction_logged(struct server *server)
     const struct run *place_in_log = &server->letter->place;
     server->compaction.log_bytes += place_in_log->bytes;
     server->compaction.last_file = place_in_log->file;
+    server->compaction.surplus_bytes = server->letter->surplus_bytes;
 }
 
 /* ---- Writing ---- */
@@ -237,7 +271,9 @@ static uint64_t first_needed_file(const struct server *server, raft_index index)
     const struct catalog *catalog = &server->raft_log.catalog;
     const struct run *next = catalog_find(catalog, index + 1);
     uint64_t file = next != NULL ? next->file : server->compaction.last_file, bytes = 0;
-    uint64_t keep_bytes = server->room.own == MAILRAFT_ROOM_ENOUGH ? server->settings.log_keep_bytes : 0;
+    uint64_t keep_bytes = server->room.own == MAILRAFT_ROOM_ENOUGH
+                              ? MIN(server->settings.log_keep_bytes, server->compaction.surplus_bytes / 4)
+                              : 0;
     for (size_t i = catalog->count; i > 0 && bytes < keep_bytes; i--) {
         bytes += catalog->list[i - 1].bytes;
         if (catalog->list[i - 1].file < file)
@@ -268,16 +304,16 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
     compaction->status.saved_us = snapshot->written_us;
     compaction->status.file_bytes = snapshot->file_bytes;
     compaction->state_bytes = state_bytes;
-    compaction->log_bytes = compaction_bytes_after(server, snapshot->index);
+    count_log(server, snapshot->index);
     compaction->due_index = 0;
     server->healing.snapshot_index = 0; /* it has replaced all others */
     cut_log(server);
 }
 
-/* Tells the scribe how large the next snapshot may be, if that has changed by more than a quarter of a log file. */
+/* Tells the scribe how large the next snapshot may be, if that has changed enough. */
 static void spare_room(struct server *server)
 {
-    uint64_t *spare = &server->compaction.spare_bytes, step = server->settings.segment_bytes / 4;
+    uint64_t *spare = &server->compaction.spare_bytes, step = spare_step(server);
     if (server->machine.bytes <= *spare + step && server->machine.bytes + step >= *spare)
         return;
     *spare = server->machine.bytes;
@@ -293,7 +329,7 @@ void compaction_go_on(struct server *server)
     spare_room(server);
     if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)
         cut_log(server);
-    if (compaction->due_index == 0 && waste_bytes(server) >= waste_bytes_max(server))
+    if (compaction->due_index == 0 && is_due(server))
         compaction->due_index = server->raft_log.durable_index;
     if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
         server->applied_index > compaction->status.index && compaction_may_retry(server))

@@ -1,18 +1,20 @@
 /* compaction.h - when this node writes a snapshot of its state, and which part of the log can go afterwards (the paper,
  * section 7).
  *
- * When:      a snapshot is due when it would free the larger of snapshot_log_bytes and a quarter of the state. It
- *            frees the log since the last snapshot, and the data that was deleted since. The members' limits differ a
- *            little, so that they do not all write at once. The leader's is the highest.
+ * When:      a snapshot frees the log since the last one, and the data that was deleted since. It is due when that is
+ *            at least snapshot_log_bytes, and a quarter of the state. If the disk has much room, it waits longer:
+ *            until that is twice the state, or without the log's padding as much as the last snapshot's state. Both
+ *            bound the time of a restart. The members' limits differ a little, so that they do not all write at once.
+ *            The leader's is the highest.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
- *            The folder holds at most two snapshots, and the log since the older one began. So it stays within three
- *            times the size of the data, plus a constant.
+ *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
+ *            stays within three times the size of the data, plus a constant.
  * What goes: whole files of the log, if a durable snapshot holds all their entries. The newest log_keep_bytes stay, so
  *            that a follower that was away for a short time needs no snapshot. The entries for a follower that
  *            catches up with a snapshot stay, too (install.h), while they are at most twice as large as the state,
  *            or their files eight times snapshot_log_bytes. That comes on top of the bound.
- * Room:      the log leaves room on the disk for the next snapshot. If the disk is short of room, a snapshot is due as
- *            soon as it would free one file, and no log stays for followers.
+ * Room:      the log leaves room on the disk for the next snapshot. As the disk's surplus (storage/file_maker.h) runs
+ *            out, a snapshot is due as soon as it would free one file, and less log stays for followers.
  * Threads:   the server's thread only. */
 #ifndef RAFT_COMPACTION_H
 #define RAFT_COMPACTION_H
@@ -25,6 +27,8 @@ struct server;
 struct compaction {
     struct snapshot_status status; /* about the newest durable snapshot, and the one that is being written */
     uint64_t log_bytes;            /* written to the log since that snapshot */
+    uint64_t appended_bytes;       /* raft_log.appended_bytes at that snapshot; may have wrapped around */
+    uint64_t surplus_bytes;        /* of the disk, when the last file of the log was made */
     uint64_t state_bytes;          /* how large the state in that snapshot is ... */
     uint64_t saving_bytes;         /* ... and in the one that is being written */
     raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */

@@ -140,6 +140,7 @@ struct status *route_status(const struct server *server)
         .joining_id = server->configuration.joining_id,
         .leaving_id = server->configuration.leaving_id,
         .member_count = members->count};
+    status->snapshot.portions = applier_portions(server->applier);
     status->snapshot.loading = server_loads(server);
     if (server->configuration.index > 0)
         status->configured = *members;

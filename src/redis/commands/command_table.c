@@ -143,7 +143,7 @@ static const struct command OBJECT_SUBCOMMANDS[] = {
 static const struct command RAFT_SUBCOMMANDS[] = {
     {"raft|add", -3, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
      .run = run_raft_add},
-    {"raft|backup", 2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS, NO_KEYS, 0, .run = run_raft_backup},
+    {"raft|backup", -2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS, NO_KEYS, 0, .run = run_raft_backup},
     {"raft|cancel", 2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
      .run = run_raft_cancel},
     {"raft|fetch", 4, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,

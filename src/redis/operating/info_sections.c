@@ -297,6 +297,7 @@ static void put_persistence(struct info_report *report)
     put(report, "rdb_last_bgsave_time_sec:%" PRId64, snapshot->ended > 0 ? snapshot->took_us / 1000000 : -1);
     put(report, "rdb_current_bgsave_time_sec:%" PRId64, present_s);
     put(report, "rdb_saves:%" PRIu64, snapshot->ended);
+    put(report, "raft_snapshot_portions:%" PRIu64, snapshot->portions);
     put(report, "aof_enabled:1");
     put_zeros(report,
               "aof_rewrite_in_progress aof_rewrite_scheduled aof_pending_rewrite aof_rewrites aof_delayed_fsync "

@@ -59,6 +59,16 @@ static void answer(struct session *session)
 
 static void look_again(struct session *session);
 
+/* A backup gets a sign of life only if its snapshot advances, so that the client notices a disk that hangs. */
+static bool is_sign_due(struct session *session)
+{
+    uint64_t before = session->saving.portions;
+    session->saving.portions = newest(session)->portions;
+    if (session->saving.kind == SAVE_BACKUP)
+        return session->saving.shows_progress && session->saving.portions != before;
+    return session->saving.kind == SAVE_RDB && ++session->saving.looks % LOOKS_PER_SIGN == 0;
+}
+
 static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
@@ -66,7 +76,7 @@ static void look(struct session *session, void *context, const uint8_t *bytes, s
         answer(session);
         return;
     }
-    if (session->saving.kind == SAVE_RDB && ++session->saving.looks % LOOKS_PER_SIGN == 0) {
+    if (is_sign_due(session)) {
         buffer_print(session_reply(session), "\n"); /* a sign of life, as from Redis */
         queue_send_ahead(session);
     }
@@ -140,7 +150,14 @@ static void take_turn_of_save(struct session *session)
 static void take_turn_of_backup(struct session *session)
 {
     session->saving.kind = SAVE_BACKUP;
+    session->saving.shows_progress = false;
     ask_read_index(session);
+}
+
+static void take_turn_of_backup_with_progress(struct session *session)
+{
+    take_turn_of_backup(session);
+    session->saving.shows_progress = true;
 }
 
 /* Accepts SCHEDULE, and ignores it. In Redis, the snapshot then waits until the log has been rewritten, which never
@@ -162,8 +179,10 @@ void run_save(struct session *session, const struct text *arguments, size_t coun
 /* Answers with the read index. So the client can check that the file which it fetches holds that entry. */
 void run_raft_backup(struct session *session, const struct text *arguments, size_t count)
 {
-    (void)arguments, (void)count;
-    session_await_turn(session, take_turn_of_backup);
+    if (count > 3 || (count == 3 && !text_is(arguments[2], "progress")))
+        reply_put_error(session_reply(session), "ERR syntax error");
+    else
+        session_await_turn(session, count == 3 ? take_turn_of_backup_with_progress : take_turn_of_backup);
 }
 
 /* ---- RAFT FETCH transfer offset ---- */

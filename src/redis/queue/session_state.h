@@ -220,6 +220,8 @@ struct saving_state {
     raft_index index;                                       /* the snapshot should hold this entry */
     uint64_t saves_before;                                  /* how many snapshots had ended when it began */
     unsigned looks;      /* how often it has looked whether the snapshot is written */
+    bool shows_progress; /* RAFT BACKUP has the option PROGRESS ... */
+    uint64_t portions;   /* ... and the snapshot was this far at the last look */
     bool has_fetched;    /* it has asked the keeper for a part of a file */
     struct login *login; /* a reference: the one that began its last RAFT FETCH transfer; NULL: none */
 };
