@@ -96,7 +96,7 @@ enum letter_kind {
 
     /* Between the scribe and the file maker, in the control lane. */
     LETTER_MAKE_FILE,        /* make a file of the log [number: the file's, data_id, entry_bytes, spare_bytes,
-                              * is_aligned, least_bytes] */
+                              * is_aligned, least_bytes, is_last_resort] */
     LETTER_FILE_MADE,        /* the answer [number, error: NULL if the file has been made, surplus_bytes] */
     LETTER_FILE_MAKER_ENDED, /* the file maker's last letter */
 
@@ -204,9 +204,10 @@ struct letter {
         struct {
             struct data_id data_id; /* of the folder that the file is for */
             size_t entry_bytes;     /* an entry of this size must fit into the file */
-            uint64_t least_bytes;   /* a lack of space makes the file no smaller than this */
-            uint64_t spare_bytes;   /* of the disk, for the next snapshot; also in a LETTER_SPARE */
-            bool is_aligned;        /* the file is for aligned frames */
+            uint64_t least_bytes;   /* these two: as in struct file_needs */
+            bool is_last_resort;
+            uint64_t spare_bytes; /* of the disk, for the next snapshot; also in a LETTER_SPARE */
+            bool is_aligned;      /* the file is for aligned frames */
         };
         struct {
             struct snapshot *snapshot;

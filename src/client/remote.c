@@ -221,7 +221,7 @@ struct answer remote_ask(struct remote *remote, const char *const *words)
 {
     remote_put_words(remote, words);
     struct text first = remote_peek(remote, 1); /* another protocol may never end a line */
-    if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$", first.bytes[0]) == NULL)
+    if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$\n", first.bytes[0]) == NULL)
         return refuse_reply(remote, "is not a port for clients of mailraft");
     struct answer head = take_head(remote);
     if (head.type == '$' && (uint64_t)head.number > SNAPSHOT_PART_BYTES)

@@ -50,8 +50,8 @@ void **table_add(struct table *table, uint64_t hash, void *value);
 void **table_first(const struct table *table, uint64_t *hash);
 void **table_next(const struct table *table, uint64_t *hash);
 
-/* Reads hashes in order, like table_next(), but faster: it sorts each page once, and loads the next values' targets
- * ahead. Set the first three fields, and leave the others 0. It may miss hashes that are added meanwhile. */
+/* Reads hashes in order, like table_next(), but faster: it sorts each page once, and prefetches what the next
+ * values point to. Set only the first three fields. A reader may miss hashes that are added meanwhile. */
 struct table_reader {
     const struct table *table;
     uint64_t least;        /* the lowest hash that is not sorted yet */

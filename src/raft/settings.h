@@ -46,7 +46,7 @@ struct node_settings {
     size_t queue_bytes_max;   /* lowers the bounds on entries and answers that wait; 0: they stay as they are */
     bool takes_large_entries; /* if all members do, entries may have LARGE_ENTRY_BYTES (base/cargo/entry.h) */
 
-    uint64_t snapshot_log_bytes; /* write a snapshot when the log has grown by this, and by a quarter of the state */
+    uint64_t snapshot_log_bytes; /* a snapshot must free this much, unless the disk is nearly full (compaction.h) */
     uint64_t log_keep_bytes;     /* of the newest log files, which stay although a snapshot holds their entries */
     int64_t history_us; /* how long older snapshots and files of the log are kept (storage/archive.h); 0: not at all */
     uint64_t history_bytes;    /* how large they may be together */

@@ -2,7 +2,7 @@
  *
  * Segments:  each is repacked (repack.h) about a second after it was retired. If that fails, the archivist tries again
  *            later.
- * Snapshots: a node writes one whenever its log has grown by a quarter of the data. That counts the padding, so an idle
+ * Snapshots: a node may write one when its log has grown by a quarter of the data. That counts the padding, so an idle
  *            node writes far more than the repacked log needs. Such a snapshot is removed if it is larger than the log
  *            since the last one that stays. That one must be whole, and the log must lead from there without a gap, so
  *            no moment is lost. But two that stay are at most about the archive's age apart, because otherwise nothing

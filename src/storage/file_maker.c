@@ -55,12 +55,12 @@ static bool make_segment(struct file_maker *maker, struct segment_header *header
     return make_if_room(maker, header, err);
 }
 
-/* Returns the free space beyond these bytes. */
+/* Returns the free space beyond these bytes; UINT64_MAX: it is unknown. */
 static uint64_t space_beyond(const struct file_maker *maker, uint64_t bytes)
 {
     char folder[DISK_PATH_MAX];
     uint64_t left = disk_space(segment_folder(maker->data_dir, folder));
-    return left - MIN(left, bytes);
+    return left != UINT64_MAX ? left - MIN(left, bytes) : left;
 }
 
 static uint64_t size_for(const struct file_maker *maker, const struct letter *request)
@@ -78,7 +78,8 @@ static struct mailraft_error *make(struct file_maker *maker, const struct letter
                                     .number = request->number,
                                     .is_aligned = request->is_aligned,
                                     .size = size_for(maker, request)};
-    maker->needed_bytes = 2 * header.size + request->spare_bytes;
+    maker->needed_bytes =
+        header.size + (request->is_last_resort ? ARCHIVE_MARGIN_BYTES : header.size) + request->spare_bytes;
     if (!make_segment(maker, &header, err))
         return err;
     memory_free(err);
@@ -133,16 +134,16 @@ struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes
     return NULL;
 }
 
-void file_maker_make(struct file_maker *maker, const struct segment_header *header, size_t entry_bytes,
-                     uint64_t spare_bytes)
+void file_maker_make(struct file_maker *maker, const struct segment_header *header, struct file_needs needs)
 {
     struct letter *letter = letter_new(LETTER_MAKE_FILE);
     letter->number = header->number;
     letter->data_id = header->data_id;
     letter->is_aligned = header->is_aligned;
-    letter->entry_bytes = entry_bytes;
-    letter->least_bytes = header->size;
-    letter->spare_bytes = spare_bytes;
+    letter->entry_bytes = needs.entry_bytes;
+    letter->least_bytes = needs.least_bytes;
+    letter->spare_bytes = needs.spare_bytes;
+    letter->is_last_resort = needs.is_last_resort;
     pile_put(maker->pile, LANE_CONTROL, letter);
 }
 

@@ -24,11 +24,15 @@ struct file_maker;
 struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct archive_limits archive,
                                     struct pile *answers, struct mailraft_error *err);
 
-/* Asks for a segment with the number, data id and version of this header. It gets room for at least one entry of
- * entry_bytes bytes. spare_bytes: how much of the disk must be left beside the log. A small disk does not
- * make it smaller than header->size. */
-void file_maker_make(struct file_maker *maker, const struct segment_header *header, size_t entry_bytes,
-                     uint64_t spare_bytes);
+struct file_needs {
+    size_t entry_bytes;   /* an entry of this size must fit into the segment */
+    uint64_t least_bytes; /* a lack of space makes the segment no smaller than this */
+    uint64_t spare_bytes; /* of the disk, which must be left for the next snapshot */
+    bool is_last_resort;  /* no space has to be left for a second segment */
+};
+
+/* Asks for a segment with the number, data id and version of this header. */
+void file_maker_make(struct file_maker *maker, const struct segment_header *header, struct file_needs needs);
 
 void file_maker_close(struct file_maker *maker);   /* ends the thread after all that was asked for; twice is harmless */
 void file_maker_join(struct file_maker *maker);    /* frees the maker; call it after LETTER_FILE_MAKER_ENDED */

@@ -46,8 +46,9 @@ struct scribe {
     /* Only its own thread uses the rest. */
     size_t entry_bytes_max; /* the next segment gets room for such an entry; grows if a larger entry comes */
     uint64_t spare_bytes;   /* of the disk, for the next snapshot */
-    uint64_t surplus_bytes; /* as the file maker has last reported it; UINT64_MAX: it has not */
-    uint64_t segment_bytes_min;
+    uint64_t surplus_bytes; /* from the file maker's last answer; UINT64_MAX: unknown */
+    bool is_last_resort;    /* needs_last_resort() held for the last segment that was asked for, ... */
+    bool has_used_margin;   /* ... and for the last one that was made */
     struct folder folder;
     struct appender appender;
     struct end_mark_file end_mark;
@@ -89,7 +90,7 @@ static enum mailraft_room room_left(const struct scribe *scribe)
     uint64_t left = tail->header.size - tail->offset, quarter = (tail->header.size - SEGMENT_DATA_OFFSET) / 4;
     uint64_t kept = quarter + (quarter < scribe->entry_bytes_max ? quarter : scribe->entry_bytes_max);
     if (scribe->next_file != NEXT_FILE_FAILED)
-        return MAILRAFT_ROOM_ENOUGH;
+        return scribe->has_used_margin ? MAILRAFT_ROOM_SHORT : MAILRAFT_ROOM_ENOUGH;
     return left > kept ? MAILRAFT_ROOM_SHORT : MAILRAFT_ROOM_LAST;
 }
 
@@ -145,19 +146,29 @@ static bool must_wait(const struct scribe *scribe, const struct letter *request)
 
 /* ---- The next segment ---- */
 
+/* One or two large entries can fill a segment that was made small for lack of space. Clients could then not even delete
+ * anything. So the log moves on to another such segment at once, and the room stays short. */
+static bool needs_last_resort(const struct scribe *scribe)
+{
+    const struct segment_header *header = &scribe->appender.tail.header;
+    return scribe->next_file == NEXT_FILE_FAILED && scribe->room == MAILRAFT_ROOM_LAST &&
+           header->size < segment_size(header->number, scribe->settings.segment_bytes, 0);
+}
+
 /* Asks the file maker for the next segment. Must not be called again before the answer has come. Otherwise the second
  * file would replace the first one, which may be in use by then. */
 static void make_next_file(struct scribe *scribe)
 {
     const struct tail *tail = &scribe->appender.tail;
-    struct segment_header next = {.data_id = tail->header.data_id,
-                                  .number = tail->header.number + 1,
-                                  .size = scribe->segment_bytes_min,
-                                  .is_aligned = tail->standing.is_aligned};
+    struct segment_header next = {
+        .data_id = tail->header.data_id, .number = tail->header.number + 1, .is_aligned = tail->standing.is_aligned};
     assert(!scribe->maker_works);
     scribe->maker_works = true;
+    scribe->is_last_resort = needs_last_resort(scribe);
     scribe->is_next_aligned = next.is_aligned;
-    file_maker_make(scribe->maker, &next, scribe->entry_bytes_max, scribe->spare_bytes);
+    file_maker_make(scribe->maker, &next,
+                    (struct file_needs){scribe->entry_bytes_max, scribe->settings.segment_bytes_min,
+                                        scribe->spare_bytes, scribe->is_last_resort});
 }
 
 static void ask_for_next_file(struct scribe *scribe)
@@ -176,6 +187,8 @@ static bool handle_file_made(struct scribe *scribe, struct letter *letter)
     scribe->next_file = letter->error == NULL ? NEXT_FILE_MADE : NEXT_FILE_FAILED;
     if (letter->error != NULL)
         scribe->retry_due_us = clock_now_us() + SCRIBE_RETRY_US;
+    else
+        scribe->has_used_margin = scribe->is_last_resort;
     tell_room(scribe, letter->error);
     letter->error = NULL;
     letter_free(letter);
@@ -557,6 +570,8 @@ static bool go_on(struct scribe *scribe, int64_t now_us, struct mailraft_error *
 {
     if (now_us >= scribe->retry_due_us)
         try_again(scribe);
+    if (scribe->is_last_resort && scribe->next_file == NEXT_FILE_MADE && !begin_next_file(scribe, err))
+        return false;
     if (scribe->gathered.entries != NULL && !write_gathered(scribe, err))
         return false;
     if (now_us >= scribe->witness_due_us && !write_witness(scribe, err))
@@ -639,7 +654,6 @@ struct scribe *scribe_start(const struct scribe_settings *settings, struct pile 
     scribe->pile = pile_new();
     scribe->answers = answers;
     scribe->entry_bytes_max = settings->entry_bytes_max;
-    scribe->segment_bytes_min = settings->segment_bytes_min;
     scribe->surplus_bytes = UINT64_MAX;
     scribe->maker = file_maker_start(settings->data_dir, settings->segment_bytes, settings->archive, scribe->pile, err);
     if (scribe->maker == NULL)

@@ -9,7 +9,7 @@ from pathlib import Path
 from allocator import MIB, fill
 from eviction import configure, kill, member, run_nodes
 from lone import main
-from processes import WAIT_S, wait_for
+from processes import WAIT_S, poll, wait_for
 
 
 def resize(mib):
@@ -48,6 +48,15 @@ def a_volume_that_others_fill_keeps_taking_writes():
         rewrite(user, 32, 8)
         resize(shutil.disk_usage("disk").used // MIB + 40)
         rewrite(user, 32, 20)
+
+
+def a_volume_that_is_full_of_large_values_can_be_emptied():
+    with node_on(400) as user:
+        for number in range(100):
+            if not poll(lambda number=number: user.set(number, b"v" * (8 * MIB - 100)), 3):
+                break
+        wait_for("the deletion", user.flushall)
+        rewrite(user, 32, 2)
 
 
 def padding_causes_snapshots_only_on_a_disk_without_much_room():

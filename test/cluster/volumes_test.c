@@ -8,5 +8,6 @@ TestSuite(volumes, .timeout = 600);
 
 SCRIPTED(a_small_volume_keeps_taking_writes_of_all_sizes)
 SCRIPTED(a_volume_that_others_fill_keeps_taking_writes)
+SCRIPTED(a_volume_that_is_full_of_large_values_can_be_emptied)
 SCRIPTED(padding_causes_snapshots_only_on_a_disk_without_much_room)
 SCRIPTED(a_backup_gets_signs_of_progress_only_if_it_asks_for_them)

@@ -282,7 +282,7 @@ uint64_t disk_space(const char *path)
 {
     (void)path;
     call_take_short();
-    return disk_self()->full ? 0 : UINT64_MAX;
+    return disk_self()->full ? 0 : the_sim->has_large_disks ? UINT64_C(1) << 40 : UINT64_MAX;
 }
 
 bool disk_sync(struct disk_file *file, struct mailraft_error *err)

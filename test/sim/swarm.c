@@ -887,6 +887,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
 
     assert(swarm != NULL);
     swarm->sim = sim_new(seed);
+    swarm->sim->has_large_disks = seed % 4 == 0;
     swarm->plan = plan;
     swarm->result = result;
     sim_trace_to(swarm->sim, trace);

@@ -22,7 +22,7 @@ struct backup_settings { /* from the command line; zeros: not given */
     void *context;
 };
 
-#define BACKUP_TIMEOUT_S 600 /* without progress, if timeout_s is 0. A node before 0.5 shows none */
+#define BACKUP_TIMEOUT_S 600 /* by default, how long a snapshot may show no progress */
 #define BACKUP_LINE_MAX  (DISK_PATH_MAX + 200)
 
 struct backup_result {

@@ -45,7 +45,7 @@ struct applier {
     _Atomic uint64_t calls;         /* of the state machine: how many have begun and how many have ended, together */
     _Atomic uint64_t rests;         /* waits for a letter, counted in the same way */
     _Atomic size_t memory_bytes;    /* of the state; up to date before any answer leaves */
-    _Atomic uint64_t portions;      /* of snapshots, that the keeper has saved */
+    _Atomic uint64_t portions;      /* see applier_portions() */
     _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
     _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
 

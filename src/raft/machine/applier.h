@@ -87,7 +87,7 @@ uint64_t applier_calls(const struct applier *applier);
  * memory may overtake that letter. */
 size_t applier_memory_bytes(const struct applier *applier);
 
-uint64_t applier_portions(const struct applier *applier); /* of all snapshots, that were saved since the start */
+uint64_t applier_portions(const struct applier *applier); /* counts the saved portions of all snapshots */
 
 /* Returns how many waits for a letter have begun and how many have ended, together. While this number is even and stays
  * the same, the applier works without a break. */

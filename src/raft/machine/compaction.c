@@ -13,7 +13,7 @@
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
 #define STALL_US 30000000 /* how long a client's snapshot waits for a node that catches up no further */
 
-/* With this surplus and three times the state, a snapshot leaves as much free as the alerts about the disk ask for. */
+/* A disk has much room if its surplus is three times the state plus this. A long log then raises no alert. */
 #define ROOMY_BYTES (512 * 1024 * 1024)
 
 /* ---- When ---- */
@@ -51,12 +51,15 @@ uint64_t compaction_bytes_after(const struct server *server, raft_index index)
     return bytes;
 }
 
-/* Returns whether a snapshot would let a file of the log go, or would be much smaller than the last one. */
+/* Returns whether a snapshot would let a file of the log go, or would be smaller than the last one. While writes are
+ * refused, even a little smaller counts. */
 static bool makes_room(const struct server *server, uint64_t deleted_bytes)
 {
     const struct compaction *compaction = &server->compaction;
     const struct run *next = catalog_find(&server->raft_log.catalog, compaction->status.index + 1);
-    return (next != NULL && next->file < compaction->last_file) || deleted_bytes >= spare_step(server);
+    uint64_t worthwhile =
+        spare_step(server) + (server->room.own == MAILRAFT_ROOM_ENOUGH ? server->machine.bytes / 4 : 0);
+    return (next != NULL && next->file < compaction->last_file) || deleted_bytes >= worthwhile;
 }
 
 /* See When in compaction.h. */
@@ -70,7 +73,8 @@ static bool is_due(const struct server *server)
     if (waste < staggered(server, state / 4))
         return false;
     uint64_t entries = server->raft_log.appended_bytes - compaction->appended_bytes;
-    return surplus < 3 * state + ROOMY_BYTES || waste >= staggered(server, 2 * state) ||
+    bool has_much_room = surplus != UINT64_MAX && surplus >= 3 * state + ROOMY_BYTES;
+    return !has_much_room || waste >= staggered(server, 2 * state) ||
            entries + deleted >= staggered(server, MIN(state, compaction->state_bytes));
 }
 

@@ -2,10 +2,11 @@
  * section 7).
  *
  * When:      a snapshot frees the log since the last one, and the data that was deleted since. It is due when that is
- *            at least snapshot_log_bytes, and a quarter of the state. If the disk has much room, it waits longer:
- *            until that is twice the state, or without the log's padding as much as the last snapshot's state. Both
- *            bound the time of a restart. The members' limits differ a little, so that they do not all write at once.
- *            The leader's is the highest.
+ *            at least snapshot_log_bytes, and a quarter of the state. If the disk has much room, it also waits for one
+ *            of two limits, which bound the time of a restart:
+ *              - the entries, without their padding, are as large as the state in the last snapshot;
+ *              - the log's files, with their padding, are twice as large as the state.
+ *            The members' limits differ a little, so that they do not all write at once. The leader's is the highest.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
  *            stays within three times the size of the data, plus a constant.
@@ -28,7 +29,7 @@ struct compaction {
     struct snapshot_status status; /* about the newest durable snapshot, and the one that is being written */
     uint64_t log_bytes;            /* written to the log since that snapshot */
     uint64_t appended_bytes;       /* raft_log.appended_bytes at that snapshot; may have wrapped around */
-    uint64_t surplus_bytes;        /* of the disk, when the last file of the log was made */
+    uint64_t surplus_bytes;        /* of the disk, when the last file of the log was made; UINT64_MAX: unknown */
     uint64_t state_bytes;          /* how large the state in that snapshot is ... */
     uint64_t saving_bytes;         /* ... and in the one that is being written */
     raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */

@@ -7,12 +7,12 @@
 #include "base/memory.h"
 #include "storage/snapshot.h"
 
-#define PORTION_BYTES      (64 * 1024)   /* of a snapshot, ... */
-#define BUSY_PORTION_BYTES (16 * 1024)   /* ... or right after entries, because the next ones wait for the portion */
-#define PORTIONS_AHEAD     64            /* at most this many portions wait for the keeper: some 4 MiB */
-#define PAUSE_FACTOR       2             /* a pause lasts this many times as long as the portion before it took */
-#define PAUSE_US_MAX       50000         /* the process may have stood still during that portion */
-#define KEPT_BYTES_LEAST   (1024 * 1024) /* entries never wait for a snapshot that keeps less than this */
+#define PORTION_BYTES      (64 * 1024)        /* of a snapshot */
+#define BUSY_PORTION_BYTES (16 * 1024)        /* likewise while entries keep coming, because they wait for it */
+#define PORTIONS_AHEAD     64                 /* at most this many portions wait for the keeper: up to 4 MiB */
+#define PAUSE_FACTOR       2                  /* a pause lasts this many times as long as the portion before it took */
+#define PAUSE_US_MAX       50000              /* the process may have stood still during that portion */
+#define KEPT_BYTES_LEAST   (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
 #define LOG_BYTES_FREE     (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
 #define OWED_BYTES_MAX     (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
 

@@ -77,7 +77,8 @@ static struct segment_header header_of(struct sim *sim, const char *path)
 
 static void make_the_second(struct scene *scene)
 {
-    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2}, 1000, 0);
+    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2},
+                    (struct file_needs){.entry_bytes = 1000});
     expect_made(scene, 2);
     file_maker_close(scene->maker);
     expect_end(scene);
@@ -105,7 +106,8 @@ Test(file_maker, what_it_has_made_outlasts_a_power_cut)
 static void fail_then_make(struct scene *scene)
 {
     sim_disk_fail_write(scene->sim, 1, true);
-    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2}, 1000, 0);
+    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2},
+                    (struct file_needs){.entry_bytes = 1000});
     struct letter *letter = expect_letter(scene, LETTER_FILE_MADE);
     cr_assert_eq(letter->number, 2);
     cr_assert_eq(letter->error->class, &FULL_ERROR);
@@ -123,7 +125,8 @@ Test(file_maker, a_failure_is_reported_and_the_file_can_be_asked_for_again)
 
 static void close_at_once(struct scene *scene)
 {
-    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2}, 1000, 0);
+    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2},
+                    (struct file_needs){.entry_bytes = 1000});
     file_maker_close(scene->maker);
     file_maker_close(scene->maker);
     expect_made(scene, 2);
@@ -141,7 +144,8 @@ static void abandon_while_stuck(struct scene *scene)
 {
     int64_t now_us;
     sim_disk_hang(scene->sim, 1, true);
-    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2}, 1000, 0);
+    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2},
+                    (struct file_needs){.entry_bytes = 1000});
     cr_assert_null(pile_take(scene->pile, LANE_CONTROL, clock_now_us() + 1000000, &now_us));
     file_maker_abandon(scene->maker);
     scene->abandons = true;
