@@ -174,7 +174,6 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
 
 static bool run(struct config *config, struct takeover *takeover, struct mailraft_error *err)
 {
-    pile_set_busy_poll(config->busy_poll_us);
     struct log *log = log_open(STDOUT_FILENO, config->node.id, config->log_level, err);
     if (log == NULL)
         return false;
@@ -342,6 +341,7 @@ static int serve(struct config *config)
         return die_of(&err);
     complete_config(config);
     config_disable_commands(config);
+    pile_set_busy_poll(config->busy_poll_us);
     signals_prepare();
     stream_raise_file_limit();
     stream_reserve_descriptors(service_files_max(&config->service));

@@ -192,7 +192,8 @@ def large_answers_to_writes():
     for request in (b"MULTI\r\nPERSIST large\r\nMGET large large\r\nEXEC\r\n",
                     b"""EVAL "return redis.call('MGET', 'large', 'large')" 0\r\n"""):
         with hanging(100, request):
-            together(3, lambda user: user.eval("return redis.call('DEL', 'none')", 0))
+            # A script that has waited long behind others may be dropped, and is then sent again.
+            together(3, lambda user: wait_for("the end of the backlog", lambda: user.eval("return 1", 0)))
 
 
 def large_requests():
