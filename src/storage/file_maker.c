@@ -23,22 +23,41 @@ struct file_maker {
     /* Only its own thread uses the rest. */
     bool has_archive;
     uint64_t needed_bytes; /* of free space, for the last segment that was asked for */
+    uint64_t spare_bytes;  /* the next snapshot's part of needed_bytes */
 };
 
-/* Checks that the disk has free space for two segments of this size, and for the unwritten part of a snapshot. So no
- * file is begun in vain, and some space is left for the identity, the state log and other programs. */
-static bool check_space(const struct file_maker *maker, uint64_t size, struct mailraft_error *err)
+/* Returns the free space beyond these bytes; UINT64_MAX: it is unknown. */
+static uint64_t space_beyond(const struct file_maker *maker, uint64_t bytes)
 {
     char folder[DISK_PATH_MAX];
-    uint64_t left = disk_space(segment_folder(maker->data_dir, folder)), needed = maker->needed_bytes;
-    return left >= needed || (left >= 2 * size && left + snapshot_written_bytes(maker->data_dir) >= needed) ||
+    uint64_t left = disk_space(segment_folder(maker->data_dir, folder));
+    return left != UINT64_MAX ? left - MIN(left, bytes) : left;
+}
+
+/* Checks that `needed` bytes are free. If at least `least` are, the written part of a snapshot counts as free. */
+static bool check_space(const struct file_maker *maker, uint64_t needed, uint64_t least, struct mailraft_error *err)
+{
+    char folder[DISK_PATH_MAX];
+    uint64_t left = disk_space(segment_folder(maker->data_dir, folder));
+    return left >= needed || (left >= least && left + snapshot_written_bytes(maker->data_dir) >= needed) ||
            error_raise(err, &FULL_ERROR, "%s has %" PRIu64 " KiB of free space, and %" PRIu64 " KiB are needed", folder,
                        left / 1024, needed / 1024);
 }
 
+/* Makes a segment if there is space for two, and for the next snapshot. The second one's space is for the identity, the
+ * state log and other programs. If these take even more meanwhile, the segment gives way to the snapshot. */
 static bool make_if_room(const struct file_maker *maker, struct segment_header *header, struct mailraft_error *err)
 {
-    return check_space(maker, header->size, err) && segment_make(maker->data_dir, header, err);
+    uint64_t expected = space_beyond(maker, maker->needed_bytes - maker->spare_bytes);
+    if (!check_space(maker, maker->needed_bytes, 2 * header->size, err) || !segment_make(maker->data_dir, header, err))
+        return false;
+    if (space_beyond(maker, 0) >= expected || check_space(maker, maker->spare_bytes, 0, err))
+        return true;
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    segment_path(maker->data_dir, header->number, path);
+    disk_unlink(path, &ignored);
+    return false;
 }
 
 /* Trimming does not see a quota. So the whole archive goes if the disk is full all the same. */
@@ -53,14 +72,6 @@ static bool make_segment(struct file_maker *maker, struct segment_header *header
         return false;
     archive_trim(maker->data_dir, maker->archive, UINT64_MAX);
     return make_if_room(maker, header, err);
-}
-
-/* Returns the free space beyond these bytes; UINT64_MAX: it is unknown. */
-static uint64_t space_beyond(const struct file_maker *maker, uint64_t bytes)
-{
-    char folder[DISK_PATH_MAX];
-    uint64_t left = disk_space(segment_folder(maker->data_dir, folder));
-    return left != UINT64_MAX ? left - MIN(left, bytes) : left;
 }
 
 static uint64_t size_for(const struct file_maker *maker, const struct letter *request)
@@ -78,6 +89,7 @@ static struct mailraft_error *make(struct file_maker *maker, const struct letter
                                     .number = request->number,
                                     .is_aligned = request->is_aligned,
                                     .size = size_for(maker, request)};
+    maker->spare_bytes = request->spare_bytes;
     maker->needed_bytes =
         header.size + (request->is_last_resort ? ARCHIVE_MARGIN_BYTES : header.size) + request->spare_bytes;
     if (!make_segment(maker, &header, err))

@@ -1,19 +1,25 @@
 """volumes.py TEST - tests of how snapshots and the log follow the size of the disk. It is run as lone.py is."""
 import contextlib
+import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 from pathlib import Path
 
 from allocator import MIB, fill
-from eviction import configure, kill, member, run_nodes
+from eviction import configure, kill, member, nodes, run_nodes
 from lone import main
 from processes import WAIT_S, poll, wait_for
 
 
-def resize(mib):
-    subprocess.run(["mount", "-o", f"remount,size={mib}m", "disk"], check=True)
+def leave_free(mib):
+    """Shrinks the volume. The node is stopped meanwhile, so that it really finds this much space."""
+    nodes[1].send_signal(signal.SIGSTOP)
+    os.waitpid(nodes[1].pid, os.WUNTRACED)
+    subprocess.run(["mount", "-o", f"remount,size={shutil.disk_usage('disk').used + mib * MIB}", "disk"], check=True)
+    nodes[1].send_signal(signal.SIGCONT)
 
 
 @contextlib.contextmanager
@@ -34,7 +40,8 @@ def snapshots():
 def rewrite(user, keys, rounds):
     """Writes keys of 1 MiB. A refusal must end by itself."""
     for number in range(keys * rounds):
-        wait_for("room", lambda number=number: user.set(number % keys, b"v" * MIB))
+        wait_for(lambda: f"room:\n{Path('log1').read_text()[-2000:]}",
+                 lambda number=number: user.set(number % keys, b"v" * MIB))
 
 
 def a_small_volume_keeps_taking_writes_of_all_sizes():
@@ -46,7 +53,7 @@ def a_small_volume_keeps_taking_writes_of_all_sizes():
 def a_volume_that_others_fill_keeps_taking_writes():
     with node_on(4096) as user:
         rewrite(user, 32, 8)
-        resize(shutil.disk_usage("disk").used // MIB + 40)
+        leave_free(40)
         rewrite(user, 32, 20)
 
 

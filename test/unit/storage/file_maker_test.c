@@ -123,6 +123,29 @@ Test(file_maker, a_failure_is_reported_and_the_file_can_be_asked_for_again)
     sim_free(scene.sim);
 }
 
+static void fill_meanwhile(struct scene *scene)
+{
+    int64_t now_us;
+    sim_disk_sync_us(scene->sim, 1, 1000000, 1000000);
+    file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2},
+                    (struct file_needs){.entry_bytes = 1000, .spare_bytes = 1000});
+    while (!sim_disk_exists(scene->sim, 1, SECOND))
+        cr_assert_null(pile_take(scene->pile, LANE_CONTROL, clock_now_us() + 1000, &now_us));
+    sim_disk_fill(scene->sim, 1, true);
+    struct letter *letter = expect_letter(scene, LETTER_FILE_MADE);
+    cr_assert(letter->error != NULL && letter->error->class == &FULL_ERROR);
+    letter_free(letter);
+    file_maker_close(scene->maker);
+    expect_end(scene);
+}
+
+Test(file_maker, a_new_file_gives_way_to_the_snapshot_if_others_have_filled_the_disk_meanwhile)
+{
+    struct scene scene = play(fill_meanwhile);
+    cr_assert_not(sim_disk_exists(scene.sim, 1, SECOND));
+    sim_free(scene.sim);
+}
+
 static void close_at_once(struct scene *scene)
 {
     file_maker_make(scene->maker, &(struct segment_header){.data_id = OURS, .number = 2},
