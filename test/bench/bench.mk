@@ -38,7 +38,7 @@ ifneq ($(MEMORY),)
 	/usr/bin/python3 -B test/bench/peers/memory.py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
 endif
 ifneq ($(LARGE),)
-	$(if $(filter-out crowd keys,$(LARGE)),$(error LARGE must be crowd or keys))
+	$(if $(filter-out bulk crowd keys,$(LARGE)),$(error LARGE must be bulk, crowd or keys))
 	@$(MAKE_ALL) $(JOBS) programs
 	@test/cluster/clients/install .build/clients
 	/usr/bin/python3 -B test/bench/peers/$(LARGE).py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(KEYS:%=--keys=%) \
