@@ -114,9 +114,9 @@ void walk_keep_key(struct walk *walk, size_t database, struct key *key); /* take
 
 /* ---- tidy.c ---- */
 
-#define TIDY_MOST 4096 /* the largest portion of keys and expiries that is freed in one go */
+#define TIDY_MOST 4096 /* keys and expiries of cleared keyspaces that the walk frees in one go */
 
 void tidy_add_waste(const struct keyspace *keyspace, size_t database);
-void tidy_free_waste(struct databases *databases, size_t most);
+size_t tidy_free_waste(struct databases *databases, size_t most);
 
 #endif

@@ -1,6 +1,7 @@
 #include "data/tidy.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "base/memory.h"
 #include "data/dues.h"
@@ -12,11 +13,9 @@
  * pile up among the kept ones. */
 #define WALK_BYTES_AHEAD (1024 * 1024)
 
-/* How many keys and expiries databases_tidy() frees. Each takes about a microsecond. So databases_tidy()
- * needs a quarter of the time at most, and never delays anybody by more than some milliseconds. Still, it frees keys
- * faster than clients can add them. */
-#define TIDY_PER_MS 250
-#define TIDY_LEAST  2
+/* databases_reclaim() removes this many at a time. Both belong to the feature level. */
+#define RECLAIMED_KEYS   16
+#define RECLAIMED_FIELDS 64
 
 /* ---- Expired keys ---- */
 
@@ -30,11 +29,33 @@ static void **find_gone(const struct keyspace *keyspace, uint64_t hash)
     return NULL;
 }
 
-/* Removes the keys of one hash that have expired. */
-static void remove_gone(struct keyspace *keyspace, uint64_t hash)
+/* Removes the keys of one hash that have expired. Returns whether there were any. */
+static bool remove_gone(struct keyspace *keyspace, uint64_t hash)
 {
+    size_t count = keyspace->count;
     for (void **link; (link = find_gone(keyspace, hash)) != NULL;)
         keyspace_release_key(keyspace, hash, keyspace_unlink_key(keyspace, hash, link));
+    return keyspace->count < count;
+}
+
+/* Removes the keys of up to `most` hashes that have expired first, and returns how many hashes. The keys are loaded
+ * together, because they lie all over the memory. */
+static size_t remove_first_expired(struct keyspace *keyspace, size_t most)
+{
+    struct prefetch keys = {.count = 0};
+    int64_t time_ms, now_ms = databases_now_ms(keyspace->databases);
+    uint64_t hash;
+    for (bool has = most > 0 && dues_first(keyspace->dues, &time_ms, &hash); has && time_ms <= now_ms;) {
+        prefetch_add_hash(&keys, keyspace, hash);
+        has = keys.count < MIN(most, MAILRAFT_PREFETCH_MAX) && dues_next(keyspace->dues, &time_ms, &hash);
+    }
+    prefetch_finish(&keys);
+    size_t removed = 0;
+    for (size_t i = 0; i < keys.count; i++) {
+        removed += remove_gone(keyspace, keys.hashes[i]);
+        databases_count_step(keyspace->databases);
+    }
+    return removed;
 }
 
 /* Removes expired keys, at most about `most`. Returns how many. */
@@ -47,13 +68,8 @@ static size_t remove_expired(struct databases *databases, size_t most)
     databases->soonest_ms = KEY_STAYS;
     for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
         struct keyspace *keyspace = &databases->keyspaces[i];
-        for (; keyspace_first_expiry_ms(keyspace) <= now_ms && removed < most; removed++) {
-            int64_t time_ms;
-            uint64_t hash;
-            dues_first(keyspace->dues, &time_ms, &hash);
-            remove_gone(keyspace, hash);
-            databases_count_step(databases);
-        }
+        while (keyspace_first_expiry_ms(keyspace) <= now_ms && removed < most)
+            removed += remove_first_expired(keyspace, most - removed);
         if (keyspace_first_expiry_ms(keyspace) < databases->soonest_ms)
             databases->soonest_ms = keyspace_first_expiry_ms(keyspace);
     }
@@ -106,11 +122,11 @@ static bool free_first_key(struct databases *databases, struct waste *waste)
     return true;
 }
 
-/* Frees a part of the keyspaces that were cleared: at most `most` keys or expiries. */
-void tidy_free_waste(struct databases *databases, size_t most)
+/* Frees a part of the keyspaces that were cleared: at most `most` keys or expiries. Returns how many. */
+size_t tidy_free_waste(struct databases *databases, size_t most)
 {
-    struct waste *waste;
-    for (; (waste = databases->waste) != NULL && most > 0; most--) {
+    size_t freed = 0;
+    for (struct waste *waste; (waste = databases->waste) != NULL && freed < most; freed++) {
         databases_count_step(databases);
         if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_key(databases, waste))
             continue;
@@ -118,6 +134,7 @@ void tidy_free_waste(struct databases *databases, size_t most)
         databases->waste_bytes -= TABLE_BYTES_LEAST;
         memory_free(waste);
     }
+    return freed;
 }
 
 void databases_limit_waste(struct databases *databases, size_t bytes_max)
@@ -130,23 +147,16 @@ void databases_limit_waste(struct databases *databases, size_t bytes_max)
 
 /* ---- Portions ---- */
 
-static size_t portion_for(int64_t passed_us)
+size_t databases_tidy(struct databases *databases, size_t most)
 {
-    if (passed_us < TIDY_MOST * US_PER_MS / TIDY_PER_MS)
-        return TIDY_LEAST + (size_t)passed_us * TIDY_PER_MS / US_PER_MS;
-    return TIDY_MOST;
-}
-
-void databases_tidy(struct databases *databases, int64_t passed_us)
-{
-    size_t most = portion_for(passed_us);
     size_t removed = remove_expired(databases, most);
     if (databases->walk.kept_bytes < WALK_BYTES_AHEAD)
-        tidy_free_waste(databases, most - removed);
-    forest_sweep(&databases->forest, most);
+        removed += tidy_free_waste(databases, most - removed);
+    size_t pieces = forest_sweep(&databases->forest, most);
     int64_t now_ms = databases_now_ms(databases);
     if (databases->hints != NULL && now_ms < databases->soonest_ms && now_ms < databases->soonest_field_ms)
         survivors_forget(databases);
+    return MAX(removed, pieces);
 }
 
 static int64_t first_field_due_ms(const struct keyspace *keyspace, uint64_t *hash)
@@ -156,13 +166,11 @@ static int64_t first_field_due_ms(const struct keyspace *keyspace, uint64_t *has
 }
 
 /* Removes at most `most` fields that are gone from a key of this hash, or a whole key. Returns how many, at least 1. */
-static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most)
+static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most, uint64_t index)
 {
     struct databases *databases = keyspace->databases;
-    if (find_gone(keyspace, hash) != NULL) {
-        remove_gone(keyspace, hash);
+    if (remove_gone(keyspace, hash))
         return 1;
-    }
     struct key *key = NULL; /* the order of keys with the same hash differs between nodes, so their names decide */
     struct twins twins = keyspace_twins(keyspace, hash);
     for (size_t i = 0; i < twins.count; i++) {
@@ -174,25 +182,47 @@ static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most)
     struct collection fields = collection_copy(key_trees(key));
     size_t gone = fields_gone(&fields, databases_now_ms(databases)), count = gone == 0 ? 1 : gone < most ? gone : most;
     fields_remove_first(&fields, count);
-    keyspace_put_collection(keyspace, key_name(key), &fields, true, databases->moment.index);
+    keyspace_put_collection(keyspace, key_name(key), &fields, true, index);
     collection_clear(&fields);
     return count;
 }
 
-void databases_tidy_fields(struct databases *databases, int64_t passed_us)
+size_t databases_tidy_fields(struct databases *databases, size_t most)
 {
     int64_t now_ms = databases_now_ms(databases), soonest_ms = KEY_STAYS;
     if (now_ms < databases->soonest_field_ms)
-        return;
-    size_t left = portion_for(passed_us);
+        return 0;
+    size_t left = most;
     for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
         uint64_t hash = 0;
         int64_t due_ms;
         while ((due_ms = first_field_due_ms(&databases->keyspaces[i], &hash)) <= now_ms && left > 0)
-            left -= thin(&databases->keyspaces[i], hash, left);
+            left -= thin(&databases->keyspaces[i], hash, left, databases->moment.index);
         soonest_ms = due_ms < soonest_ms ? due_ms : soonest_ms;
     }
     databases->soonest_field_ms = soonest_ms;
+    return most - left;
+}
+
+bool keyspace_has_expired(const struct keyspace *keyspace)
+{
+    int64_t now_ms = databases_now_ms(keyspace->databases);
+    return keyspace_first_expiry_ms(keyspace) <= now_ms || first_field_due_ms(keyspace, &(uint64_t){0}) <= now_ms;
+}
+
+void databases_reclaim(struct databases *databases, uint64_t set, size_t bytes, uint64_t index)
+{
+    size_t goal = databases_bytes(databases) - MIN(databases_bytes(databases), bytes);
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        struct keyspace *keyspace = &databases->keyspaces[i];
+        while ((set >> i & 1) != 0 && databases_bytes(databases) > goal && keyspace_has_expired(keyspace)) {
+            uint64_t hash = 0;
+            if (remove_first_expired(keyspace, RECLAIMED_KEYS) > 0)
+                continue;
+            first_field_due_ms(keyspace, &hash);
+            thin(keyspace, hash, RECLAIMED_FIELDS, index);
+        }
+    }
 }
 
 int64_t databases_deadline_us(const struct databases *databases)

@@ -1,19 +1,24 @@
 /* tidy.h - frees what is gone from the databases: expired keys and fields, cleared keyspaces, and trees.
  *
- * Millions of keys may go together, so each log entry frees only a portion of them (keyspace.h). */
+ * Millions of keys may go together, so each log entry frees only a portion of them (store/reclaim.h). */
 #ifndef DATA_TIDY_H
 #define DATA_TIDY_H
 
 #include "data/keyspace.h"
 
-/* Frees a portion of what is gone: expired keys, cleared keyspaces, trees. passed_us: the time since the entry
- * before. The portion depends on it, because thousands of entries may be applied at once. Then their portions together
- * must not delay anybody either. */
-void databases_tidy(struct databases *databases, int64_t passed_us);
+/* Frees about `most` keys that have expired or were cleared, and as many pieces of trees. Returns the larger count,
+ * which may differ between nodes. */
+size_t databases_tidy(struct databases *databases, size_t most);
 
-/* Removes a portion of the fields that are gone. Their keys get the present entry as their version. So call it after
- * the entry's request, whose journal needs a version that no key has. */
-void databases_tidy_fields(struct databases *databases, int64_t passed_us);
+/* Removes up to `most` fields that are gone, and returns how many. Their keys get the present entry as their version.
+ * So call it after the entry's request, whose journal needs a version that no key has. */
+size_t databases_tidy_fields(struct databases *databases, size_t most);
+
+bool keyspace_has_expired(const struct keyspace *keyspace); /* keys or fields that are not removed yet */
+
+/* Removes expired keys and fields until the data have shrunk by `bytes`, or none is left. set: has bit n for each
+ * database n that takes part. index: the version for changed hashes. */
+void databases_reclaim(struct databases *databases, uint64_t set, size_t bytes, uint64_t index);
 
 /* Frees cleared keyspaces at once until databases_waste() is at most bytes_max, because the memory is needed. */
 void databases_limit_waste(struct databases *databases, size_t bytes_max);

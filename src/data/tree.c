@@ -303,9 +303,10 @@ static void release(struct forest *forest, const struct tree *tree)
 }
 
 /* Frees dead trees from the top of the stack, but none in its first `kept` bytes. */
-static void sweep(struct forest *forest, size_t kept, size_t pieces_max)
+static size_t sweep(struct forest *forest, size_t kept, size_t pieces_max)
 {
-    for (size_t freed = 0; forest->dead.size > kept && freed < pieces_max; freed++) {
+    size_t freed = 0;
+    for (; forest->dead.size > kept && freed < pieces_max; freed++) {
         struct tree fork;
         forest->dead.size -= sizeof fork;
         memcpy(&fork, forest->dead.bytes + forest->dead.size, sizeof fork);
@@ -316,6 +317,7 @@ static void sweep(struct forest *forest, size_t kept, size_t pieces_max)
         }
         free_piece(forest, &fork);
     }
+    return freed;
 }
 
 void tree_drop(struct forest *forest, struct tree *tree)
@@ -326,9 +328,9 @@ void tree_drop(struct forest *forest, struct tree *tree)
     *tree = (struct tree){.root = NULL};
 }
 
-void forest_sweep(struct forest *forest, size_t pieces_max)
+size_t forest_sweep(struct forest *forest, size_t pieces_max)
 {
-    sweep(forest, 0, pieces_max);
+    return sweep(forest, 0, pieces_max);
 }
 
 void forest_fini(struct forest *forest)

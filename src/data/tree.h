@@ -78,8 +78,8 @@ struct tree tree_take(struct tree *tree);
 
 /* Empties a tree. Frees a few pieces at once, and leaves the others to forest_sweep(). */
 void tree_drop(struct forest *forest, struct tree *tree);
-void forest_sweep(struct forest *forest, size_t pieces_max);
-void forest_fini(struct forest *forest); /* after all its trees were dropped */
+size_t forest_sweep(struct forest *forest, size_t pieces_max); /* returns how many it has freed */
+void forest_fini(struct forest *forest);                       /* after all its trees were dropped */
 
 /* ---- Reading ---- */
 

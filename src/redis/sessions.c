@@ -9,6 +9,7 @@
 #include "base/random.h"
 #include "redis/configuring/config_commands.h"
 #include "redis/configuring/evictor.h"
+#include "redis/configuring/tidier.h"
 #include "redis/operating/client_commands.h"
 #include "redis/operating/raft_commands.h"
 #include "redis/operating/saving.h"
@@ -114,6 +115,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     tracking_init(sessions);
     sweeper_init(sessions);
     evictor_init(sessions);
+    tidier_init(sessions);
     accounts_init(sessions);
     config_set_first(sessions);
     startup_begin(sessions);
@@ -474,6 +476,7 @@ static void gathered(void *context)
     if (sessions->throttled_bytes > 0 || (has_much_room && !sessions->startup.holds_requests))
         let_go_on(sessions);
     evictor_check(sessions);
+    tidier_check(sessions);
     errands_send(sessions);
     local_reads_send(sessions);
     convoy_send(sessions);

@@ -599,12 +599,17 @@ void store_count_lookups(const struct store_call *call, struct lookups lookups)
     uses_count_lookups(call->figures, pool, lookups);
 }
 
+static uint64_t own_ceiling(const struct store_call *call, uint64_t wanted_bytes)
+{
+    return ceiling_for(call, call->is_spared ? ALL_QUARTERS : call->reserve_quarters, wanted_bytes);
+}
+
 /* Cleared keyspaces never take room from the data. But both together must fit, too: otherwise one transaction that
  * fills and clears the databases again and again could use up the memory of all nodes. */
 static bool has_room(const struct store_call *call, size_t bytes)
 {
     size_t held = databases_bytes(call->databases);
-    uint64_t limit = ceiling_for(call, call->is_spared ? ALL_QUARTERS : call->reserve_quarters, bytes);
+    uint64_t limit = own_ceiling(call, bytes);
     if (held > limit || bytes > limit - held)
         return false;
     databases_limit_waste(call->databases, limit - held - bytes);
@@ -625,6 +630,9 @@ bool store_may_grow(struct store_call *call, size_t bytes)
     if (ceiling_for(call, 0, bytes) < counted_ceiling(call, 0, bytes))
         reason = STORE_OOM_SHORT;
     reply_put_error(call->out, STORE_OOM "%s", reason);
+    uint64_t held = databases_bytes(call->databases), ceiling = own_ceiling(call, bytes);
+    if (bytes < ceiling)
+        call->lacking_bytes = bytes + held - MIN(held, ceiling);
     return false;
 }
 

@@ -74,6 +74,7 @@ struct store_call {
     const struct maxmemory *maxmemory; /* ... nor beyond what these settings allow; NULL: there are none */
     struct growth_limit growth;        /* ... nor beyond this */
     size_t start_bytes;                /* databases_bytes() before the request; valid with `maxmemory` */
+    uint64_t lacking_bytes;            /* the operation got -OOM, and wants this much freed; 0: that would not help */
     unsigned reserve_quarters;         /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;                   /* random bits. For a log entry they are the same on every node */
     uint64_t visited;                  /* the work of this request's reads so far (work.h) */

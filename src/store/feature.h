@@ -24,6 +24,7 @@
 #define FEATURE_LINE_INDEX   8 /* the lines of waiters are an index in memory, and their room grows with the limit */
 #define FEATURE_TIMEOUTS     8 /* one entry ends many waiters whose time is over */
 #define FEATURE_GROWTH_LIMIT 8 /* a request may have a second limit, which follows the members' real memory */
+#define FEATURE_RECLAIM      8 /* the leader sets the pace of freeing, and expired keys make room for any write */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

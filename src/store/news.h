@@ -20,7 +20,7 @@ enum report_kind {
     REPORT_GAP,           /* a snapshot has skipped reports; never in a row */
     REPORT_USERS,         /* body: a bulletin with changed users (user_bulletin.h); empty: see known_users.h */
     REPORT_WAKE,          /* subject: a waiter's id and sequence (waiters.h); body: empty, or a reader's answer */
-    REPORT_MEMORY,        /* the settings of the memory have changed, or this leader has to evict */
+    REPORT_MEMORY,        /* the settings of the memory have changed, or this leader has to evict or to tidy */
 
     /* Only after store_report_changes(). body: a struct change, whose first two bytes are its database and event. */
     REPORT_CHANGED, /* subject: the name of a key */

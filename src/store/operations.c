@@ -2,6 +2,7 @@
 
 #include "base/board.h"
 #include "store/feature.h"
+#include "store/reclaim.h"
 
 enum {
     WRITES = 0,
@@ -71,7 +72,7 @@ static void count_lookups(const struct store_call *call, struct lookups before)
     store_count_lookups(call, (struct lookups){after.hits - before.hits, after.misses - before.misses});
 }
 
-void store_run(enum store_op op, struct store_call *call)
+static void run_once(enum store_op op, struct store_call *call)
 {
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     int words = (int)call->count + 1;
@@ -98,4 +99,20 @@ void store_run(enum store_op op, struct store_call *call)
         databases_count_uses(call->databases, (struct use_counter){.sketch = NULL});
     if (is_counted)
         count_lookups(call, before);
+}
+
+void store_run(enum store_op op, struct store_call *call)
+{
+    size_t began = call->out->size, taken_bytes = call->taken_bytes;
+    uint64_t worked = call->worked;
+    for (;;) {
+        run_once(op, call);
+        uint64_t lacking = call->lacking_bytes;
+        call->lacking_bytes = 0;
+        if (lacking == 0 || !reclaim_room(call, pool_of(call->maxmemory, keyspace_number(call->keyspace)), lacking))
+            return;
+        call->out->size = began;
+        call->taken_bytes = taken_bytes;
+        call->worked = worked;
+    }
 }

@@ -36,7 +36,8 @@ struct store_operation {
 extern const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1]; /* by enum store_op */
 
 /* Checks the number of arguments, because a request from another node has passed no session. Then runs the
- * operation, unless it is costly and the request has done too much work already (work.h). */
+ * operation, unless it is costly and the request has done too much work already (work.h). After -OOM, runs it
+ * again if expired keys make room (reclaim.h). */
 void store_run(enum store_op op, struct store_call *call);
 
 #endif

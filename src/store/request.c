@@ -291,6 +291,7 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
         contents->settled.growth = take_growth(&cursor);
     if (contents->settled.growth.bytes != 0)
         need_level(contents, FEATURE_GROWTH_LIMIT);
+    contents->size = sizeof *flags + cursor.left;
     check_watches(contents, &cursor);
     check_ops(contents, &cursor);
     contents->needs_trial = contents->script != 0 || (contents->flags & STORE_JOINS) != 0;

@@ -72,6 +72,7 @@ struct store_tried { /* the circumstances of a trial */
 
 struct store_contents {
     unsigned flags;
+    size_t size;                     /* of the request before it was settled */
     uint32_t feature_level;          /* the level that the request needs */
     struct store_settled settled;    /* valid if the request is settled */
     struct store_tried tried;        /* valid with STORE_TRIED */

@@ -26,148 +26,15 @@
 #include "store/waiting/leases.h"
 #include "store/waiting/lines.h"
 #include "store/operations.h"
+#include "store/reclaim.h"
 #include "store/request.h"
+#include "store/store_state.h"
 #include "store/scripts/scripts.h"
 #include "store/users/stored_users.h"
 #include "store/waiting/waiters.h"
 
 #define QUERY_BYTES_SHORT (1024 * 1024) /* a query may answer this much even if memory is short */
 #define DEFRAGMENT_STEPS  64
-
-struct store {
-    size_t memory_bytes_max;     /* as given to store_new() */
-    struct scripts *scripts;     /* NULL: not enabled */
-    size_t answer_bytes_max;     /* for the answer to one request */
-    uint64_t work_max;           /* likewise for its work (work.h) */
-    uint32_t feature_highest;    /* the highest feature level that this program knows */
-    atomic_bool has_secret;      /* the databases have one. Written by the machine's thread; `prepare` reads it */
-    atomic_bool reports_changes; /* any thread may write it ... */
-    atomic_bool counts_logged;   /* ... and this: store_note_leading() */
-    struct store_figures figures;
-    struct memory_publisher memory;
-    struct running_function running;
-    struct known_users *users;
-    struct leases *leases;
-    const struct headroom *headroom; /* NULL: none */
-
-    /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
-    struct databases *databases;
-    struct snapshot_codec_head last; /* from the last entry */
-    uint64_t random;                 /* state of next_random() */
-    struct text *arguments;          /* of the operation that runs */
-    size_t arguments_room;
-    struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
-    struct load *load;              /* the snapshot that restore() reads; NULL: none */
-    _Atomic uint64_t steps;         /* store_steps(): other threads read it, but seldom */
-    struct trial trial;
-    struct news news;
-    struct collection ready;    /* for waiters.h; empty between entries */
-    struct line_index *lines;   /* valid from FEATURE_LINE_INDEX on */
-    struct maxmemory maxmemory; /* as of the last entry that was applied for good */
-    bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
-    uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
-    uint64_t last_capacity;     /* of the last one that has */
-    uint64_t growth_limit;      /* of the present entry; 0: none */
-    struct use_sketch uses;     /* empty unless the policy needs it */
-};
-
-/* Answers a request that could not be read. */
-static void put_read_error(struct mailraft_buffer *out, const struct store_contents *contents)
-{
-    if (contents->unknown != NULL)
-        reply_put_error(out, "ERR the leader runs a version of mailraft that does not know this command or database. "
-                             "Update all nodes");
-    else
-        reply_put_error(out, "ERR invalid request to the store"); /* no session of ours would send it */
-}
-
-/* ---- Preparing: on the leader, before a request is logged ---- */
-
-/* Leaves the limit out while neither the data nor an answer can reach it. */
-static struct growth_limit growth_for(const struct store *store, const struct mailraft_proposal *proposal)
-{
-    uint64_t capacity = proposal->memory_bytes_max;
-    if (store->headroom == NULL || proposal->feature_level < FEATURE_GROWTH_LIMIT)
-        return (struct growth_limit){0};
-    struct growth_limit growth = store->headroom->growth;
-    bool is_near = growth.bytes < store_with_reserve(capacity) ||
-                   growth.bytes < proposal->memory_bytes + store_answer_bytes_max(capacity);
-    return is_near ? growth : (struct growth_limit){0};
-}
-
-static struct store_settled settle(const struct store *store, const struct mailraft_proposal *proposal)
-{
-    static const uint8_t none[KEYSPACE_SECRET_BYTES];
-    _Static_assert(MAILRAFT_RANDOM_BYTES >= 8 + KEYSPACE_SECRET_BYTES, "enough random bits for both");
-    return (struct store_settled){.limit = proposal->memory_bytes_max,
-                                  .random = bytes_get_u64(proposal->random),
-                                  .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8,
-                                  .growth = growth_for(store, proposal)};
-}
-
-/* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. If keys are
- * evicted, commands that are not applied yet do not count, because their keys may be evictable. */
-static bool check_room(const struct store *store, const struct mailraft_proposal *proposal,
-                       const struct store_contents *contents, struct growth_limit growth,
-                       struct mailraft_buffer *answer)
-{
-    if ((contents->needs_trial && !contents->changes) || leases_is_end(*contents))
-        return true;
-    if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
-        return false;
-    uint64_t limit = store->memory.maxmemory;
-    limit = limit != 0 && limit < proposal->memory_bytes_max ? limit : proposal->memory_bytes_max;
-    uint64_t held = store->memory.evicts ? store->memory.fixed_bytes : proposal->memory_bytes;
-    bool fits = held <= limit && proposal->size <= limit - held;
-    bool is_short = growth.is_critical || (growth.bytes != 0 && held + proposal->size > growth.bytes);
-    if (!contents->grows || (fits && (!is_short || !contents->adds)))
-        return true;
-    reply_put_error(answer, STORE_OOM "%s", fits ? STORE_OOM_SHORT : "");
-    return false;
-}
-
-/* Answers SCRIPT KILL and FUNCTION STATS, which cannot wait for the machine's thread, because that one is busy with the
- * script. Returns false for other requests. This thread cannot read a user's record, so a stale answer has none. */
-static bool answer_beside_script(const struct store *store, const struct store_contents *contents,
-                                 struct mailraft_buffer *answer)
-{
-    bool kills = store_op_kills(contents->script), is_stale = known_users_overtake_user(store->users, contents->stamp);
-    if ((contents->flags & STORE_TRANSACTION) != 0 || (!kills && contents->script != STORE_FUNCTION_STATS))
-        return false;
-    if (!kills) /* with a stale stamp, it waits for its trial */
-        return !is_stale && functions_put_running(store->figures.running, (contents->flags & STORE_RESP3) != 0, answer);
-    if (is_stale)
-        stale_answer_begin(answer);
-    else
-        scripts_kill(store->scripts, answer);
-    return true;
-}
-
-static bool prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
-{
-    const struct store *store = context;
-    struct store_contents contents;
-    if (!store_contents_read(&contents, proposal->request, proposal->size, false) ||
-        (contents.needs_trial && store->scripts == NULL)) {
-        put_read_error(command, &contents);
-        return false;
-    }
-    if (contents.feature_level > proposal->feature_level) {
-        store_put_level_error(command, contents.feature_level, proposal->feature_level);
-        return false;
-    }
-    if (contents.script != 0 && answer_beside_script(store, &contents, command))
-        return false;
-    if (leases_renew(store->leases, proposal, contents)) {
-        mailraft_buffer_put(command, STORE_RENEWED, strlen(STORE_RENEWED));
-        return false;
-    }
-    struct store_settled settled = settle(store, proposal);
-    if (!check_room(store, proposal, &contents, settled.growth, command))
-        return false;
-    store_request_settle(proposal->request, proposal->size, &settled, command);
-    return true;
-}
 
 /* ---- Running operations ---- */
 
@@ -189,6 +56,7 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     if (STORE_OPERATIONS[op].read && !call->awaited)
         return;
     size_t began = call->out->size;
+    store->added_words += STORE_OPERATIONS[op].grows ? call->count : 0;
     call->keyspace = databases_at(store->databases, contents->database);
     call->arguments = store->arguments;
     if ((contents->flags & STORE_TRIED) != 0) /* the trial has allowed this work, so it must not be refused now */
@@ -320,6 +188,8 @@ static void run_transaction(struct store *store, struct store_contents *contents
     bool is_for_trial = contents->needs_trial || (contents->flags & STORE_TRIED) != 0;
     if (!watched_are_unchanged(store, contents))
         reply_put_null_array(call->out, call->resp3);
+    else if (!store_check_transaction(contents, call))
+        return;
     else if (contents->is_costly && !is_for_trial && call->feature_level >= FEATURE_ANSWERS)
         run_all_or_none(store, contents, call);
     else
@@ -529,7 +399,7 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     if (is_valid && !check_level(store, entry->index, contents.feature_level, err))
         return false;
     if (!is_valid || contents.needs_trial || !take_secret(store, contents.settled.secret)) {
-        put_read_error(out, &contents);
+        store_put_read_error(out, &contents);
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
         store->capacity = call.limit;
@@ -571,20 +441,23 @@ static void serve_waiters(struct store *store, const struct mailraft_entry *entr
  * Otherwise a slow script would never succeed with keys that expire soon. */
 static bool change_data(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
 {
-    int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
+    size_t portion = reclaim_portion(entry->feature_level, entry->time_us - databases_moment(store->databases).time_us);
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
     bool evicts = maxmemory_evicts(&store->maxmemory);
     struct pools before;
     if (evicts)
         pools_measure(&before, store->databases, &store->maxmemory);
     store->capacity = UINT64_MAX;
-    store->growth_limit = 0;
+    store->growth_limit = store->added_words = 0;
     store->news.point = (struct log_point){entry->index, 0};
     if (is_tried && !execute(store, entry, err))
         return false;
     databases_set_moment(store->databases, (struct moment){entry->index, entry->time_us});
-    databases_tidy(store->databases, passed_us);
+    databases_tidy(store->databases, portion);
     bool is_known = entry->command == NULL || is_tried || execute(store, entry, err);
+    size_t added = entry->feature_level >= FEATURE_RECLAIM ? store->added_words / 2 : 0;
+    if (added > portion)
+        databases_tidy(store->databases, added - portion);
     serve_waiters(store, entry);
     if (evicts) {
         eviction_backstop(store->databases, &store->maxmemory, store->capacity, &before);
@@ -592,7 +465,7 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
             eviction_stop_growth(store->databases, &store->maxmemory, store->growth_limit, &before);
         serve_waiters(store, entry); /* an evicted stream ends XREADGROUP */
     }
-    databases_tidy_fields(store->databases, passed_us);
+    databases_tidy_fields(store->databases, MAX(portion, added));
     return is_known;
 }
 
@@ -674,6 +547,25 @@ static void note_figures(struct store *store, size_t bytes)
         note_pools(store);
 }
 
+/* Returns whether something is left to free now, and nothing was before. */
+static bool note_deadline(struct store *store, int64_t deadline_us)
+{
+    bool has_backlog =
+        store->last.feature_level >= FEATURE_RECLAIM && deadline_us <= databases_moment(store->databases).time_us;
+    if (store->deadline_us != deadline_us)
+        atomic_store_explicit(&store->deadline_us, deadline_us, memory_order_relaxed);
+    if (store->figures.has_backlog == has_backlog)
+        return false;
+    store->figures.has_backlog = has_backlog;
+    return has_backlog;
+}
+
+static bool must_evict(const struct store *store)
+{
+    return maxmemory_evicts(&store->maxmemory) &&
+           pools_excess_bytes(&store->memory.view.pools, &store->maxmemory, store->last_capacity) > 0;
+}
+
 static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
                   struct mailraft_standing *standing, struct mailraft_error *err)
 {
@@ -698,8 +590,8 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
     struct news last = {
         .out = entries[count - 1]->news, .has_changes = store->reports_changes, .point = store->news.point};
     news_put_change(&last, REPORT_APPLIED, 0, 0, text_from(""));
-    if (maxmemory_evicts(&store->maxmemory) && store->counts_logged &&
-        pools_excess_bytes(&store->memory.view.pools, &store->maxmemory, store->last_capacity) > 0)
+    bool has_new_backlog = note_deadline(store, standing->deadline_us);
+    if (store->counts_logged && (has_new_backlog || must_evict(store)))
         news_put(&last, (struct report){.kind = REPORT_MEMORY});
     return true;
 }
@@ -755,7 +647,7 @@ static void run_query(struct store *store, struct text query, int64_t time_us, b
     struct store_contents contents;
     if (!store_contents_read(&contents, query.bytes, query.size, false) || contents.changes || contents.needs_trial ||
         (contents.flags & STORE_TRANSACTION) != 0) {
-        put_read_error(reply, &contents);
+        store_put_read_error(reply, &contents);
         return;
     }
     if (contents.feature_level > store->last.feature_level) {
@@ -830,6 +722,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     leases_load(store->leases, databases);
     load_maxmemory(store);
     note_figures(store, databases_bytes(databases));
+    note_deadline(store, leases_deadline_us(databases, store->last.feature_level));
 }
 
 static bool restore(void *context, const void *bytes, size_t size, bool first, bool last, struct mailraft_error *err)
@@ -976,7 +869,7 @@ struct mailraft_machine store_machine(struct store *store)
 {
     return (struct mailraft_machine){.size = sizeof(struct mailraft_machine),
                                      .context = store,
-                                     .prepare = prepare,
+                                     .prepare = store_prepare,
                                      .apply = apply,
                                      .read = read_one,
                                      .try_read = try_read,

@@ -151,6 +151,8 @@ struct store_figures {
     _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
     _Atomic uint64_t applied_index;   /* of the last entry that the data hold */
     _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */
+    _Atomic uint64_t tidied, tidy_us; /* leader: how much the last STORE_TIDY has freed, and how long that took */
+    atomic_bool has_backlog;          /* more is gone than the entries have freed (reclaim.h) */
     atomic_bool is_reading;           /* a query runs now */
     atomic_bool is_follower;          /* the uses of keys and the lookups in caches wait for store_take_uses() */
     struct memory_publisher *memory;  /* eviction/view.h */

@@ -95,14 +95,14 @@ static void let_pass(struct databases *databases, int64_t time_us)
     if (moment.time_us < time_us)
         moment.time_us = time_us;
     databases_set_moment(databases, moment);
-    databases_tidy(databases, 0);
+    databases_tidy(databases, 2);
     bool has_lost_keys = sum(databases, keyspace_count) < before;
     uint64_t digest = databases_digest(databases);
-    databases_tidy_fields(databases, 0);
+    databases_tidy_fields(databases, 2);
     assert((has_lost_keys || databases_digest(databases) != digest) == (deadline_us <= moment.time_us));
     while (databases_deadline_us(databases) <= moment.time_us) {
-        databases_tidy(databases, 0);
-        databases_tidy_fields(databases, 0);
+        databases_tidy(databases, 2);
+        databases_tidy_fields(databases, 2);
     }
 }
 

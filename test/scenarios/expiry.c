@@ -1,4 +1,5 @@
-/* Scenarios about reads that meet a key which is due to expire (raft/machine/deferral.h). */
+/* Scenarios about keys that are due to expire (raft/machine/deferral.h), and their removal (store/reclaim.h). */
+#include <stdlib.h>
 #include <string.h>
 
 #include "scenarios/caller.h"
@@ -178,5 +179,30 @@ Test(expiry, a_leader_that_cannot_commit_returns_the_read_to_its_node)
     cr_assert_str_eq(caller_wait(other), "OK", "the read stays with the old leader");
     caller_close(other);
     caller_close(reader);
+    sim_free(sim);
+}
+
+/* The entries for the time alone would need 400 ms. The simulator compares the digests after each entry. */
+Test(expiry, each_leader_sets_the_pace_for_many_keys_that_expire_together)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim);
+    struct caller *caller = caller_open(sim, hands_next(leader, 1, 3));
+    int64_t due_us = sim_now_us(sim) + 5 * SECOND;
+    for (int i = 0; i < 12000; i++) {
+        caller_say(caller, "SET %d v PX %d", i, (int)((due_us - sim_now_us(sim)) / MS));
+        while (i % 50 == 49 && caller_waits(caller) > 0)
+            cr_assert_str_eq(caller_wait(caller), "OK");
+    }
+    sim_run_us(sim, due_us + 20 * MS - sim_now_us(sim));
+    cr_assert_gt(strtol(caller_ask(caller, "DBSIZE"), NULL, 10), 10000);
+    sim_kill(sim, leader);
+    cr_assert(served_run_until_committed_further(sim, hands_next(leader, 1, 3)));
+    sim_run_us(sim, 150 * MS);
+    cr_assert_str_eq(caller_ask(caller, "DBSIZE"), "0");
+    raft_index last = hands_last_index(sim, sim_leader(sim));
+    sim_run_us(sim, SECOND);
+    cr_assert_eq(hands_last_index(sim, sim_leader(sim)), last);
+    caller_close(caller);
     sim_free(sim);
 }

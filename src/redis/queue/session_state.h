@@ -387,6 +387,7 @@ enum {
     ERRAND_LEASES,
     ERRAND_EVENTS,
     ERRAND_EVICTION,
+    ERRAND_TIDYING,
     ERRAND_COUNT
 };
 
@@ -439,6 +440,7 @@ struct sessions {
     struct census *census;           /* census.h */
     struct sweeper *sweeper;         /* sweeper.c */
     struct evictor *evictor;         /* evictor.c */
+    int64_t tidied_us;               /* tidier.c: when it has sent the last portion */
     struct precedence *precedence;   /* precedence.c */
 
     int64_t flowing_us;  /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */

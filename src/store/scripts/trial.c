@@ -165,6 +165,7 @@ static void add_effect(struct trial *trial, enum store_op op, unsigned database,
         store_request_op(&trial->ops, op, call->arguments, call->count);
     buffer_clear(removed);
     trial->op_count++;
+    trial->noted_changes = trial->journal.changes;
     if (trial->notes_readings)
         table_clear(&trial->read);
 }
@@ -172,7 +173,8 @@ static void add_effect(struct trial *trial, enum store_op op, unsigned database,
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call)
 {
     const struct store_operation *operation = &STORE_OPERATIONS[op];
-    uint64_t changes = trial->journal.changes, worked = call->worked;
+    uint64_t worked = call->worked;
+    trial->noted_changes = trial->journal.changes;
     if (!check_room(trial, operation, call))
         return;
     trial->tried.watches_all |= operation->all_keys;
@@ -188,7 +190,8 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     store_run(op, call);
     trial->is_reading = false;
     trial->deletion.next = trial->deletion.end = NULL;
-    if (trial->journal.changes != changes || (operation->publishes && call->out->bytes[call->answer_began] != '-'))
+    if (trial->journal.changes != trial->noted_changes ||
+        (operation->publishes && call->out->bytes[call->answer_began] != '-'))
         add_effect(trial, op, database, call);
     trial->worked += call->worked - worked;
     trial->is_overworked |= call->is_overworked;

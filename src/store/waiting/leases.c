@@ -232,14 +232,6 @@ void store_check_leases(struct store_call *call)
         text_put_u64s(call->out, (uint64_t[]){first.database, first.process, key_version(key)}, LEASE_FIELD_COUNT);
 }
 
-bool leases_is_end(struct store_contents contents)
-{
-    struct text argument;
-    size_t count;
-    return contents.flags == 0 && contents.arguments_max == 1 &&
-           store_contents_take_op(&contents, &argument, &count) == STORE_END_LEASE;
-}
-
 /* Returns whether the lease's own process has added to it since it had this version. Waiters that have left do not
  * count. Otherwise the writes of other clients could put off the end again and again. */
 static bool has_grown(struct databases *databases, size_t database, const struct key *key, uint64_t version)

@@ -55,8 +55,6 @@ void leases_see(struct leases *leases, const struct databases *databases, enum k
 /* Notes a request if it is a renewal. Returns true if it needs no entry. */
 bool leases_renew(struct leases *leases, const struct mailraft_proposal *proposal, struct store_contents contents);
 
-bool leases_is_end(struct store_contents contents); /* the request is a STORE_END_LEASE */
-
 /* Lets a lease last for STORE_LEASE_MS from the call's entry on. The entry is a request of the lease's process. */
 void leases_extend(const struct store_call *call, size_t database, struct text name);
 

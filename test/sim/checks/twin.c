@@ -445,6 +445,8 @@ static void run_request(struct replay *replay)
     replay->worked = 0;
     if (the_sim->work_max != 0 && cable_begins(act->answer, TOO_MUCH_EXEC))
         return;
+    if (the_sim->memory_bytes_max != 0 && contents.grows && cable_begins(act->answer, "-OOM "))
+        return;
     if ((contents.flags & STORE_TRANSACTION) != 0)
         expect_array(replay, "EXEC", contents.ops);
     for (size_t i = 0, count; i < contents.ops; i++) {
@@ -507,7 +509,7 @@ void twin_replay(struct twin *twin)
         if (act->stage != BEHIND_ENTRY)
             databases_set_moment(replay.databases, (struct moment){act->index, act->seen.time_us});
         if (act->stage == AT_ENTRY) {
-            databases_tidy(replay.databases, INT32_MAX);
+            databases_tidy(replay.databases, 4096);
             replay.entry = act;
         }
         replay.act = act;
@@ -518,7 +520,7 @@ void twin_replay(struct twin *twin)
         remove_evicted(&replay);
         /* Fields that are gone would otherwise count for the size at which a hash is hashed. */
         if (act->stage == AT_ENTRY)
-            databases_tidy_fields(replay.databases, INT32_MAX);
+            databases_tidy_fields(replay.databases, 4096);
         replayed += act->hash != 0;
     }
     sim_trace(the_sim, "the twin agrees with %zu answers", replayed);

@@ -91,7 +91,7 @@ Test(fields, many_fields_are_freed_in_portions)
     assert_answer("hlen h", ":1");
     for (int i = 0; i < 4; i++) {
         cr_assert_gt(databases_bytes(bare.databases), bytes + 1000, "portion %d", i);
-        databases_tidy_fields(bare.databases, 1000);
+        databases_tidy_fields(bare.databases, 252);
     }
     cr_assert_leq(databases_bytes(bare.databases), bytes + 16);
     cr_assert_eq(databases_digest(bare.databases), databases_digest_anew(bare.databases));

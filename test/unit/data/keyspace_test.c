@@ -98,7 +98,7 @@ static void set_moment(int64_t time_ms, uint64_t index)
 static void pass_until(int64_t time_ms)
 {
     set_moment(time_ms, databases_moment(databases).index + 1);
-    databases_tidy(databases, INT64_MAX);
+    databases_tidy(databases, 4096);
 }
 
 static void assert_digest(void)
@@ -349,7 +349,7 @@ Test(keyspace, a_key_that_had_expired_when_it_was_watched_stays_unchanged_when_i
     cr_assert(is_unchanged("b", watched_there));
     set_moment(51, 3);
     cr_assert_not(is_unchanged("b", watched_there));
-    databases_tidy(databases, INT64_MAX);
+    databases_tidy(databases, 4096);
     cr_assert_eq(keyspace_count(keyspace), 0);
     cr_assert(is_unchanged("a", watched));
     cr_assert_not(is_unchanged("b", watched_there));
@@ -598,7 +598,7 @@ Test(keyspace, clearing_leaves_nothing_but_the_secret)
     cr_assert_eq(keyspace_count(keyspace), 0);
     cr_assert_eq(keyspace_expiring(keyspace), 0);
     cr_assert_eq(keyspace_bytes(keyspace), empty);
-    databases_tidy(databases, INT64_MAX);
+    databases_tidy(databases, 4096);
     cr_assert_eq(databases_deadline_us(databases), MAILRAFT_NO_DEADLINE);
     cr_assert_arr_eq(databases_secret(databases), SECRET, KEYSPACE_SECRET_BYTES);
     put("5", "again", 8);
@@ -784,24 +784,19 @@ static void put_expiring(int count, int64_t expiry_ms)
     }
 }
 
-Test(keyspace, an_entry_removes_a_portion_that_grows_with_the_time_since_the_entry_before)
+Test(keyspace, expired_keys_are_removed_in_portions)
 {
     put_expiring(10000, 50);
     set_moment(50, 2);
-    databases_tidy(databases, 0);
-    size_t least = 10000 - keyspace_count(keyspace);
-    cr_assert(least > 0 && least < 10);
-    databases_tidy(databases, 1000);
-    size_t more = 10000 - least - keyspace_count(keyspace);
-    cr_assert(more > 100 && more < 1000);
-    databases_tidy(databases, INT64_MAX);
-    cr_assert_gt(keyspace_count(keyspace), 3000, "the longest time does not bring all at once either");
+    cr_assert_eq(databases_tidy(databases, 2), 2);
+    cr_assert_eq(databases_tidy(databases, 2998), 2998);
+    cr_assert_eq(keyspace_count(keyspace), 7000);
     cr_assert_eq(databases_deadline_us(databases), 50000);
     cr_assert_null(find("1"));
     cr_assert_null(find("9999"));
     assert_digest();
     for (int i = 0; i < 2; i++)
-        databases_tidy(databases, INT64_MAX);
+        databases_tidy(databases, 4096);
     cr_assert_eq(keyspace_count(keyspace), 0);
     cr_assert_eq(databases_deadline_us(databases), MAILRAFT_NO_DEADLINE);
 }
@@ -817,13 +812,13 @@ Test(keyspace, a_cleared_keyspace_is_freed_in_portions_and_counts_as_waste_until
     int portions = 0;
     for (; databases_waste(databases) > 0; portions++) {
         cr_assert_lt(portions, 100);
-        databases_tidy(databases, 1000);
+        databases_tidy(databases, 252);
         cr_assert_leq(databases_waste(databases), left);
         cr_assert_gt(databases_waste(databases) + full / 5, left);
         left = databases_waste(databases);
     }
     cr_assert_gt(portions, 20, "one for each 250 keys or expiries, although all expire together");
-    databases_tidy(databases, 1000);
+    databases_tidy(databases, 252);
     cr_assert_eq(databases_deadline_us(databases), MAILRAFT_NO_DEADLINE);
     assert_value("1", "kept");
 }
@@ -936,7 +931,7 @@ static void pass_a_millisecond(uint64_t index)
 {
     set_moment((int64_t)index, index);
     if (draw(8) == 0)
-        databases_tidy(databases, 0);
+        databases_tidy(databases, 2);
     for (size_t i = 0; i < model_keys; i++)
         if (model[i].expiry_ms <= (int64_t)index)
             model_remove(i, index);
@@ -998,7 +993,7 @@ static void compare_all(void)
         expiring += model[i].there && model[i].expiry_ms != KEY_STAYS;
     }
     assert_digest();
-    databases_tidy(databases, INT64_MAX);
+    databases_tidy(databases, 4096);
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         count -= keyspace_count(databases_at(databases, i));
         expiring -= keyspace_expiring(databases_at(databases, i));

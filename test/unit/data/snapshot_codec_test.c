@@ -66,7 +66,7 @@ static void fill(void)
     keyspace = databases_at(databases, 7);
     put("plain", "cleared", 4444, 11);
     keyspace_clear(keyspace);
-    databases_tidy(databases, 0);
+    databases_tidy(databases, 2);
     keyspace = databases_at(databases, 0);
     put("expired", "again", -7, 11);
 }
@@ -194,7 +194,7 @@ static void change(int times)
     for (int i = 0; i < times; i++) {
         uint64_t index = databases_moment(databases).index + 1;
         databases_set_moment(databases, (struct moment){index, (int64_t)index * 1000});
-        databases_tidy(databases, (int64_t)draw(2000));
+        databases_tidy(databases, 2 + draw(500));
         change_something(index);
     }
 }
@@ -264,7 +264,7 @@ Test(snapshot_codec, large_collections_may_change_and_go_while_they_are_written)
                     change_collection(type, 20);
                 else
                     keyspace_remove(keyspace, text(TYPE_NAMES[type]));
-            databases_tidy(databases, 1000000);
+            databases_tidy(databases, 4096);
         }
         snapshot_codec_end(dump);
         cr_assert_gt(portions, 3 * round);
@@ -275,7 +275,7 @@ Test(snapshot_codec, large_collections_may_change_and_go_while_they_are_written)
         decoded = NULL;
     }
     for (int i = 0; i < 1000; i++)
-        databases_tidy(databases, 1000000);
+        databases_tidy(databases, 4096);
     cr_assert_eq(databases_tree_bytes(databases), 0);
 }
 
@@ -324,7 +324,7 @@ Test(snapshot_codec, what_a_cleared_keyspace_held_is_written_in_portions)
     databases_set_moment(databases, (struct moment){1, 0});
     keyspace_clear(keyspace);
     do {
-        databases_tidy(databases, INT64_MAX);
+        databases_tidy(databases, 4096);
         cr_assert_lt(databases_walk_bytes(databases), full / 2, "most keys wait where they are");
     } while (write_portion(dump));
     snapshot_codec_end(dump);

@@ -81,8 +81,8 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
     call.index = operation->read ? 0 : ++bare.index;
     databases_set_moment(bare.databases, (struct moment){bare.index, bare.time_us});
     if (!bare_untidy) {
-        databases_tidy(bare.databases, INT64_MAX);
-        databases_tidy_fields(bare.databases, INT64_MAX);
+        databases_tidy(bare.databases, 4096);
+        databases_tidy_fields(bare.databases, 4096);
     }
     size_t keys = keyspace_count(bare.keyspace), bytes = databases_bytes(bare.databases);
     uint64_t digest = databases_digest(bare.databases);

@@ -1013,6 +1013,7 @@ Test(store, a_snapshot_brings_another_copy_into_the_same_state)
     cr_assert(read_into_twin(&portions, &err));
     assert_twins();
     pass_time(3000000);
+    ask(STORE_TIDY, "anything"); /* as a u64, this is more than there are keys */
     ask(STORE_SET, "after 1");
     assert_twins();
     cr_assert_str_eq(query(STORE_DBSIZE, ""), ":3\r\n");

@@ -1,0 +1,85 @@
+#include "store/reclaim.h"
+
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "data/tidy.h"
+#include "store/feature.h"
+#include "store/scripts/scripts.h"
+
+/* These belong to the feature levels. */
+#define PORTION_LEAST     2
+#define FORMER_PER_MS     250 /* below FEATURE_RECLAIM, like the next one */
+#define FORMER_MOST       4096
+#define PORTION_PER_MS    25
+#define PORTION_MOST      512
+#define RECLAIM_BYTES_MIN (16 * 1024) /* so that the next few writes need not run twice */
+
+size_t reclaim_portion(uint32_t feature_level, int64_t passed_us)
+{
+    bool is_paced = feature_level >= FEATURE_RECLAIM;
+    size_t per_ms = is_paced ? PORTION_PER_MS : FORMER_PER_MS, most = is_paced ? PORTION_MOST : FORMER_MOST;
+    return passed_us < (int64_t)(most * 1000 / per_ms) ? PORTION_LEAST + (size_t)passed_us * per_ms / 1000 : most;
+}
+
+/* Sets who the news name as the author of changes, and returns the former one. */
+static enum author swap_author(struct news *news, enum author author)
+{
+    if (news == NULL)
+        return author;
+    enum author former = news->author;
+    news->author = author;
+    return former;
+}
+
+/* The clock only serves the leader's figures. No data depend on it. */
+void store_tidy(struct store_call *call)
+{
+    size_t most = call->is_alone ? text_u64(call->arguments[0], 0) : 0;
+    int64_t began_us = call->figures != NULL ? clock_now_us() : 0;
+    enum author author = swap_author(call->news, BY_STORE);
+    size_t keys = databases_tidy(call->databases, most), fields = databases_tidy_fields(call->databases, most);
+    swap_author(call->news, author);
+    if (call->figures != NULL) {
+        call->figures->tidied = MAX(keys, fields);
+        call->figures->tidy_us = (uint64_t)(clock_now_us() - began_us);
+    }
+    reply_put_simple(call->out, "OK");
+}
+
+void store_reclaim(struct store_call *call)
+{
+    enum author author = swap_author(call->news, BY_STORE);
+    databases_reclaim(call->databases, text_u64(call->arguments[0], 0), text_u64(call->arguments[0], 1), call->index);
+    swap_author(call->news, author);
+    reply_put_simple(call->out, "OK");
+}
+
+static uint64_t expired_in_pool(const struct store_call *call, size_t pool)
+{
+    uint64_t set = 0;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        if (pool_of(call->maxmemory, i) == pool && keyspace_has_expired(databases_at(call->databases, i)))
+            set |= UINT64_C(1) << i;
+    return set;
+}
+
+/* A waiter's command needs no effect of its own, because it has the same limit when the effects are repeated. */
+bool reclaim_room(const struct store_call *call, size_t pool, uint64_t bytes)
+{
+    uint64_t set = call->feature_level >= FEATURE_RECLAIM ? expired_in_pool(call, pool) : 0;
+    if (set == 0)
+        return false;
+    uint64_t numbers[] = {set, MAX(bytes, RECLAIM_BYTES_MIN)};
+    struct text argument = text_from_u64s(numbers, 2);
+    struct store_call own = *call;
+    size_t began = call->out->size, bytes_before = databases_bytes(call->databases);
+    own.arguments = &argument;
+    own.count = 1;
+    if (call->scripts != NULL && call->blocking == NULL)
+        trial_run(scripts_trial(call->scripts), STORE_RECLAIM, 0, &own);
+    else
+        store_reclaim(&own);
+    call->out->size = began;
+    return databases_bytes(call->databases) < bytes_before;
+}

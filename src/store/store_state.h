@@ -1,0 +1,59 @@
+/* store_state.h - the state that store.c shares with prepare.c. No other file includes it. */
+#ifndef STORE_STORE_STATE_H
+#define STORE_STORE_STATE_H
+
+#include "data/snapshot_codec.h"
+#include "store/scripts/functions.h"
+#include "store/scripts/trial.h"
+
+struct store {
+    size_t memory_bytes_max;     /* as given to store_new() */
+    struct scripts *scripts;     /* NULL: not enabled */
+    size_t answer_bytes_max;     /* for the answer to one request */
+    uint64_t work_max;           /* likewise for its work (work.h) */
+    uint32_t feature_highest;    /* the highest feature level that this program knows */
+    atomic_bool has_secret;      /* the databases have one. Written by the machine's thread; `prepare` reads it */
+    atomic_bool reports_changes; /* any thread may write it ... */
+    atomic_bool counts_logged;   /* ... and this: store_note_leading() */
+    _Atomic int64_t deadline_us; /* as last reported by apply(); `prepare` reads it */
+    struct store_figures figures;
+    struct memory_publisher memory;
+    struct running_function running;
+    struct known_users *users;
+    struct leases *leases;
+    const struct headroom *headroom; /* NULL: none */
+
+    /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
+    struct databases *databases;
+    struct snapshot_codec_head last; /* from the last entry */
+    uint64_t random;                 /* state of next_random() */
+    struct text *arguments;          /* of the operation that runs */
+    size_t arguments_room;
+    struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
+    struct load *load;              /* the snapshot that restore() reads; NULL: none */
+    _Atomic uint64_t steps;         /* store_steps(): other threads read it, but seldom */
+    struct trial trial;
+    struct news news;
+    struct collection ready;    /* for waiters.h; empty between entries */
+    struct line_index *lines;   /* valid from FEATURE_LINE_INDEX on */
+    struct maxmemory maxmemory; /* as of the last entry that was applied for good */
+    bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
+    uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
+    uint64_t last_capacity;     /* of the last one that has */
+    uint64_t growth_limit;      /* of the present entry; 0: none */
+    size_t added_words;         /* the arguments of the present entry's operations that may add data */
+    struct use_sketch uses;     /* empty unless the policy needs it */
+};
+
+/* ---- prepare.c: the leader checks a request before it logs it ---- */
+
+bool store_prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command);
+
+/* Answers a request that could not be read. */
+void store_put_read_error(struct mailraft_buffer *out, const struct store_contents *contents);
+
+/* Repeats the leader's check of the memory when a transaction runs, so that it is refused as a whole. The leader skips
+ * that check if expired keys may make room. */
+bool store_check_transaction(const struct store_contents *contents, struct store_call *call);
+
+#endif
