@@ -173,21 +173,58 @@ bool collection_put(struct collection *collection, struct item member)
 
 bool collection_remove(struct collection *collection, struct text name)
 {
-    size_t rank;
-    bool found = collection_find(collection, name, &rank);
-    if (found)
-        collection_remove_ranks(collection, rank, 1);
-    return found;
+    return collection_remove_all(collection, &name, 1) > 0;
+}
+
+/* Clients often remove the members that they have just read as a range. Such neighbours go together. */
+size_t collection_remove_all(struct collection *collection, const struct text *names, size_t count)
+{
+    size_t before = collection_count(collection), rank;
+    for (size_t i = 0; i < count;) {
+        if (!collection_find(collection, names[i++], &rank))
+            continue;
+        size_t end = rank + 1;
+        for (; i < count && end < collection_count(collection); i++, end++)
+            if (!text_equals(tree_at(&collection->items, end).name, names[i]))
+                break;
+        collection_remove_ranks(collection, rank, end - rank);
+    }
+    return before - collection_count(collection);
+}
+
+static int compare_scored(uint64_t order, struct text name, const struct item *member)
+{
+    return order == member->order ? text_compare(name, member->name) : order > member->order ? 1 : -1;
+}
+
+/* context: the first and the last member of a range. */
+static bool is_in_range(const void *context, const struct item *hashed)
+{
+    const struct item *ends = context;
+    uint64_t order = text_u64(hashed->value, 0);
+    return compare_scored(order, hashed->name, &ends[0]) >= 0 && compare_scored(order, hashed->name, &ends[1]) <= 0;
+}
+
+/* Removes a range of a sorted set from its tree of hashes. */
+static void remove_hashes(struct collection *zset, size_t rank, size_t count)
+{
+    if (count > collection_count(zset) / TREE_FILTER_SHARE) {
+        const struct item ends[] = {tree_at(&zset->items, rank), tree_at(&zset->items, rank + count - 1)};
+        tree_remove_if(zset->forest, &zset->side, 0, collection_count(zset), is_in_range, ends);
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct text name = tree_at(&zset->items, rank + i).name;
+        tree_remove(zset->forest, &zset->side, hash_of(zset, name), name);
+    }
 }
 
 void collection_remove_ranks(struct collection *collection, size_t rank, size_t count)
 {
     bool has_side = collection->type != TYPE_HASH && collection->side.tally.count > 0;
-    bool keeps_few = count > collection_count(collection) / 2;
-    for (size_t i = 0; has_side && !keeps_few && i < count; i++) {
-        struct text name = tree_at(&collection->items, rank + i).name;
-        tree_remove(collection->forest, &collection->side, hash_of(collection, name), name);
-    }
+    bool keeps_few = collection_count(collection) - count < count / TREE_FILTER_SHARE;
+    if (has_side && !keeps_few)
+        remove_hashes(collection, rank, count);
     collection_splice(collection, rank, count, NULL);
     if (has_side && keeps_few)
         hash_all(collection);

@@ -51,6 +51,7 @@ bool collection_find_score(const struct collection *zset, struct text name, doub
 bool collection_put(struct collection *collection, struct item member);
 
 bool collection_remove(struct collection *collection, struct text name); /* false: it was absent */
+size_t collection_remove_all(struct collection *collection, const struct text *names, size_t count); /* how many */
 void collection_remove_ranks(struct collection *collection, size_t rank, size_t count);
 
 /* Returns the tree that is sorted by the hashes of the members, or NULL if the collection is not hashed. */

@@ -553,6 +553,14 @@ void prefetch_finish(const struct prefetch *keys)
     }
 }
 
+void prefetch_names(const struct keyspace *keyspace, const struct text *names, size_t count)
+{
+    struct prefetch keys = {.count = 0};
+    for (size_t i = 0; i < count && i < MAILRAFT_PREFETCH_MAX; i++)
+        prefetch_add(&keys, keyspace, names[i]);
+    prefetch_finish(&keys);
+}
+
 bool key_has_gone_fields(const struct keyspace *keyspace, const struct key *key)
 {
     const struct databases *databases = keyspace->databases;

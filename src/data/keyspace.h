@@ -212,6 +212,7 @@ struct prefetch {
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name);
 void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, uint64_t hash);
 void prefetch_finish(const struct prefetch *keys);
+void prefetch_names(const struct keyspace *keyspace, const struct text *names, size_t count); /* the first ones */
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */
 uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name);

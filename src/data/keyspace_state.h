@@ -37,7 +37,8 @@ struct waste {
     struct table keys; /* these three: as in struct keyspace */
     struct dues *dues, *field_dues;
     size_t database;
-    struct cursor walked; /* how far the walk was then; without a walk: at the end */
+    struct cursor walked;     /* how far the walk was then; without a walk: at the end */
+    struct table_drain drain; /* how far `keys` is freed */
 };
 
 struct walk {

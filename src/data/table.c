@@ -280,6 +280,23 @@ void table_clear(struct table *table)
     *table = (struct table){.directory = NULL};
 }
 
+struct table_slot *table_drain(struct table *table, struct table_drain *drain)
+{
+    for (; table->page_count > 0; table->page_count--) {
+        struct sized_page page = page_at(table, drain->index);
+        for (size_t i = 0; drain->slot == 0 && i < page.slot_count; i++)
+            if (page.at->slots[i].value != NULL)
+                memory_prefetch(page.at->slots[i].value, 1);
+        for (; drain->slot < page.slot_count; drain->slot++)
+            if (page.at->slots[drain->slot].value != NULL)
+                return &page.at->slots[drain->slot];
+        *drain = (struct table_drain){drain->index + ((size_t)1 << (table->depth - page.at->depth)), 0};
+        memory_free(page.at);
+    }
+    table_clear(table);
+    return NULL;
+}
+
 void **table_first(const struct table *table, uint64_t *hash)
 {
     if (table->directory == NULL)

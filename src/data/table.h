@@ -63,6 +63,15 @@ struct table_reader {
 
 void **table_read(struct table_reader *reader, uint64_t *hash); /* stores the next hash; NULL: there is none */
 
+/* How far table_drain() is. Begin with zeros. */
+struct table_drain {
+    size_t index, slot;
+};
+
+/* Takes a table apart, a page at a time. Returns a slot with a value, which the caller sets to NULL to get the next
+ * one. Returns NULL when the table is empty. Until then, no other function may get this table. */
+struct table_slot *table_drain(struct table *table, struct table_drain *drain);
+
 /* Copies up to `most` hashes from a random page, and returns how many. Begins to load what their values point to. */
 size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most);
 

@@ -89,7 +89,8 @@ void tidy_add_waste(const struct keyspace *keyspace, size_t database)
                        keyspace->dues,
                        keyspace->field_dues,
                        database,
-                       databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
+                       databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT},
+                       {0, 0}};
     databases->waste = waste;
     databases->waste_bytes += keyspace->bytes[FORMULA_CLOSE] + TABLE_BYTES_LEAST;
 }
@@ -105,17 +106,15 @@ static bool remove_first_due(struct dues **dues)
     return true;
 }
 
-/* Frees a key with the lowest hash, or keeps it for the walk. Returns false if there is none. */
+/* Frees the next key, or keeps it for the walk. Returns false if there is none. */
 static bool free_first_key(struct databases *databases, struct waste *waste)
 {
-    uint64_t hash = 0;
-    void **link = twins_in(table_first(&waste->keys, &hash)).links;
-    if (link == NULL)
+    struct table_slot *slot = table_drain(&waste->keys, &waste->drain);
+    if (slot == NULL)
         return false;
-    struct key *key = *link;
-    twins_remove(&waste->keys, hash, link);
+    struct key *key = twins_take(&slot->value);
     databases->waste_bytes -= count_of_key(FORMULA_CLOSE, key);
-    if (walk_is_ahead(&databases->walk, waste->walked, waste->database, hash, key))
+    if (walk_is_ahead(&databases->walk, waste->walked, waste->database, slot->hash, key))
         walk_keep_key(&databases->walk, waste->database, key);
     else
         key_free(key);

@@ -649,6 +649,60 @@ void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struc
         tree_splice(forest, tree, rank, 1, NULL);
 }
 
+struct filter {
+    struct forest *forest;
+    tree_predicate *matches;
+    const void *context;
+};
+
+/* Works like filter_ranks(), for a tree that is a leaf. */
+static struct tree filter_leaf(const struct filter *filter, struct tree leaf, size_t from, size_t to)
+{
+    uint8_t kept[TREE_LEAF_BYTES], *end = kept;
+    const uint8_t *at = bytes_of(&leaf).bytes;
+    for (size_t i = 0; i < leaf.tally.count; i++) {
+        struct item item = item_at(at);
+        size_t size = (size_t)(item.value.bytes + item.value.size - at);
+        if (i < from || i >= to || !filter->matches(filter->context, &item)) {
+            if ((size_t)(end - kept) + size == leaf.tally.bytes) /* all stay. A single item may not fit into `kept` */
+                return leaf;
+            end = mempcpy(end, at, size);
+        }
+        at += size;
+    }
+    release(filter->forest, &leaf);
+    return new_leaf(filter->forest, &(struct text){kept, (size_t)(end - kept)}, 1, NULL);
+}
+
+/* Takes over a tree, and returns it without the matching items of its ranks [from, to). */
+static struct tree filter_ranks(const struct filter *filter, struct tree tree, size_t from, size_t to)
+{
+    if (from >= at_most(to, tree.tally.count))
+        return tree;
+    if (tree.height == 0)
+        return filter_leaf(filter, tree, from, to);
+    struct tree branches[WIDTH_MAX];
+    struct row row;
+    row.count = 0;
+    for (size_t i = 0; i < tree.width; i++)
+        prefetch(&tree.root->branches[i]);
+    take_branches(filter->forest, tree, branches);
+    for (size_t i = 0; i < tree.width; i++) {
+        add_to_row(filter->forest, &row, filter_ranks(filter, branches[i], from, to));
+        from -= at_most(from, branches[i].tally.count);
+        to -= at_most(to, branches[i].tally.count);
+    }
+    return new_fork(filter->forest, row.trees, row.count);
+}
+
+void tree_remove_if(struct forest *forest, struct tree *tree, size_t rank, size_t count, tree_predicate *matches,
+                    const void *context)
+{
+    *tree = filter_ranks(&(struct filter){forest, matches, context}, *tree, rank, rank + count);
+    while (tree->width == 1)
+        take_branches(forest, *tree, tree);
+}
+
 void tree_flush(struct tree_writer *writer)
 {
     if (writer->size == 0)
@@ -714,6 +768,18 @@ void tree_flatten(const struct tree *tree, uint8_t *bytes)
         tree_flatten(&tree->root->branches[i], bytes);
         bytes += tree->root->branches[i].tally.bytes;
     }
+}
+
+bool tree_search_leaf(struct text leaf, struct text name, struct text *value)
+{
+    for (const uint8_t *at = leaf.bytes; at < leaf.bytes + leaf.size; at = skip(at, 1)) {
+        struct item item = item_at(at);
+        if (item.name.size == name.size && text_equals(item.name, name)) {
+            *value = item.value;
+            return true;
+        }
+    }
+    return false;
 }
 
 bool tree_is_leaf(struct text bytes)

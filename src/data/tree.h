@@ -121,6 +121,13 @@ void tree_put_scored(struct forest *forest, struct tree *tree, struct item item)
 /* Removes an item from a sorted tree, if it is there. */
 void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name);
 
+/* Removes those of `count` items from a rank on for which `matches` returns true. That is faster than removing them one
+ * by one if at least one in TREE_FILTER_SHARE matches. */
+#define TREE_FILTER_SHARE 32
+typedef bool tree_predicate(const void *context, const struct item *item);
+void tree_remove_if(struct forest *forest, struct tree *tree, size_t rank, size_t count, tree_predicate *matches,
+                    const void *context);
+
 /* These two use a sorted tree as a map from orders to addresses. The names are empty. NULL: the order is absent. */
 void tree_put_address(struct forest *forest, struct tree *tree, uint64_t order, void *address);
 void *tree_get_address(const struct tree *tree, uint64_t order);
@@ -147,7 +154,8 @@ struct text tree_next_leaf(const struct tree *tree, struct tally *seen);
 size_t tree_item_bytes(struct item item);                   /* what it adds to tally.bytes, without a short head */
 void tree_flatten(const struct tree *tree, uint8_t *bytes); /* writes all items: tally.bytes */
 
-bool tree_is_leaf(struct text bytes); /* checks bytes from outside */
+bool tree_search_leaf(struct text leaf, struct text name, struct text *value); /* false: no item has this name */
+bool tree_is_leaf(struct text bytes);                                          /* checks bytes from outside */
 void tree_append_leaf(struct forest *forest, struct tree *tree, struct text leaf);
 
 /* Moves a few leaves around a rank, and the pieces above them. Returns the rank behind them. Shared pieces stay. */

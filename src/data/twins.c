@@ -36,17 +36,32 @@ void twins_add(struct table *table, uint64_t hash, void *key)
     *value = (uint8_t *)array + ARRAY_MARK;
 }
 
-void twins_remove(struct table *table, uint64_t hash, void **link)
+static void remove_from_array(void **value, void **link)
 {
-    void **value = table_find(table, hash);
     struct twin_array *array = array_in(*value);
-    if (array == NULL) {
-        table_remove(table, hash);
-        return;
-    }
     *link = array->keys[--array->count];
     if (array->count > 1)
         return;
     *value = array->keys[0];
     memory_free(array);
+}
+
+void twins_remove(struct table *table, uint64_t hash, void **link)
+{
+    void **value = table_find(table, hash);
+    if (array_in(*value) != NULL)
+        remove_from_array(value, link);
+    else
+        table_remove(table, hash);
+}
+
+void *twins_take(void **value)
+{
+    struct twin_array *array = array_in(*value);
+    void *key = array != NULL ? array->keys[0] : *value;
+    if (array != NULL)
+        remove_from_array(value, array->keys);
+    else
+        *value = NULL;
+    return key;
 }

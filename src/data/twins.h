@@ -24,4 +24,6 @@ struct twins twins_in(void **value);
 void twins_add(struct table *table, uint64_t hash, void *key);
 void twins_remove(struct table *table, uint64_t hash, void **link);
 
+void *twins_take(void **value); /* takes any key out of a value that table_drain() has found */
+
 #endif

@@ -624,10 +624,7 @@ static void prefetch_queries(void *context, const struct mailraft_buffer *const 
 
 void store_prefetch(const struct store *store, unsigned database, const struct text *names, size_t count)
 {
-    struct prefetch keys = {.count = 0};
-    for (size_t i = 0; i < count; i++)
-        prefetch_add(&keys, databases_at(store->databases, database), names[i]);
-    prefetch_finish(&keys);
+    prefetch_names(databases_at(store->databases, database), names, count);
 }
 
 /* ---- Reading ---- */

@@ -131,6 +131,8 @@ static bool must_stop(void *context)
     if (scripts->state != RUNS || scripts->trial->is_full)
         return true;
     databases_count_step(scripts->trial->databases);
+    if (now_us - scripts->trial_began_us >= EARLY_US)
+        trial_note_slow(scripts->trial);
     log_if_slow(scripts, now_us);
     return false;
 }

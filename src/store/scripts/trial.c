@@ -12,6 +12,8 @@
 #define HEADS_BYTES     128 /* of the effects and of one more watch and operation, rounded up */
 #define JOURNAL_BYTES   (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
 
+#define SLOW_WATCH_BYTES (64 * 1024) /* the most for the watches of a slow trial */
+
 static void add_watch(struct trial *trial, size_t database, struct text name, bool is_there)
 {
     trial->watches.database = (unsigned)database;
@@ -23,6 +25,11 @@ static bool has_room_to_watch(struct trial *trial, struct text name)
     if (trial->watch_bytes.size + name.size > trial->given.effects_bytes_max / WATCHES_SHARE)
         trial->tried.watches_all = true;
     return !trial->tried.watches_all;
+}
+
+void trial_note_slow(struct trial *trial)
+{
+    trial->tried.watches_all |= trial->watch_bytes.size > SLOW_WATCH_BYTES;
 }
 
 static void note_reading(struct trial *trial, struct text name, uint64_t id)

@@ -80,6 +80,10 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
  * command, whose reply is still empty. If there is no room for this, is_full is set, so the command is postponed. */
 void trial_serve(struct trial *trial, struct store_call call);
 
+/* Tells the trial that the leader lets no entry overtake it any more (raft/machine/trials.h). If it has looked up many
+ * keys, it then counts all keys as watched, instead of noting each. */
+void trial_note_slow(struct trial *trial);
+
 struct trial_mark trial_mark(struct trial *trial);
 /* Undoes all changes since the mark. Keys stay watched, because the answer may still depend on them. */
 void trial_undo(struct trial *trial, struct trial_mark mark);

@@ -1,19 +1,28 @@
 #include "store/types/builder.h"
 
 #include <assert.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "base/memory.h"
 #include "store/call.h"
 
+#define COPIES_BYTES   (60 * 1024)
 #define SLOTS_LEAST    512 /* enough for a collection that has just been hashed */
 #define INDEX_MASK     UINT64_C(0xffffffff)
 #define PREFETCHED     16 /* a name is loaded this many members before it is written */
 #define KEY_NAME_BYTES 7  /* this many bytes of a name fit into a key, beside their count */
 
 struct gathered {
-    uint64_t key; /* the hash of the name. Sorting overwrites it */
-    uint64_t order;
+    uint64_t key;   /* the hash of the name. Sorting overwrites it */
+    uint64_t order; /* in a hash: the size of the value, which lies behind the name */
     struct text name;
+};
+
+struct copies {
+    struct copies *earlier;
+    size_t left; /* the bytes in front of the copies */
+    uint8_t bytes[];
 };
 
 /* ---- Gathering ---- */
@@ -72,7 +81,8 @@ static bool gather(struct builder *builder, struct item member)
         member_in(builder, *slot)->order = member.order;
         return false;
     }
-    builder->members[builder->count++] = (struct gathered){hashed.order, member.order, member.name};
+    uint64_t order = result->type == TYPE_HASH ? member.value.size : member.order;
+    builder->members[builder->count++] = (struct gathered){hashed.order, order, member.name};
     *slot = (hashed.order & ~INDEX_MASK) | builder->count;
     count_item(&result->items, result->type == TYPE_ZSET ? member : hashed);
     if (result->type == TYPE_ZSET)
@@ -97,6 +107,29 @@ bool builder_put(struct builder *builder, struct item member)
     if (collection_by_hash(builder->result) != NULL)
         begin_gathering(builder);
     return is_new;
+}
+
+static struct text copy_in_front(struct copies *copies, struct text text)
+{
+    copies->left -= text.size;
+    if (text.size > 0)
+        memcpy(copies->bytes + copies->left, text.bytes, text.size);
+    return (struct text){copies->bytes + copies->left, text.size};
+}
+
+bool builder_put_copy(struct builder *builder, struct item member)
+{
+    size_t size = member.name.size + member.value.size;
+    if (builder->count == 0)
+        return builder_put(builder, member);
+    if (builder->copies == NULL || builder->copies->left < size) {
+        struct copies *copies = memory_resize(NULL, sizeof *copies + MAX(size, COPIES_BYTES));
+        *copies = (struct copies){builder->copies, MAX(size, COPIES_BYTES)};
+        builder->copies = copies;
+    }
+    member.value = copy_in_front(builder->copies, member.value);
+    member.name = copy_in_front(builder->copies, member.name);
+    return gather(builder, member);
 }
 
 bool builder_find_score(const struct builder *builder, struct text name, double *score)
@@ -173,6 +206,8 @@ static void write_tree(struct builder *builder, struct tree *tree, bool by_hash)
     *tree = (struct tree){.root = NULL};
     for (size_t i = 0; i < builder->count; i++) {
         struct item member = {.order = builder->members[i].order, .name = builder->members[i].name};
+        if (builder->result->type == TYPE_HASH)
+            member.value = (struct text){member.name.bytes + member.name.size, member.order};
         if (i + PREFETCHED < builder->count)
             memory_prefetch(builder->members[i + PREFETCHED].name.bytes, 1);
         tree_write(&writer, by_hash ? collection_hashed_item(builder->result, member, &score) : member);
@@ -185,6 +220,8 @@ static void release(struct builder *builder)
 {
     if (builder->count > 0)
         collection_clear(&builder->first);
+    for (struct copies *copies; (copies = builder->copies) != NULL; memory_free(copies))
+        builder->copies = copies->earlier;
     memory_free(builder->members);
     memory_free(builder->slots);
     *builder = (struct builder){.result = builder->result};

@@ -6,11 +6,18 @@
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
 #include "store/feature.h"
+#include "store/types/builder.h"
 #include "store/types/expiry.h"
 #include "store/types/xstream.h"
 
 #define ELEMENT_WORK      2
 #define UNPACKED_PER_ITEM 128 /* bytes, which may hold deleted entries that never become parts (work.h) */
+
+/* RESTORE asks for this much more room than its value takes so far. If it gets that, it need not ask again until the
+ * trees have grown by half as much. The other half covers the key itself, and items that are not in the trees yet. */
+#define ROOM_AHEAD_BYTES (64 * 1024)
+
+#define BUILT_SHARE 16 /* of the limit. The builder needs several times the size of its result, which nobody counts */
 
 _Static_assert((int)RDB_STRING == TYPE_STRING && (int)RDB_LIST == TYPE_LIST && (int)RDB_SET == TYPE_SET &&
                    (int)RDB_HASH == TYPE_HASH && (int)RDB_ZSET == TYPE_ZSET && (int)RDB_STREAM == TYPE_STREAM,
@@ -165,6 +172,9 @@ struct restoring {
     bool replaces, is_date;
     struct mailraft_buffer string;
     struct collection *collection; /* NULL: the value is a string */
+    struct tree_writer list;       /* has the last elements of a list */
+    struct builder members;        /* has the members of other collections; without a result, they are put one by one */
+    size_t allowed_bytes;          /* there is certainly room while count_of_trees() is below this */
     struct xstream stream;
     struct xgroup group;
     uint64_t consumer;
@@ -177,6 +187,10 @@ static bool begin_value(void *context, const struct rdb_key *key, struct mailraf
     (void)err;
     if (key->type != RDB_STRING)
         restoring->collection = store_open_new(restoring->call, (enum value_type)key->type);
+    if (key->type == RDB_LIST)
+        restoring->list = (struct tree_writer){restoring->collection->forest, .tree = &restoring->collection->items};
+    else if (key->type != RDB_STREAM && !key->has_expiring_fields)
+        restoring->members.result = restoring->collection;
     restoring->stream = (struct xstream){.call = restoring->call, .data = restoring->collection};
     return true;
 }
@@ -193,6 +207,18 @@ static bool add_expiring_field(struct restoring *restoring, const struct rdb_par
     return is_new;
 }
 
+static bool add_member(struct restoring *restoring, const struct rdb_part *part)
+{
+    struct collection *collection = restoring->collection;
+    struct builder *builder = &restoring->members;
+    struct item member = {collection->type == TYPE_ZSET ? order_of_score(part->score) : 0, part->name, part->value};
+    if (builder->result != NULL && count_of_trees(collection) > restoring->call->limit / BUILT_SHARE) {
+        builder_end(builder);
+        builder->result = NULL;
+    }
+    return builder->result != NULL ? builder_put_copy(builder, member) : collection_put(collection, member);
+}
+
 /* Returns false if the element is there already, or too large. */
 static bool add_element(struct restoring *restoring, const struct rdb_part *part)
 {
@@ -204,10 +230,9 @@ static bool add_element(struct restoring *restoring, const struct rdb_part *part
     else if (part->time_ms != 0)
         return add_expiring_field(restoring, part);
     else if (collection->type == TYPE_LIST)
-        collection_splice(collection, SIZE_MAX, 0, &(struct item){.name = part->name});
+        tree_write(&restoring->list, (struct item){.name = part->name});
     else
-        return collection_put(collection, (struct item){collection->type == TYPE_ZSET ? order_of_score(part->score) : 0,
-                                                        part->name, part->value});
+        return add_member(restoring, part);
     return true;
 }
 
@@ -252,6 +277,20 @@ static bool add_part(struct restoring *restoring, const struct rdb_part *part)
     return true;
 }
 
+static bool check_room(struct restoring *restoring)
+{
+    struct store_call *call = restoring->call;
+    const struct collection *collection = restoring->collection;
+    if (collection == NULL || count_of_trees(collection) < restoring->allowed_bytes)
+        return true;
+    tree_flush(&restoring->list);
+    int64_t growth = store_growth(call, call->arguments[0], collection);
+    if (!store_has_room(call, growth + ROOM_AHEAD_BYTES))
+        return store_may_change(call, growth);
+    restoring->allowed_bytes = count_of_trees(collection) + ROOM_AHEAD_BYTES / 2;
+    return true;
+}
+
 /* Checks the room and the work after each part, because a small payload can stand for a huge value. */
 static bool take_part(void *context, const struct rdb_part *part, struct mailraft_error *err)
 {
@@ -264,17 +303,15 @@ static bool take_part(void *context, const struct rdb_part *part, struct mailraf
         return error_raise(err, &DAMAGED_ERROR, "it has a name twice, or a part that is too large");
     store_count_bytes(call, bytes);
     size_t items = part->kind == RDB_ELEMENT ? ELEMENT_WORK : XPENDING_WORK;
-    const struct collection *collection = restoring->collection;
-    restoring->has_answered =
-        !store_work_fits(call, items) ||
-        (collection != NULL && !store_may_change(call, store_growth(call, call->arguments[0], collection)));
+    restoring->has_answered = !store_work_fits(call, items) || !check_room(restoring);
     store_count_work(call, items);
     return !restoring->has_answered || error_raise(err, &FULL_ERROR, "it is too large");
 }
 
 static bool end_value(void *context, struct mailraft_error *err)
 {
-    const struct restoring *restoring = context;
+    struct restoring *restoring = context;
+    tree_flush(&restoring->list);
     return restoring->collection == NULL || !collection_is_empty(restoring->collection) ||
            error_raise(err, &DAMAGED_ERROR, "it is an empty collection");
 }
@@ -339,6 +376,8 @@ static bool build(struct restoring *restoring)
     bool good = rdb_read_flawless_payload(call->arguments[2], call->feature_level >= FEATURE_LISTPACKS, &unpacked_left,
                                           &sink, &err);
     store_count_work(call, (unpacked_max - unpacked_left) / UNPACKED_PER_ITEM);
+    if (restoring->members.result != NULL)
+        (good ? builder_end : builder_abandon)(&restoring->members);
     if (good)
         return true;
     if (!restoring->has_answered && error_is(&err, &FULL_ERROR))

@@ -37,17 +37,19 @@ bool store_find_field(const struct store_call *call, struct collection *hash, st
 
 /* ---- Reading ---- */
 
-/* HGET, HMGET, HEXISTS and HSTRLEN. */
+/* HGET, HMGET, HEXISTS and HSTRLEN. A packed hash is read where it lies, because opening it would copy it. */
 void store_hget(struct store_call *call)
 {
-    struct collection *hash = open_hash(call);
-    if (hash == NULL)
+    struct key *key;
+    if (!store_find(call, call->arguments[0], TYPE_HASH, &key))
         return;
+    struct collection *hash = key != NULL && key_trees(key) != NULL ? store_open_copy(call, key_trees(key)) : NULL;
     if (call->op == STORE_HMGET)
         reply_put_array(call->out, call->count - 1);
     for (size_t i = 1; i < call->count; i++) {
         struct text value = {NULL, 0};
-        bool found = store_find_field(call, hash, call->arguments[i], &value);
+        bool found = hash != NULL ? store_find_field(call, hash, call->arguments[i], &value)
+                                  : key != NULL && tree_search_leaf(key_packed_items(key), call->arguments[i], &value);
         if (call->op == STORE_HEXISTS)
             reply_put_integer(call->out, found);
         else if (call->op == STORE_HSTRLEN)

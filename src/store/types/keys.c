@@ -27,8 +27,11 @@
 void store_del(struct store_call *call)
 {
     int64_t removed = 0;
-    for (size_t i = 0; i < call->count; i++)
+    for (size_t i = 0; i < call->count; i++) {
+        if (i % MAILRAFT_PREFETCH_MAX == 0 && i + 1 < call->count)
+            prefetch_names(call->keyspace, call->arguments + i, call->count - i);
         removed += store_remove(call, call->arguments[i]);
+    }
     reply_put_integer(call->out, removed);
 }
 
@@ -64,11 +67,12 @@ void store_remove_members(struct store_call *call)
     if (members == NULL)
         return;
     int64_t removed = 0;
-    for (size_t i = 1; i < call->count; i++)
-        if (fields_expiring(members) == 0)
-            removed += collection_remove(members, call->arguments[i]);
-        else if (store_find_field(call, members, call->arguments[i], NULL))
-            removed += fields_remove(members, call->arguments[i]);
+    if (fields_expiring(members) == 0)
+        removed = (int64_t)collection_remove_all(members, call->arguments + 1, call->count - 1);
+    else
+        for (size_t i = 1; i < call->count; i++)
+            if (store_find_field(call, members, call->arguments[i], NULL))
+                removed += fields_remove(members, call->arguments[i]);
     if (removed > 0)
         store_keep(call, call->arguments[0], members, call->name);
     reply_put_integer(call->out, removed);

@@ -277,6 +277,8 @@ void store_randomkey(struct store_call *call)
 /* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */
 
 /* Reads the count, and checks the option behind it. */
+#define SHUFFLED_MAX 10000 /* up to this many different members come in a random order, unless they are all */
+
 static bool read_draw_count(struct store_call *call, int64_t *count)
 {
     if (call->op == STORE_SRANDMEMBER && call->count > 2)
@@ -347,6 +349,18 @@ static void draw_one(struct drum *drum, bool repeats)
         tree_splice(drum->members->forest, &drum->members->items, at, 1, NULL);
 }
 
+/* Puts different members in one pass, so that each has the same chance (Knuth, Algorithm 3.4.2S). */
+static void draw_in_order(struct drum *drum, size_t count)
+{
+    struct tree_reader reader = {.tree = &drum->members->items};
+    for (size_t i = 0; count > 0 && drum->call->awaited && !drum->call->too_large; i++) {
+        if (store_next_random(&drum->state) % (drum->survivors.count - i) >= count)
+            continue;
+        put_drawn(drum->call, tree_read(&reader, survivors_rank(&drum->survivors, i)));
+        count--;
+    }
+}
+
 /* Puts random members: an array of them, or a single one if the command has no count. */
 static void draw(struct store_call *call, struct collection *members, size_t count, bool repeats)
 {
@@ -362,11 +376,12 @@ static void draw(struct store_call *call, struct collection *members, size_t cou
     } else if (count == 0) {
         reply_put_null(call->out, call->resp3);
     }
-    struct drum drum = drum_for(call, members, count);
-    for (size_t i = 0; i < count && call->awaited && !call->too_large; i++)
-        if (takes_all)
-            put_drawn(call, tree_at(&members->items, survivors_rank(&drum.survivors, i)));
-        else
+    bool takes_many = takes_all || (!repeats && count > SHUFFLED_MAX && count > living / TREE_FILTER_SHARE);
+    struct drum drum = drum_for(call, members, takes_many ? living : count);
+    if (takes_many)
+        draw_in_order(&drum, count);
+    else
+        for (size_t i = 0; i < count && call->awaited && !call->too_large; i++)
             draw_one(&drum, repeats);
     memory_free(drum.survivors.ranks);
 }

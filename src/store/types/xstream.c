@@ -430,17 +430,6 @@ struct text xconsumer_name(const struct xgroup *group, uint64_t consumer)
     return side_get(group->stream, place.order, name_of(&place));
 }
 
-void xconsumer_remove(const struct xgroup *group, struct text name)
-{
-    uint64_t consumer = xconsumer_find(group, name);
-    struct ranks pending = xgroup_pending(group, consumer, 0, XID_MAX);
-    for (size_t i = 0; i < pending.count; i++) /* each round also removes one item before these ranks */
-        xpending_remove(group, xpending_at(group, pending.first - i).id);
-    struct xplace place = name_place(group, consumer);
-    side_remove(group->stream, place.order, name_of(&place));
-    side_remove(group->stream, order_of(group, CONSUMERS), name);
-}
-
 /* ---- Pending entries ---- */
 
 static struct xplace pending_place(const struct xgroup *group, uint64_t consumer, xid id)
@@ -535,6 +524,36 @@ bool xpending_remove(const struct xgroup *group, xid id)
     remove_pending(group, consumer, id);
     remove_pending(group, 0, id);
     return true;
+}
+
+static bool is_pending_for(const void *consumer, const struct item *item)
+{
+    return pending_of(0, item->value).consumer == *(const uint64_t *)consumer;
+}
+
+static void remove_all_pending(const struct xgroup *group, uint64_t consumer)
+{
+    struct collection *data = group->stream->data;
+    struct ranks own = xgroup_pending(group, consumer, 0, XID_MAX);
+    if (own.count == 0)
+        return;
+    struct ranks all =
+        xgroup_pending(group, 0, xpending_at(group, own.first).id, xpending_at(group, own.first + own.count - 1).id);
+    if (own.count > all.count / TREE_FILTER_SHARE)
+        tree_remove_if(data->forest, &data->side, all.first, all.count, is_pending_for, &consumer);
+    else
+        for (size_t i = 0; i < own.count; i++) /* each removal moves the next item to this rank */
+            remove_pending(group, 0, pending_id(group, tree_at(&data->side, own.first)));
+    tree_splice(data->forest, &data->side, own.first - own.count, own.count, NULL);
+}
+
+void xconsumer_remove(const struct xgroup *group, struct text name)
+{
+    uint64_t consumer = xconsumer_find(group, name);
+    remove_all_pending(group, consumer);
+    struct xplace place = name_place(group, consumer);
+    side_remove(group->stream, place.order, name_of(&place));
+    side_remove(group->stream, order_of(group, CONSUMERS), name);
 }
 
 /* ---- Answers ---- */

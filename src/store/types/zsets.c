@@ -274,7 +274,7 @@ void store_zcount(struct store_call *call)
         reply_put_integer(call->out, (int64_t)range.count);
 }
 
-/* Returns how many members collection_remove_ranks() goes through: the removed ones, or the others if fewer. */
+/* Returns how many members count as the work of a removal: the removed ones, or the others if they are fewer. */
 static size_t handled_in_removal(const struct collection *zset, struct range range)
 {
     size_t kept = collection_count(zset) - range.count;

@@ -1,5 +1,6 @@
 """Measures the removal of millions, and commands on large keys, beside Redis. Prints the tables of bulk.md."""
 import argparse
+import itertools
 import os
 import re
 import signal
@@ -7,7 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import cache, partial
 from statistics import median
 from typing import NamedTuple
 
@@ -141,17 +142,27 @@ def cpu_ms(server: Server, act: Callable[[], object]) -> float:
     return 1000 * (await_rest(server) - before)
 
 
+def fill(server: Server, data: Data, count: int) -> None:
+    send(wait_for(server.leader_port), itertools.chain([b'FLUSHALL\r\n'], *data.fill(count)))
+
+
+@cache
+def payload_of(build: str, data: Data, count: int) -> bytes:
+    """Dumps a key at a third server. A server's own payload would be in the order that suits it best."""
+    with Mailraft(build, nodes=1) as server:
+        fill(server, data, count)
+        return bytes(server.clients[server.leader_port()].dump('a'))
+
+
 def run_commands(data: Data, server: Server, count: int) -> Figures:
     port, figures, is_filled = wait_for(server.leader_port), Figures(), False
     client = server.clients[port]
     for command in filter(None, map(str.strip, f'{data.commands};{data.removals}'.split(';'))):
         if not is_filled:
-            client.flushall()
-            for requests in data.fill(count):
-                send(port, requests)
+            fill(server, data, count)
         client.delete('c')
         words = re.sub(r'\bN\b', str(count), command).replace('HALF', str(count // 2)).split()
-        act = partial(client.restore, 'c', 0, client.dump('a')) if words[0] == 'RESTORE' else \
+        act = partial(client.restore, 'c', 0, payload_of(server.build, data, count)) if words[0] == 'RESTORE' else \
             partial(send, port, [request(*words)])
         figures[f'`{command}`'] = cpu_ms(server, act)
         is_filled = command not in data.removals
@@ -163,11 +174,11 @@ def clean_up_jobs(modules: str, server: Server, count: int) -> Figures:
         subprocess.run(['node', f'{os.path.dirname(__file__)}/cleanup.js', str(wait_for(server.leader_port)), step,
                         str(count * JOBS // MILLION)], env=dict(os.environ, NODE_PATH=modules), check=True, timeout=300)
 
-    figures = Figures()
-    for step in 'clean', 'drain', 'obliterate':
+    def measure(step: str) -> float:
         run('add')
-        figures[f'`{step}`'] = cpu_ms(server, partial(run, step))
-    return figures
+        return cpu_ms(server, partial(run, step))
+
+    return {f'`{step}`': min(measure(step) for _ in range(3)) for step in ('clean', 'drain', 'obliterate')}
 
 
 def print_table(parts: dict[str, Callable[[Server, int], Figures]], make: Callable[[], dict[str, Server]],

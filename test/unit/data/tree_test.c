@@ -109,6 +109,22 @@ static void splice_somewhere(struct model *model)
     model->count = model->count + added - count;
 }
 
+static bool has_order(const void *order, const struct item *item)
+{
+    return item->order == *(const uint64_t *)order;
+}
+
+static void filter_somewhere(struct model *model)
+{
+    size_t rank = draw(model->count + 1), count = draw(model->count + 1), kept = rank;
+    uint64_t order = draw(3) * (UINT64_MAX / 2);
+    tree_remove_if(&forest, &model->tree, rank, count, has_order, &order);
+    for (size_t i = rank; i < model->count; i++)
+        if (i >= rank + count || model->items[i].order != order)
+            model->items[kept++] = model->items[i];
+    model->count = kept;
+}
+
 Test(tree, splices_change_a_tree_like_an_array_and_leave_its_copies_alone)
 {
     static struct model models[COPIES];
@@ -116,6 +132,7 @@ Test(tree, splices_change_a_tree_like_an_array_and_leave_its_copies_alone)
         struct model *changed = &models[draw(COPIES)], *copy = &models[draw(COPIES)];
         for (int i = 0; i < 500; i++)
             splice_somewhere(changed);
+        filter_somewhere(changed);
         forest_sweep(&forest, draw(1000));
         check_model(copy);
         struct tree held = tree_hold(&changed->tree);
