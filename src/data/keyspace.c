@@ -100,6 +100,7 @@ static void link_due(struct keyspace *keyspace, uint64_t hash, const struct key 
     if (expiry_ms == KEY_STAYS)
         return;
     dues_add(&keyspace->dues, expiry_ms, hash);
+    keyspace->databases->added_expiries++;
     keyspace->expiring++;
     keyspace->expiry_sums[0] += (uint64_t)expiry_ms >> 32;
     keyspace->expiry_sums[1] += (uint32_t)expiry_ms;
@@ -520,6 +521,11 @@ uint64_t databases_expired_fields(const struct databases *databases)
     return databases->expired_fields;
 }
 
+uint64_t databases_added_expiries(const struct databases *databases)
+{
+    return databases->added_expiries;
+}
+
 struct lookups databases_lookups(const struct databases *databases)
 {
     return databases->lookups;
@@ -784,6 +790,9 @@ struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name,
     }
     uint64_t hash = hash_of(keyspace, name);
     void **link = find_living(keyspace, hash, name);
+    size_t expiring = fields_expiring(collection);
+    size_t were_expiring = expiring > 0 && link != NULL ? fields_expiring(key_trees(*link)) : 0;
+    keyspace->databases->added_expiries += expiring > were_expiring ? expiring - were_expiring : 0;
     if (link == NULL)
         return add_new(keyspace, hash, key_new_collection(name, collection, index, KEY_STAYS), index);
     size_t were_gone = fields_gone(key_trees(*link), now_ms), are_gone = fields_gone(collection, now_ms);

@@ -189,6 +189,9 @@ struct key *keyspace_peek(const struct keyspace *keyspace, struct text name); /*
 /* Counts the fields that were removed after their time had come. An undo does not take that back. */
 uint64_t databases_expired_fields(const struct databases *databases);
 
+/* Counts the expiries that keys and fields have got. Only its growth within an entry is the same on all nodes. */
+uint64_t databases_added_expiries(const struct databases *databases);
+
 /* Counts look-ups in the databases that are not hidden as uses of their keys. Several in a row count once. */
 struct use_counter {
     struct use_sketch *sketch; /* borrowed; NULL: nothing is counted */
@@ -212,7 +215,7 @@ struct prefetch {
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name);
 void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, uint64_t hash);
 void prefetch_finish(const struct prefetch *keys);
-void prefetch_names(const struct keyspace *keyspace, const struct text *names, size_t count); /* the first ones */
+void prefetch_names(const struct keyspace *keyspace, const struct text *names, size_t count); /* as many as fit */
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */
 uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name);

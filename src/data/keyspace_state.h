@@ -79,7 +79,7 @@ struct databases {
     size_t looks;             /* at removals, during the present entry */
     uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
     struct lookups lookups;
-    uint64_t expired_fields;
+    uint64_t expired_fields, added_expiries;
     struct foresight foresight;
     struct use_counter uses;
     struct hints *hints; /* survivors.c; NULL: none */

@@ -664,7 +664,7 @@ static struct tree filter_leaf(const struct filter *filter, struct tree leaf, si
         struct item item = item_at(at);
         size_t size = (size_t)(item.value.bytes + item.value.size - at);
         if (i < from || i >= to || !filter->matches(filter->context, &item)) {
-            if ((size_t)(end - kept) + size == leaf.tally.bytes) /* all stay. A single item may not fit into `kept` */
+            if ((size_t)(end - kept) + size == leaf.tally.bytes) /* nothing is removed. A large item is never copied */
                 return leaf;
             end = mempcpy(end, at, size);
         }

@@ -632,7 +632,7 @@ bool store_may_grow(struct store_call *call, size_t bytes)
     reply_put_error(call->out, STORE_OOM "%s", reason);
     uint64_t held = databases_bytes(call->databases), ceiling = own_ceiling(call, bytes);
     if (bytes < ceiling)
-        call->lacking_bytes = bytes + held - MIN(held, ceiling);
+        call->shortage = (struct shortage){bytes, (int64_t)(ceiling - held)};
     return false;
 }
 

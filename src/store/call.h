@@ -45,6 +45,12 @@ enum store_variant {
     AS_SUBCOMMAND = 1 << 8, /* the first argument is the name of a subcommand */
 };
 
+/* All zeros: there is none. */
+struct shortage {
+    uint64_t wanted_bytes;
+    int64_t room_bytes; /* negative if the data exceed their limit */
+};
+
 struct store_call {
     enum store_op op;
     const char *name;     /* of the command, in lower case; only for errors and notifications */
@@ -74,7 +80,7 @@ struct store_call {
     const struct maxmemory *maxmemory; /* ... nor beyond what these settings allow; NULL: there are none */
     struct growth_limit growth;        /* ... nor beyond this */
     size_t start_bytes;                /* databases_bytes() before the request; valid with `maxmemory` */
-    uint64_t lacking_bytes;            /* the operation got -OOM, and wants this much freed; 0: that would not help */
+    struct shortage shortage;          /* why the operation has got -OOM */
     unsigned reserve_quarters;         /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;                   /* random bits. For a log entry they are the same on every node */
     uint64_t visited;                  /* the work of this request's reads so far (work.h) */

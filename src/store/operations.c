@@ -105,12 +105,15 @@ void store_run(enum store_op op, struct store_call *call)
 {
     size_t began = call->out->size, taken_bytes = call->taken_bytes;
     uint64_t worked = call->worked;
-    for (;;) {
+    for (int64_t room_before = INT64_MIN;;) {
         run_once(op, call);
-        uint64_t lacking = call->lacking_bytes;
-        call->lacking_bytes = 0;
-        if (lacking == 0 || !reclaim_room(call, pool_of(call->maxmemory, keyspace_number(call->keyspace)), lacking))
+        struct shortage shortage = call->shortage;
+        if (shortage.wanted_bytes == 0 && shortage.room_bytes == 0)
             return;
+        call->shortage = (struct shortage){0, 0};
+        if (shortage.room_bytes <= room_before || !reclaim_room(call, shortage))
+            return;
+        room_before = shortage.room_bytes;
         call->out->size = began;
         call->taken_bytes = taken_bytes;
         call->worked = worked;

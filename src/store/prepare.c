@@ -62,7 +62,7 @@ static bool has_only_scripts(const struct store_contents *contents)
     return contents->needs_trial && !contents->changes;
 }
 
-/* Returns whether a request is logged even if the disks are full, as an entry for the time is. */
+/* Returns whether a request is logged even if the disks are full, like an ENTRY_TIME. */
 static bool is_upkeep(struct store_contents contents)
 {
     struct text argument;
@@ -107,7 +107,7 @@ bool store_check_transaction(const struct store_contents *contents, struct store
     size_t began = call->out->size;
     uint64_t limit = maxmemory_limit(call->maxmemory, call->limit), excess;
     while ((excess = refuse_excess(contents, fixed_bytes_of(call), limit, call->growth, call->out)) > 0) {
-        if (!reclaim_room(call, POOL_COMMON, excess))
+        if (!reclaim_room(call, (struct shortage){contents->size, (int64_t)(contents->size - excess)}))
             return false;
         call->out->size = began;
     }

@@ -7,13 +7,14 @@
 #include "store/feature.h"
 #include "store/scripts/scripts.h"
 
-/* These belong to the feature levels. */
+/* These belong to the feature levels. The FORMER ones hold below FEATURE_RECLAIM. */
 #define PORTION_LEAST     2
-#define FORMER_PER_MS     250 /* below FEATURE_RECLAIM, like the next one */
+#define FORMER_PER_MS     250
 #define FORMER_MOST       4096
 #define PORTION_PER_MS    25
 #define PORTION_MOST      512
 #define RECLAIM_BYTES_MIN (16 * 1024) /* so that the next few writes need not run twice */
+#define EXCESS_BYTES_MAX  (16 * 1024 * 1024)
 
 size_t reclaim_portion(uint32_t feature_level, int64_t passed_us)
 {
@@ -64,10 +65,9 @@ static uint64_t expired_in_pool(const struct store_call *call, size_t pool)
     return set;
 }
 
-/* A waiter's command needs no effect of its own, because it has the same limit when the effects are repeated. */
-bool reclaim_room(const struct store_call *call, size_t pool, uint64_t bytes)
+static bool reclaim_in_pool(const struct store_call *call, size_t pool, uint64_t bytes)
 {
-    uint64_t set = call->feature_level >= FEATURE_RECLAIM ? expired_in_pool(call, pool) : 0;
+    uint64_t set = expired_in_pool(call, pool);
     if (set == 0)
         return false;
     uint64_t numbers[] = {set, MAX(bytes, RECLAIM_BYTES_MIN)};
@@ -76,10 +76,21 @@ bool reclaim_room(const struct store_call *call, size_t pool, uint64_t bytes)
     size_t began = call->out->size, bytes_before = databases_bytes(call->databases);
     own.arguments = &argument;
     own.count = 1;
-    if (call->scripts != NULL && call->blocking == NULL)
+    if (call->scripts != NULL && call->blocking == NULL) /* a waiter makes its room again when it is repeated */
         trial_run(scripts_trial(call->scripts), STORE_RECLAIM, 0, &own);
     else
         store_reclaim(&own);
     call->out->size = began;
     return databases_bytes(call->databases) < bytes_before;
+}
+
+/* The common pool helps a cache, too, because the caches share what it leaves (eviction/pools.h). */
+bool reclaim_room(const struct store_call *call, struct shortage shortage)
+{
+    if (call->feature_level < FEATURE_RECLAIM || shortage.room_bytes < -EXCESS_BYTES_MAX)
+        return false;
+    uint64_t bytes = shortage.wanted_bytes + (uint64_t)MAX(-shortage.room_bytes, 0);
+    size_t pool = call->keyspace != NULL ? pool_of(call->maxmemory, keyspace_number(call->keyspace)) : POOL_COMMON;
+    bool has_freed = pool != POOL_COMMON && reclaim_in_pool(call, pool, bytes);
+    return reclaim_in_pool(call, POOL_COMMON, bytes) || has_freed;
 }

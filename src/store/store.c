@@ -56,7 +56,6 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     if (STORE_OPERATIONS[op].read && !call->awaited)
         return;
     size_t began = call->out->size;
-    store->added_words += STORE_OPERATIONS[op].grows ? call->count : 0;
     call->keyspace = databases_at(store->databases, contents->database);
     call->arguments = store->arguments;
     if ((contents->flags & STORE_TRIED) != 0) /* the trial has allowed this work, so it must not be refused now */
@@ -84,6 +83,8 @@ static bool watched_are_unchanged(const struct store *store, struct store_conten
 static void run_all(struct store *store, struct store_contents *contents, struct store_call *call)
 {
     uint64_t random = call->random;
+    if (!store_check_transaction(contents, call))
+        return;
     reply_put_array(call->out, contents->ops);
     for (size_t i = 0; i < contents->ops; i++) {
         call->random = store_next_random(&random);
@@ -188,8 +189,6 @@ static void run_transaction(struct store *store, struct store_contents *contents
     bool is_for_trial = contents->needs_trial || (contents->flags & STORE_TRIED) != 0;
     if (!watched_are_unchanged(store, contents))
         reply_put_null_array(call->out, call->resp3);
-    else if (!store_check_transaction(contents, call))
-        return;
     else if (contents->is_costly && !is_for_trial && call->feature_level >= FEATURE_ANSWERS)
         run_all_or_none(store, contents, call);
     else
@@ -444,18 +443,19 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
     size_t portion = reclaim_portion(entry->feature_level, entry->time_us - databases_moment(store->databases).time_us);
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
     bool evicts = maxmemory_evicts(&store->maxmemory);
+    uint64_t expiries = databases_added_expiries(store->databases);
     struct pools before;
     if (evicts)
         pools_measure(&before, store->databases, &store->maxmemory);
     store->capacity = UINT64_MAX;
-    store->growth_limit = store->added_words = 0;
+    store->growth_limit = 0;
     store->news.point = (struct log_point){entry->index, 0};
     if (is_tried && !execute(store, entry, err))
         return false;
     databases_set_moment(store->databases, (struct moment){entry->index, entry->time_us});
     databases_tidy(store->databases, portion);
     bool is_known = entry->command == NULL || is_tried || execute(store, entry, err);
-    size_t added = entry->feature_level >= FEATURE_RECLAIM ? store->added_words / 2 : 0;
+    size_t added = entry->feature_level >= FEATURE_RECLAIM ? databases_added_expiries(store->databases) - expiries : 0;
     if (added > portion)
         databases_tidy(store->databases, added - portion);
     serve_waiters(store, entry);
@@ -547,7 +547,7 @@ static void note_figures(struct store *store, size_t bytes)
         note_pools(store);
 }
 
-/* Returns whether something is left to free now, and nothing was before. */
+/* Publishes the deadline, and whether there is a backlog to free. Returns true if the backlog is new. */
 static bool note_deadline(struct store *store, int64_t deadline_us)
 {
     bool has_backlog =

@@ -41,7 +41,6 @@ struct store {
     uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
     uint64_t last_capacity;     /* of the last one that has */
     uint64_t growth_limit;      /* of the present entry; 0: none */
-    size_t added_words;         /* the arguments of the present entry's operations that may add data */
     struct use_sketch uses;     /* empty unless the policy needs it */
 };
 
@@ -53,7 +52,7 @@ bool store_prepare(void *context, const struct mailraft_proposal *proposal, stru
 void store_put_read_error(struct mailraft_buffer *out, const struct store_contents *contents);
 
 /* Repeats the leader's check of the memory when a transaction runs, so that it is refused as a whole. The leader skips
- * that check if expired keys may make room. */
+ * that check if expired keys may make room. Open the journal first, because making room changes hashes. */
 bool store_check_transaction(const struct store_contents *contents, struct store_call *call);
 
 #endif

@@ -6,8 +6,8 @@
 #include "redis/queue/errand.h"
 
 #define TIME_SHARE    4
-#define PERIOD_US_MIN 8000  /* below the leader's pause between two entries for the time, which are then not needed */
-#define PERIOD_US_MAX 40000 /* slow commits make a portion no longer than its share of this */
+#define PERIOD_US_MIN 8000  /* between two portions; so short that the leader logs no ENTRY_TIME in between */
+#define PERIOD_US_MAX 40000 /* a longer period, as with slow commits, does not enlarge the portion */
 #define PORTION_MIN   128
 #define PORTION_MAX   32768
 

@@ -24,7 +24,7 @@
 #define QUARTERS_LOAD 2 /* to become known, because a worker may have to load it before it can empty the store */
 #define QUARTERS_ALL  4
 
-#define EARLY_US    20000 /* a trial that has run for longer is not postponed for a long command */
+#define EARLY_US    20000 /* as SLOW_US in raft/machine/trials.c: no entry overtakes a longer trial */
 #define LONG_PLACES 251   /* for scripts with long commands */
 
 #define SLOW_US 5000000 /* the log names a script that runs for longer */

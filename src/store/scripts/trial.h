@@ -39,7 +39,7 @@ struct trial {
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
     uint64_t worked;          /* by the writes of all commands */
-    uint64_t noted_changes;   /* journal.changes before the running operation, or after the room was made for it */
+    uint64_t noted_changes;   /* journal.changes, without those that the running operation has made itself */
     bool changes_users;
     bool evicts; /* any pool does */
     size_t tree_bytes_before, journal_bytes_before;

@@ -21,7 +21,7 @@ struct gathered {
 
 struct copies {
     struct copies *earlier;
-    size_t left; /* the bytes in front of the copies */
+    size_t left; /* free bytes; the block is filled from its end */
     uint8_t bytes[];
 };
 

@@ -277,8 +277,6 @@ void store_randomkey(struct store_call *call)
 /* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */
 
 /* Reads the count, and checks the option behind it. */
-#define SHUFFLED_MAX 10000 /* up to this many different members come in a random order, unless they are all */
-
 static bool read_draw_count(struct store_call *call, int64_t *count)
 {
     if (call->op == STORE_SRANDMEMBER && call->count > 2)
@@ -348,6 +346,8 @@ static void draw_one(struct drum *drum, bool repeats)
     else if (!repeats)
         tree_splice(drum->members->forest, &drum->members->items, at, 1, NULL);
 }
+
+#define SHUFFLED_MAX 10000 /* a larger draw may come in the order of the key */
 
 /* Puts different members in one pass, so that each has the same chance (Knuth, Algorithm 3.4.2S). */
 static void draw_in_order(struct drum *drum, size_t count)

@@ -82,14 +82,19 @@ Test(reclaim, an_entry_frees_little_unless_the_leader_has_chosen_more)
     cr_assert_not(figures->has_backlog);
 }
 
-Test(reclaim, an_entry_frees_as_many_keys_and_fields_as_it_adds)
+Test(reclaim, an_entry_frees_as_many_keys_and_fields_as_it_gives_an_expiry_to)
 {
     twins_ask("hset|hash|stays|1");
     repeat(ADD_KEYS);
     repeat(ADD_FIELDS);
     twins_pass_time(TTL_US);
-    repeat("redis.call('set', i, '')");
+    repeat("redis.call('sadd', 'set', i)");
+    cr_assert_gt(key_count(), MANY - 1000);
+    repeat("redis.call('set', i, '', 'ex', 5)");
     cr_assert_not(store_figures(twins.leader.context)->has_backlog);
+    twins_pass_time(TTL_US);
+    repeat(ADD_FIELDS);
+    cr_assert_eq(key_count(), 2);
 }
 
 Test(reclaim, expired_keys_and_fields_make_room_for_any_write)
@@ -116,6 +121,7 @@ Test(reclaim, a_write_has_no_effect_if_too_few_keys_have_expired)
 {
     static const char *const LINES[] = {"set|a|1", "del|hash\tset|a|1", "&del|hash\tset|a|1",
                                         "eval|return redis.pcall('set', 'a', 1)|0"};
+    twins_ask(LINES[3]); /* makes the script known while there is room */
     for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++) {
         overfill("redis.call('set', i, 'value', 'ex', i < 1000 and 5 or 500)");
         twins.proposal.memory_bytes_max /= 2;
@@ -123,6 +129,39 @@ Test(reclaim, a_write_has_no_effect_if_too_few_keys_have_expired)
         cr_assert(text_begins(text_from(twins_ask(LINES[i])), "-OOM"), "%s", twins_answer());
         cr_assert_str_eq(twins_ask("exists|a\texists|hash"), "*2 :0 :1");
     }
+}
+
+Test(reclaim, a_transaction_that_is_too_much_work_is_undone_although_it_has_made_room)
+{
+    overfill(ADD_FIELDS);
+    store_limit_work(twins.leader.context, 1);
+    store_limit_work(twins.follower.context, 1);
+    twins.proposal.time_us += TTL_US;
+    twins_ask("del|hash\tsadd|s|1|2|3\tsunionstore|t|s\tsunionstore|t|s");
+    cr_assert(text_begins(text_from(twins_answer()), "-EXECABORT"), "%s", twins_answer());
+    cr_assert_str_eq(twins_ask("hget|hash|stays"), "$1 1");
+}
+
+Test(reclaim, one_write_does_not_free_all_that_lies_above_a_lowered_limit)
+{
+    overfill("redis.call('setrange', i, 1500, 'x') redis.call('expire', i, 5)");
+    twins.proposal.memory_bytes_max /= 8;
+    twins.proposal.time_us += TTL_US;
+    cr_assert(text_begins(text_from(twins_ask("set|a|1")), "-OOM"));
+    cr_assert_gt(key_count(), MANY - 1000);
+}
+
+Test(reclaim, a_cache_gets_the_room_of_expired_keys_in_other_databases)
+{
+    uint64_t budgets[DATABASE_COUNT] = {0, 200000};
+    run_op(STORE_DECLARE_SETTINGS, (struct text[]){text_from(""), text_from_u64s(budgets, DATABASE_COUNT)}, 2);
+    repeat(ADD_KEYS);
+    twins.proposal.memory_bytes_max = twins.standing.memory_bytes;
+    twins.proposal.time_us += TTL_US;
+    twins.database = 1;
+    cr_assert_str_eq(twins_ask("setrange|a|100000|x"), ":100001");
+    cr_assert_not_null(strstr(twins_ask("setrange|a|300000|x"), "cache-databases"));
+    cr_assert(store_figures(twins.leader.context)->has_backlog, "a write that cannot fit stops freeing");
 }
 
 Test(reclaim, below_its_level_expired_keys_make_no_room)
