@@ -28,9 +28,10 @@
  *            higher one. prepare must refuse commands above proposal->feature_level. If the meaning of a command
  *            changes, apply goes by entry->feature_level, and not by the program's version.
  * Time:      the cluster's time is a clock that all nodes share, in microseconds since 1970. It never goes back, and
- *            stands still while no node runs. Every entry carries it. If something in the state expires, it is gone as
- *            soon as an entry's time has reached the expiry. Clients may also name a date. It refers to the wall clock,
- *            which may jump, and which shows the cluster's time plus wall_offset_us.
+ *            stands still while no node runs, unless the config has count_downtime. Every entry carries it. If
+ *            something in the state expires, it is gone as soon as an entry's time has reached the expiry. Clients
+ *            may also name a date. It refers to the wall clock, which may jump, and which shows the cluster's time
+ *            plus wall_offset_us.
  * Threads:   one thread calls prepare and needs_trial. Another thread calls all other functions, one at a time. Both
  *            threads may run at the same moment, so prepare and needs_trial must not touch the state. With
  *            leases, a third thread may call read or try_read, but only while the second one calls nothing.

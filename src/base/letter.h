@@ -90,6 +90,7 @@ enum letter_kind {
                           * standing: only its commit_index] */
     LETTER_STANDING,     /* write this into the next frames, or into a witness [standing] */
     LETTER_SPARE,        /* leave this much of the disk to the next snapshot [spare_bytes] */
+    LETTER_SAVE_OFFSET,  /* make the offset of our wall clock durable [clock_offset] */
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
     LETTER_NO_MORE,      /* the last letter: finish your work and end. Other threads get it in the control lane */
@@ -200,6 +201,7 @@ struct letter {
             struct mailraft_error *damage;
         } range;
         struct log_standing standing;
+        struct clock_offset clock_offset;
         struct cluster_uuid cluster_uuid;
         struct {
             struct data_id data_id; /* of the folder that the file is for */

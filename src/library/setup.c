@@ -33,6 +33,7 @@ static const struct config_key TLS[] = {
 
 static const struct config_key TOP[] = {
     NODE_KEYS,
+    {"count_downtime", KEY_FLAG, TO(node.counts_downtime)},
     {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), 1, INT32_MAX},
     {"format_max", KEY_WHOLE, TO(node.format_allowed), FORMAT_HEALING, FORMAT_HIGHEST},
     {"max_memory_bytes", KEY_SIZE, TO(node.memory_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX},

@@ -69,6 +69,7 @@ static const struct config_key TAKE_OVER[] = {
 /* The whole file. If a default depends on another setting, complete() sets it. sizing.h fits it to the machine. */
 static const struct config_key TOP[] = {
     NODE_KEYS,
+    {"count_downtime", KEY_FLAG, TO(node.counts_downtime), .initial = true},
     {"script_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.script_timeouts.total_us), 1, CONFIG_SCRIPT_MS_MAX},
     {"lua_time_limit_ms", KEY_WHOLE, TO(service.sessions.lua_limit_ms), 0, INT64_MAX, LUA_LIMIT_MS_USUAL},
     {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},

@@ -42,6 +42,7 @@ static void begin_round(struct server *server, enum campaign_phase phase)
     server->campaign.refused = 0;
     server->campaign.round_lost = false;
     server->campaign.false_alarm = false;
+    downtime_begin_round(server);
     timer_start_round(server);
 }
 
@@ -182,6 +183,8 @@ static void handle_vote(struct server *server)
     if (server->campaign.phase != VOTING || server->message->round != server->campaign.round)
         return;
     note_answer(server, "vote");
+    if (server->message->vote_granted && quorum_counts(server, server_find(server, server->message->server_id)))
+        downtime_note_vote(server);
     count_votes(server);
 }
 

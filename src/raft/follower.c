@@ -28,7 +28,7 @@ static void hear_leader(struct server *server)
         server->leader_id = server->message->server_id;
         log_info(server->log, "Following leader %d", server->leader_id);
     }
-    cluster_time_hear(&server->time, server->message->time_us, server->now_us);
+    downtime_hear(server);
     bool is_heartbeat = server->letter->link.channel == CHANNEL_URGENT;
     if (is_heartbeat) {
         lease_promise(server);

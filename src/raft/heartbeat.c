@@ -104,6 +104,7 @@ static void send_heartbeat(struct server *server, int position)
                               .prev_term = raft_log_term_at(&server->raft_log, match_index),
                               .commit_index = server->commit_index,
                               .round_trip_max_us = round_trip_max_us(server),
+                              .time_epoch = server->downtime.epoch,
                               .time_us = cluster_time_now(&server->time, server->now_us),
                               .round = server->heartbeats.round,
                               .digest = server->digests.agreed};

@@ -23,6 +23,7 @@ static void begin(struct server *server)
     lease_drop(server);
     heartbeat_begin(server);
     growth_begin(server);
+    downtime_choose(server);
     replication_begin(server);
 }
 
@@ -188,6 +189,7 @@ static void meet_deadlines(struct server *server)
     if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);
         growth_decide(server);
+        downtime_watch_clock(server);
         preference_check(server);
         heartbeat_send(server);
     }

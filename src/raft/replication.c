@@ -23,8 +23,6 @@ void replication_begin(struct server *server)
     raft_index last = raft_log_last_index(&server->raft_log);
     for (int i = 0; i < server->peer_count; i++)
         expect(server, i, last);
-    if (!cluster_time_known(&server->time)) /* the first leader of all starts the cluster's time */
-        cluster_time_hear(&server->time, clock_wall_us(), server->now_us);
     server->term_begin_index = last + 1;
     if (last == 0)
         joining_give_birth(server);
@@ -44,6 +42,7 @@ static void send_batch(struct server *server, int position, struct batch *entrie
                               .prev_term = raft_log_term_at(&server->raft_log, prev_index),
                               .commit_index = server->commit_index,
                               .entry_count = (uint32_t)entries->count,
+                              .time_epoch = server->downtime.epoch,
                               .time_us = cluster_time_now(&server->time, server->now_us)};
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);
     server->peers[position].install.sent_bytes += entries->bytes;

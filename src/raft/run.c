@@ -73,6 +73,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
         raft_log_fini(&server->raft_log);
         return false;
     }
+    downtime_begin(server, opened);
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");

@@ -69,6 +69,7 @@
 #include "raft/requests/backlog.h"
 #include "raft/requests/barriers.h"
 #include "raft/requests/cluster_time.h"
+#include "raft/requests/downtime.h"
 #include "raft/requests/forward.h"
 #include "raft/requests/lease.h"
 #include "raft/requests/proposals.h"
@@ -232,6 +233,7 @@ struct server {
 
     struct routing routing; /* route.h */
     struct cluster_time time;
+    struct downtime downtime;
     struct proposals proposals;
     struct reads reads;
     struct barriers barriers;

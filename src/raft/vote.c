@@ -147,6 +147,7 @@ bool vote_answer(struct server *server)
     }
     struct message response = {
         .type_of_message = RESPONSE_VOTE, .curr_term = server->current_term, .vote_granted = true};
+    downtime_tell(server, &response);
     answer(server, &response, "vote", LOG_INFO);
     return true;
 }

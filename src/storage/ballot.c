@@ -21,7 +21,10 @@ enum {
     AT_VOTED_FOR = 24,
     AT_CHECKSUM = 32,
     AT_NOTE = 40,
-    USED_BYTES = 44
+    AT_EPOCH = 44,
+    AT_OFFSET = 52,
+    AT_OFFSET_CHECKSUM = 60,
+    USED_BYTES = 68
 };
 
 enum slot_state { SLOT_DAMAGED, SLOT_VALID, SLOT_OF_NEWER_VERSION };
@@ -33,6 +36,7 @@ struct ballot_slot {
     uint64_t sequence; /* this and the ballot only count if the slot is valid */
     struct ballot ballot;
     bool has_others;
+    struct clock_offset offset;
 };
 
 static void encode(uint8_t *bytes, uint64_t sequence, struct ballot ballot)
@@ -52,10 +56,26 @@ static bool numbers_are_possible(uint64_t sequence, uint64_t term, uint64_t vote
     return sequence < INT64_MAX && term < INT64_MAX && (no_vote || (voted_for > 0 && voted_for <= INT32_MAX));
 }
 
+static void encode_offset(uint8_t *bytes, struct clock_offset offset)
+{
+    bytes_put_u64(bytes + AT_EPOCH, offset.epoch);
+    bytes_put_u64(bytes + AT_OFFSET, (uint64_t)offset.us);
+    bytes_put_u64(bytes + AT_OFFSET_CHECKSUM, offset.epoch != 0 ? bytes_checksum(bytes, AT_OFFSET_CHECKSUM) : 0);
+}
+
+static struct clock_offset decode_offset(const uint8_t *bytes)
+{
+    struct clock_offset offset = {bytes_get_u64(bytes + AT_EPOCH), (int64_t)bytes_get_u64(bytes + AT_OFFSET)};
+    bool is_valid = bytes_get_u64(bytes + AT_OFFSET_CHECKSUM) == bytes_checksum(bytes, AT_OFFSET_CHECKSUM) &&
+                    offset.epoch < INT64_MAX && offset.us >= -WALL_OFFSET_US_MAX && offset.us <= WALL_OFFSET_US_MAX;
+    return is_valid ? offset : (struct clock_offset){0, 0};
+}
+
 static struct ballot_slot decode(const uint8_t *bytes)
 {
     struct ballot_slot slot = {.state = SLOT_DAMAGED, .version = bytes_get_u32(bytes + AT_VERSION)};
     slot.has_others = bytes_get_u32(bytes + AT_NOTE) == OTHERS;
+    slot.offset = decode_offset(bytes);
     if (bytes_get_u32(bytes + AT_MAGIC) != MAGIC ||
         bytes_get_u64(bytes + AT_CHECKSUM) != bytes_checksum(bytes, AT_CHECKSUM))
         return slot;
@@ -151,6 +171,7 @@ bool ballot_open(struct ballot_file *file, const char *path, struct mailraft_err
         goto close;
     file->sequence = slots[newest].sequence;
     file->ballot = slots[newest].ballot;
+    file->offset = slots[newest].offset;
     if (slots[other].state == SLOT_DAMAGED)
         file->damaged = other;
     file->spare = other;
@@ -173,6 +194,7 @@ static bool write_slot(struct ballot_file *file, int number, struct mailraft_err
     int64_t began_us = clock_now_us();
     encode(bytes, file->sequence, file->ballot);
     bytes_put_u32(bytes + AT_NOTE, file->has_others ? OTHERS : 0);
+    encode_offset(bytes, file->offset);
     if (!disk_write(file->file, (uint64_t)number * BALLOT_SLOT_BYTES, bytes, sizeof bytes, err) ||
         !disk_sync(file->file, err))
         return false;
@@ -191,6 +213,12 @@ bool ballot_note_others(struct ballot_file *file, bool has_others, struct mailra
         return true;
     file->has_others = has_others;
     return ballot_renew(file, err);
+}
+
+bool ballot_save_offset(struct ballot_file *file, struct clock_offset offset, struct mailraft_error *err)
+{
+    file->offset = offset;
+    return write_slot(file, 0, err) && write_slot(file, 1, err);
 }
 
 bool ballot_save(struct ballot_file *file, struct ballot ballot, struct mailraft_error *err)

@@ -55,6 +55,8 @@ static void begin_anew(struct storage_opened *opened, struct entry_id base)
 static void add_entry(struct storage_opened *opened, struct entry *entry)
 {
     terms_add(&opened->terms, entry->index, entry->term);
+    if (entry_wall_offset(entry, &opened->wall_offset_us))
+        opened->wall_offset_index = entry->index;
     if (entry->kind != ENTRY_CONFIG)
         return;
     opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof(struct entry *));

@@ -304,6 +304,7 @@ static bool open_folder(struct scribe *scribe, struct storage_opened *opened, st
     if (!folder_open(folder, &wanted, err))
         return false;
     *opened = (struct storage_opened){.ballot = folder->ballot.ballot,
+                                      .clock_offset = folder->ballot.offset,
                                       .data_id = folder->identity.data_id,
                                       .cluster_uuid = folder->identity.cluster_uuid,
                                       .sync_us = folder->ballot.took_us,
@@ -543,6 +544,8 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
         return save_entries(scribe, request, err);
     case LETTER_SAVE_UUID:
         return save_uuid(scribe, request, err);
+    case LETTER_SAVE_OFFSET:
+        return ballot_save_offset(&scribe->folder.ballot, request->clock_offset, err);
     case LETTER_SPARE:
         scribe->spare_bytes = request->spare_bytes;
         return true;
@@ -672,6 +675,13 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
     struct letter *letter = letter_new(LETTER_SAVE_BALLOT);
     letter->number = number;
     letter->ballot = ballot;
+    pile_put(scribe->pile, LANE_INNER, letter);
+}
+
+void scribe_save_offset(struct scribe *scribe, struct clock_offset offset)
+{
+    struct letter *letter = letter_new(LETTER_SAVE_OFFSET);
+    letter->clock_offset = offset;
     pile_put(scribe->pile, LANE_INNER, letter);
 }
 

@@ -62,6 +62,9 @@ struct scribe *scribe_start(const struct scribe_settings *settings, struct pile 
 /* Asks for a term and vote to be made durable. number: larger than that of any earlier ballot. */
 void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ballot);
 
+/* Asks for the offset to be made durable, before the entries of later requests. There is no answer. */
+void scribe_save_offset(struct scribe *scribe, struct clock_offset offset);
+
 /* Asks for entries to be made durable. Takes over the batch, which is not empty. If N is the last index asked for so
  * far, the batch begins with N+1. A smaller index means that it replaces the entry with that index and all after it.
  * number: larger than that of any earlier batch. commit_index: of the log with these entries. */

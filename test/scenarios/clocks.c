@@ -37,7 +37,7 @@ Test(clocks, a_wall_clock_that_jumps_changes_neither_the_leader_nor_the_time_tha
     sim_free(sim);
 }
 
-/* The cluster's time stands still while all nodes are down. It goes on from the last entry in the log, so the leader
+/* Without counts_downtime, the cluster's time goes on from the last entry in the log. So the leader
  * has to log entries even if nobody writes. */
 Test(clocks, a_restart_of_all_nodes_gives_keys_at_most_a_second_more)
 {

@@ -171,6 +171,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->election_timeout_max_us = timeouts->max_us;
         settings->heartbeat_us = timeouts->heartbeat_us;
         settings->fast_failover = fast_failover;
+        settings->counts_downtime = swarm->sim->clock_drift_max == 0; /* real wall clocks drift with the others */
         settings->segment_bytes = (8 + 24 * scale) * 1024;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;

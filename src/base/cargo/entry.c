@@ -168,11 +168,10 @@ uint64_t entry_checksum(const struct entry *entry)
 
 bool entry_wall_offset(const struct entry *entry, int64_t *wall_offset_us)
 {
-    static const int64_t LIMIT_US = INT64_MAX / 64; /* 4,570 years */
     if ((entry->kind != ENTRY_NO_OP && entry->kind != ENTRY_TIME) || entry_payload_size(entry) != 8)
         return false;
     int64_t offset_us = (int64_t)bytes_get_u64(entry_payload(entry));
-    if (offset_us > LIMIT_US || offset_us < -LIMIT_US)
+    if (offset_us > WALL_OFFSET_US_MAX || offset_us < -WALL_OFFSET_US_MAX)
         return false;
     *wall_offset_us = offset_us;
     return true;

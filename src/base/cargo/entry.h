@@ -36,6 +36,8 @@
 #define LARGE_REQUEST_BYTES ((size_t)32 * 1024 * 1024)
 #define LARGE_ENTRY_BYTES   ((size_t)33 * 1024 * 1024)
 
+#define WALL_OFFSET_US_MAX (INT64_MAX / 64) /* 4,570 years; a larger offset is absurd */
+
 /* The wall clock offset is how far the leader's wall clock is ahead of the cluster's time
  * (raft/requests/cluster_time.h). */
 enum entry_kind {

@@ -136,6 +136,7 @@ struct message {
     bool vote_granted;
     enum refusal refusal;
     int64_t refusal_detail; /* see enum refusal */
+    bool has_heard_time; /* a granted vote has an estimate in time_us and time_epoch. This one is from no wall clock */
 
     /* TIMEOUT_NOW, RESPONSE_PRE_VOTE: why the sender gave up the lead of the term prev_term. */
     enum resignation resignation;
@@ -151,6 +152,7 @@ struct message {
     uint32_t entry_count;
     uint32_t round_trip_max_us; /* in a heartbeat: the longest recent round trip between the leader and a follower */
     int64_t time_us;            /* the cluster's time when the message was sent (raft/requests/cluster_time.h) */
+    raft_term time_epoch;       /* of that time (raft/requests/downtime.h); 0: the sender names none */
 
     /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary
      * (redis/operating/roll_call.h). An older member ignores this, and answers with its diary. */

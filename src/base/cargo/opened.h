@@ -12,6 +12,12 @@ struct ballot {
     raft_id voted_for; /* NO_ONE: no vote in this term yet */
 };
 
+/* How far this node's wall clock is ahead of the cluster's time (raft/requests/downtime.h). All zeros: unknown. */
+struct clock_offset {
+    raft_term epoch;
+    int64_t us;
+};
+
 /* The debt of a node that does not know how long its log was: it may have had any entry of the debt's term. */
 #define DEBT_UNBOUNDED ((raft_index)INT64_MAX - 1)
 
@@ -28,6 +34,7 @@ struct log_standing {
 /* The contents of the data folder, as the scribe has found them. */
 struct storage_opened {
     struct ballot ballot;
+    struct clock_offset clock_offset;
     struct data_id data_id;
     struct cluster_uuid cluster_uuid; /* zeros: none yet */
     int64_t sync_us;                  /* how long it took to make the ballot durable */
@@ -41,6 +48,8 @@ struct storage_opened {
     size_t config_count;
     struct entry **configs;   /* all entries of kind ENTRY_CONFIG, in order, and the newest one before the log begins */
     struct snapshot snapshot; /* the newest one; the log reaches back to it */
+    raft_index wall_offset_index; /* the last entry that was written with a wall clock offset; 0: none */
+    int64_t wall_offset_us;
 
     struct log_standing standing;
 

@@ -25,6 +25,20 @@ static void print_old_data(const char *path, const struct refound_report *report
         printf("This folder had later entries, but it is damaged behind this one. Prefer another survivor.\n");
 }
 
+struct downtime_notice new_cluster_notice(const struct node_settings *node, const struct refound_report *report)
+{
+    struct downtime_notice notice = {
+        .remedy = node->is_lone ? "To keep all keys, start the node with --count-downtime no."
+                                : "To keep all keys, start the node with \"count_downtime\": false in its config."};
+    int64_t seconds = report->downtime_us > 0 ? report->downtime_us / 1000000 : 0;
+    snprintf(notice.effect, sizeof notice.effect,
+             "Since then, %" PRId64 " h %" PRId64 " min %" PRId64 " s have passed. %s", seconds / 3600,
+             seconds / 60 % 60, seconds % 60,
+             node->counts_downtime ? "The start leaps over that time, and removes the keys that have expired."
+                                   : "With this config, no key expires by that.");
+    return notice;
+}
+
 static void print_old_members(const struct members *members, raft_id own_id)
 {
     char address[ADDRESS_TEXT_MAX];
@@ -49,6 +63,8 @@ static void print_report(const struct node_settings *node, const char *backup, b
         break;
     case REFOUND_OLD_DATA:
         print_old_data(backup != NULL ? backup : node->data_dir, report);
+        struct downtime_notice notice = new_cluster_notice(node, report);
+        printf("%s\n%s\n", notice.effect, notice.remedy);
         if (backup == NULL) /* the cluster of a backup may live on, beside its copy */
             print_old_members(&report->former.members, node->id);
     }

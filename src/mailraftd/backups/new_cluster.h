@@ -15,4 +15,12 @@ bool new_cluster_restore(struct config *config, const char *path, const struct s
  * must be false if there is a backup. */
 bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err);
 
+/* Two lines for the user: what the time since the old data will do to their keys, and how to prevent that. */
+struct downtime_notice {
+    char effect[160];
+    const char *remedy;
+};
+
+struct downtime_notice new_cluster_notice(const struct node_settings *node, const struct refound_report *report);
+
 #endif

@@ -547,6 +547,8 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
     put_cluster(&work);
     put_history(&work);
+    if (is(&work, "count-downtime", "no"))
+        put(&work, "count_downtime", json_object_new_boolean(false));
     translate_files(&work);
     translate_forbidden(&work);
     translate_script_limit(&work);

@@ -143,6 +143,8 @@ static bool report_old_data(struct refounding *work, struct mailraft_error *err)
     report->last_index = work->state.head.index;
     report->last_term = work->state.head.term;
     report->last_wall_us = work->state.head.time_us + work->state.head.wall_offset_us;
+    struct clock_offset own = work->folder.ballot.offset;
+    report->downtime_us = clock_wall_us() - (own.epoch != 0 ? work->state.head.time_us + own.us : report->last_wall_us);
     return read_members(work, &report->former, err);
 }
 
@@ -219,12 +221,19 @@ static bool found(struct refounding *work, struct mailraft_error *err)
     return apply_configuration(work, err) && write_snapshot(work, err) && publish(work, err) && complete(work, err);
 }
 
+/* A folder without data may have heard the time of another cluster. */
+static bool forget_offset(struct refounding *work, struct mailraft_error *err)
+{
+    struct ballot_file *ballot = &work->folder.ballot;
+    return ballot->offset.epoch == 0 || ballot_save_offset(ballot, (struct clock_offset){0, 0}, err);
+}
+
 static bool restore(struct refounding *work, const struct snapshot_source *backup, struct mailraft_error *err)
 {
     if (has_data(work))
         return true;
-    if (!refound_load_backup(work->settings, backup, &work->state.head, err) || !report_old_data(work, err) ||
-        (work->folder.lock == NULL && !open_folder(work, err)))
+    if (!refound_load_backup(work->settings, backup, &work->state.head, err) || !forget_offset(work, err) ||
+        !report_old_data(work, err) || (work->folder.lock == NULL && !open_folder(work, err)))
         return false;
     if (has_data(work))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s was used while the backup was read", work->folder.path);

@@ -41,7 +41,8 @@ struct refound_report {
     raft_index last_index;       /* of the old data's last entry, like the next two */
     raft_term last_term;
     int64_t last_wall_us;
-    bool is_cut; /* the survivor had later entries, but its files are damaged there */
+    int64_t downtime_us; /* since that entry, as the node would count it now (requests/downtime.h) */
+    bool is_cut;         /* the survivor had later entries, but its files are damaged there */
 };
 
 /* All functions need an empty state machine, and leave the state in it. */

@@ -1,8 +1,8 @@
 /* cluster_time.h - the cluster's time: each entry carries it, and clients' keys expire by it.
  *
  * It starts at the first leader's wall clock, and only grows along the log. The leader sends it with each message.
- * Between two messages each node counts on by its own monotonic clock, so the time survives a change of leader. While
- * the whole cluster is down, it stands still. No decision of Raft uses it.
+ * Between two messages each node counts on by its own monotonic clock, so the time survives a change of leader. Only
+ * the length of an outage comes from wall clocks (downtime.h). No decision of Raft uses it.
  *
  * Threads:   the server's thread only. Times are in microseconds since 1970; now_us is clock_now_us(). */
 #ifndef RAFT_CLUSTER_TIME_H

@@ -181,6 +181,32 @@ Test(ballot, the_note_about_other_members_outlasts_a_save_and_damage_to_either_s
     }
 }
 
+static void swap_offset(void *context)
+{
+    struct clock_offset *offset = context, wanted = *offset;
+    struct ballot_file file;
+    struct mailraft_error err;
+    cr_assert(ballot_open(&file, PATH, &err));
+    *offset = file.offset;
+    cr_assert(ballot_save_offset(&file, wanted, &err));
+    ballot_close(&file);
+}
+
+Test(ballot, the_offset_outlasts_damage_to_a_slot_but_not_the_vote_of_an_older_program)
+{
+    struct sim *sim = machine_with((struct process){0});
+    struct clock_offset offset = {3, -5};
+    cr_assert(sim_run_on(sim, 1, swap_offset, &offset));
+    sim_disk_flip(sim, 1, PATH, 0);
+    offset = (struct clock_offset){4, 6};
+    cr_assert(sim_run_on(sim, 1, swap_offset, &offset));
+    cr_assert(offset.epoch == 3 && offset.us == -5);
+    put_record(sim, 0, 1, 2, (struct ballot){5, 1});
+    cr_assert(sim_run_on(sim, 1, swap_offset, &offset));
+    cr_assert_eq(offset.epoch, 0);
+    sim_free(sim);
+}
+
 Test(ballot, a_save_leaves_the_second_slot_to_the_copy)
 {
     struct ballot ballot = {.term = 1, .voted_for = 1};

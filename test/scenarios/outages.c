@@ -1,0 +1,197 @@
+/* Scenarios about the cluster's time through an outage (raft/requests/downtime.h). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+
+#define HOUR      (3600 * (int64_t)SECOND)
+#define LIFE_MS   100000000
+#define SKEW_US   (30 * MS)
+#define OUTAGE_US (10 * SECOND)
+
+#define NODE(id) (1u << (id))
+#define ALL      0x3eu
+
+static struct sim *sim;
+static int64_t set_us; /* when the key was set */
+
+static const char *ask(const char *command)
+{
+    static char answer[100];
+    cr_assert(sim_run_until_leader(sim, 60 * SECOND));
+    struct caller *caller = caller_open(sim, sim_leader(sim));
+    snprintf(answer, sizeof answer, "%s", caller_ask(caller, "%s", command));
+    caller_close(caller);
+    return answer;
+}
+
+static void set_key(void)
+{
+    cr_assert_str_eq(ask("SET key v PX 100000000"), "OK");
+    set_us = sim_now_us(sim);
+}
+
+static void begin(uint64_t seed, int count)
+{
+    sim = served_cluster(seed, count);
+    for (raft_id id = 1; id <= count; id++)
+        sim_machine(sim, id)->settings.counts_downtime = sim_server(sim, id)->settings.counts_downtime = true;
+    sim_run_us(sim, SECOND);
+    set_key();
+}
+
+/* Returns by how much the key will expire too late. */
+static int64_t delay_us(void)
+{
+    int64_t left_ms = strtol(ask("PTTL key"), NULL, 10);
+    int64_t delay = sim_now_us(sim) - set_us - (LIFE_MS - left_ms) * MS;
+    cr_assert_gt(delay, -SKEW_US, "the key expires early by %ld ms", (long)(-delay / MS));
+    return delay;
+}
+
+static void assert_punctual(void)
+{
+    int64_t delay = delay_us();
+    cr_assert_lt(delay, SKEW_US, "the key expires late by %ld ms", (long)(delay / MS));
+}
+
+static void stop(unsigned nodes)
+{
+    for (raft_id id = 1; id <= sim->machine_count; id++)
+        if ((nodes & NODE(id)) != 0 && sim_lives(sim, id))
+            sim_power_cut(sim, id);
+    sim_run_us(sim, OUTAGE_US);
+}
+
+static void start(unsigned nodes)
+{
+    for (raft_id id = 1; id <= sim->machine_count; id++)
+        if ((nodes & NODE(id)) != 0 && !sim_lives(sim, id))
+            sim_restart(sim, id);
+}
+
+static void set_clocks(unsigned nodes)
+{
+    for (raft_id id = 1; id <= sim->machine_count; id++)
+        if ((nodes & NODE(id)) != 0)
+            sim_set_wall_clock(sim, id, sim_draw_us(sim, 2 * HOUR) - HOUR);
+}
+
+static unsigned draw_nodes(int count)
+{
+    unsigned nodes = 0;
+    while (__builtin_popcount(nodes) < count)
+        nodes |= NODE(1 + sim_draw_us(sim, sim->machine_count));
+    return nodes;
+}
+
+/* All clocks are wrong from the start. In two of three seeds, those of a minority also jump during each outage. */
+Test(outages, drawn_outages_let_no_key_expire_early_and_none_late_unless_a_clock_jumps)
+{
+    for (uint64_t seed = 1; seed <= CHECK_MANY(60); seed++) {
+        int count = 1 + (int)(seed % 5);
+        begin(seed, count);
+        unsigned jumping = seed % 3 == 0 ? 0 : draw_nodes((count - 1) / 2);
+        set_clocks(ALL);
+        sim_run_us(sim, SECOND);
+        assert_punctual();
+        for (int round = 0; round < 8; round++) {
+            stop(draw_nodes(count - (int)sim_draw_us(sim, 2)));
+            set_clocks(jumping);
+            start(draw_nodes(count / 2 + 1));
+            if (jumping == 0)
+                assert_punctual();
+            else
+                delay_us();
+            set_key();
+        }
+        sim_free(sim);
+    }
+}
+
+/* DBSIZE looks at no expiry, so it shows the time of the last entry. */
+Test(outages, the_first_answer_lacks_the_keys_and_fields_that_have_expired_meanwhile)
+{
+    begin(1, 3);
+    cr_assert_str_eq(ask("SET token v EX 5"), "OK");
+    cr_assert_str_eq(ask("HSETEX hash EX 5 FIELDS 1 field v"), "1");
+    int64_t time_us = sim_server(sim, sim_leader(sim))->time.entry_time_us;
+    stop(ALL);
+    start(ALL);
+    cr_assert_str_eq(ask("DBSIZE"), "1", "a read precedes the leap");
+    const struct server *leader = sim_server(sim, sim_leader(sim));
+    cr_assert_gt(raft_log_at(&leader->raft_log, leader->term_begin_index)->time_us, time_us + OUTAGE_US,
+                 "a read precedes the leap");
+    sim_free(sim);
+}
+
+Test(outages, a_voter_that_has_kept_running_outweighs_all_wall_clocks)
+{
+    begin(1, 3);
+    sim_isolate(sim, 3);
+    sim_run_us(sim, SECOND);
+    set_key(); /* so node 3 cannot win */
+    stop(NODE(1) | NODE(2));
+    sim_set_wall_clock(sim, 1, -HOUR);
+    sim_set_wall_clock(sim, 3, HOUR);
+    sim_heal(sim);
+    start(NODE(1));
+    assert_punctual();
+    sim_free(sim);
+}
+
+/* Node 2 names no estimate, as an older member does. */
+static void lose_an_outage(void)
+{
+    sim_machine(sim, 2)->settings.counts_downtime = false;
+    stop(NODE(1) | NODE(2));
+    sim_set_wall_clock(sim, 1, HOUR);
+    start(NODE(1) | NODE(2));
+    cr_assert_gt(delay_us(), OUTAGE_US - SKEW_US);
+    set_key();
+}
+
+Test(outages, an_outage_without_all_estimates_is_not_counted_then_nor_later)
+{
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        begin(seed, 3);
+        stop(NODE(3));
+        lose_an_outage();
+        start(NODE(3));
+        sim_run_us(sim, 3 * SECOND);
+        stop(ALL);
+        start(NODE(1) | NODE(3));
+        assert_punctual();
+        sim_free(sim);
+    }
+}
+
+Test(outages, a_node_that_has_missed_a_loss_of_time_does_not_bring_that_time_back)
+{
+    begin(1, 3);
+    sim_isolate(sim, 3);
+    lose_an_outage();
+    stop(NODE(1) | NODE(2));
+    sim_heal(sim);
+    start(NODE(1));
+    cr_assert_gt(delay_us(), 0);
+    sim_free(sim);
+}
+
+Test(outages, a_sole_voter_without_an_offset_of_its_own_takes_the_newest_one_in_its_log)
+{
+    sim = served_cluster(1, 1);
+    stop(ALL);
+    start(ALL);
+    set_key();
+    for (int i = 0; i < 300; i++) /* more than its cache holds */
+        ask("INCR count");
+    sim_machine(sim, 1)->settings.counts_downtime = true;
+    stop(ALL);
+    start(ALL);
+    assert_punctual();
+    sim_free(sim);
+}
