@@ -246,7 +246,7 @@ void store_hsetex(struct store_call *call)
     named.has_set = (named.options & unmet) == 0;
     for (size_t i = 0; named.has_set && i < named.count; i++) {
         struct text field = named.fields[2 * i];
-        collection_put(named.hash, (struct item){0, field, named.fields[2 * i + 1]});
+        store_put_field(call, named.hash, field, named.fields[2 * i + 1]);
         if ((named.options & TIMES) != 0)
             set_expiry(&named, field, named.expiry_ms);
         else if ((named.options & KEEPTTL) == 0)

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "data/survivors.h"
 #include "resp/number.h"
+#include "store/feature.h"
 
 static struct collection *open_hash(struct store_call *call)
 {
@@ -33,6 +34,13 @@ bool store_find_field(const struct store_call *call, struct collection *hash, st
     if (found && value != NULL)
         *value = tree_at(&hash->items, rank).value;
     return found;
+}
+
+bool store_put_field(const struct store_call *call, struct collection *hash, struct text field, struct text value)
+{
+    if (call->feature_level >= FEATURE_RECLAIM && fields_expiring(hash) > 0 && collection_by_hash(hash) == NULL)
+        fields_remove_first(hash, fields_gone(hash, databases_now_ms(call->databases)));
+    return collection_put(hash, (struct item){0, field, value});
 }
 
 /* ---- Reading ---- */
@@ -92,7 +100,7 @@ static bool put_field(const struct store_call *call, struct collection *hash, st
     if (store_field_is_gone(call, hash, field))
         fields_remove(hash, field);
     fields_set_expiry(hash, field, KEY_STAYS);
-    return collection_put(hash, (struct item){0, field, value});
+    return store_put_field(call, hash, field, value);
 }
 
 /* HSET, HMSET and HSETNX. */
@@ -131,7 +139,7 @@ static bool save_counter(struct store_call *call, struct collection *hash, const
     store_count_digits(call, size);
     if (call->op == STORE_HINCRBYFLOAT && !store_may_take_bytes(call, size))
         return false;
-    collection_put(hash, (struct item){0, call->arguments[1], {(const uint8_t *)text, size}});
+    store_put_field(call, hash, call->arguments[1], (struct text){(const uint8_t *)text, size});
     return store_save(call, call->arguments[0], hash, call->name);
 }
 

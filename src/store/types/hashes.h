@@ -12,4 +12,8 @@ bool store_find_field(const struct store_call *call, struct collection *hash, st
 bool store_field_is_gone(const struct store_call *call, const struct collection *hash, struct text field);
 size_t store_living_count(const struct store_call *call, const struct collection *collection); /* of any type */
 
+/* Works like collection_put(). A small hash first loses its fields that are gone. Otherwise the pace of freeing would
+ * decide when it is hashed, and so in which order clients see its fields. */
+bool store_put_field(const struct store_call *call, struct collection *hash, struct text field, struct text value);
+
 #endif

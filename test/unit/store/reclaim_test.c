@@ -164,6 +164,15 @@ Test(reclaim, a_cache_gets_the_room_of_expired_keys_in_other_databases)
     cr_assert(store_figures(twins.leader.context)->has_backlog, "a write that cannot fit stops freeing");
 }
 
+Test(reclaim, fields_that_are_gone_do_not_cost_a_small_hash_its_order)
+{
+    twins_ask("hset|hash|a|1|b|1|c|1|d|1");
+    twins_ask("eval|for i = 1, 124 do " ADD_FIELDS " end|0");
+    twins.proposal.time_us += TTL_US;
+    twins_ask("hset|hash|e|1");
+    cr_assert_str_eq(twins_ask("hkeys|hash"), "*5 $1 a $1 b $1 c $1 d $1 e");
+}
+
 Test(reclaim, below_its_level_expired_keys_make_no_room)
 {
     twins.proposal.feature_level = FEATURE_RECLAIM - 1;
