@@ -28,7 +28,7 @@
  *            higher one. prepare must refuse commands above proposal->feature_level. If the meaning of a command
  *            changes, apply goes by entry->feature_level, and not by the program's version.
  * Time:      the cluster's time is a clock that all nodes share, in microseconds since 1970. It never goes back, and
- *            stands still while no node runs, unless the config has count_downtime. Every entry carries it. If
+ *            stands still while no node runs, unless count_downtime is set to true. Every entry carries it. If
  *            something in the state expires, it is gone as soon as an entry's time has reached the expiry. Clients
  *            may also name a date. It refers to the wall clock, which may jump, and which shows the cluster's time
  *            plus wall_offset_us.

@@ -3,8 +3,9 @@
  * Monotonic clock: decides when something is due, because it never jumps.
  * Boot clock:      is like the monotonic one, but goes on while the machine is suspended. Leases need that.
  * Wall clock:      shows the date, and jumps when somebody sets it. So no decision of Raft uses it. It dates the lines
- *                  of the state log. The cluster's time (raft/requests/cluster_time.h) starts with it. And the leader
- *                  logs how far it is ahead of the cluster's time, because clients may let keys expire at a date. */
+ *                  of the state log. The cluster's time (raft/requests/cluster_time.h) starts with it, and takes the
+ *                  length of an outage from it. And the leader logs how far it is ahead of the cluster's time, because
+ *                  clients may let keys expire at a date. */
 #ifndef BASE_CLOCK_H
 #define BASE_CLOCK_H
 

@@ -42,6 +42,7 @@ const char OPTIONS_USAGE[] =
     "also be in $MAILRAFT_PASSWORD, or in the file $MAILRAFT_PASSWORD_FILE. Without a password, other machines can\n"
     "connect only with --protected-mode no, or with MAILRAFT_PROTECTED_MODE=no.\n"
     "--cache-databases 1=512mb makes database 1 a cache of that size, which evicts only its own keys.\n"
+    "--count-downtime no stops the time of keys while the server is down.\n"
     "\n"
     "Options of --backup:\n"
     "  --node HOST:PORT      the node's address for clients\n"

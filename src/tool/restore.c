@@ -129,12 +129,12 @@ static int report_restore(struct tool *tool, const struct node_settings *node, c
     if (report->source == REFOUND_OLD_DATA) {
         add_text(tool->result, "time", rewind_format_time(report->last_wall_us, time));
         tool_say(tool, "%s has the data of %s.", node->data_dir, time);
-        bool leaps = node->counts_downtime && report->downtime_us > 0;
-        add_number(tool->result, "leap_ms", leaps ? (uint64_t)report->downtime_us / 1000 : 0);
-        struct downtime_notice notice = new_cluster_notice(node, report);
-        tool_say(tool, "%s", notice.effect);
-        tool_say(tool, "%s", notice.remedy);
     }
+    bool leaps = node->counts_downtime && report->downtime_us > 0;
+    add_number(tool->result, "leap_ms", leaps ? (uint64_t)report->downtime_us / 1000 : 0);
+    struct downtime_notice notice = new_cluster_notice(node, report);
+    tool_say(tool, "%s", notice.effect);
+    tool_say(tool, "%s", notice.remedy);
     add_number(tool->result, "id", (uint64_t)node->id);
     add_text(tool->result, "cluster_uuid", id_format(report->founded.uuid.bytes, uuid));
     tool_say(tool, "Node %d is now the only member of a new cluster: cluster_uuid=%s", node->id, uuid);

@@ -131,14 +131,14 @@ Test(outages, the_first_answer_lacks_the_keys_and_fields_that_have_expired_meanw
 Test(outages, a_voter_that_has_kept_running_outweighs_all_wall_clocks)
 {
     begin(1, 3);
-    sim_isolate(sim, 3);
-    sim_run_us(sim, SECOND);
-    set_key(); /* so node 3 cannot win */
-    stop(NODE(1) | NODE(2));
-    sim_set_wall_clock(sim, 1, -HOUR);
-    sim_set_wall_clock(sim, 3, HOUR);
+    raft_id leader = sim_leader(sim), running = leader % 3 + 1;
+    sim_isolate(sim, running);
+    set_key(); /* so that node cannot win */
+    stop(ALL & ~NODE(running));
+    sim_set_wall_clock(sim, leader, -HOUR);
+    sim_set_wall_clock(sim, running, HOUR);
     sim_heal(sim);
-    start(NODE(1));
+    start(NODE(leader));
     assert_punctual();
     sim_free(sim);
 }
@@ -176,9 +176,43 @@ Test(outages, a_node_that_has_missed_a_loss_of_time_does_not_bring_that_time_bac
     lose_an_outage();
     stop(NODE(1) | NODE(2));
     sim_heal(sim);
+    sim_set_wall_clock(sim, 1, 2 * HOUR);
     start(NODE(1));
     cr_assert_gt(delay_us(), 0);
     sim_free(sim);
+}
+
+/* A paused follower reads old heartbeats, so the next leader's time is behind that of the old one. */
+Test(outages, time_that_a_pause_has_lost_does_not_come_back)
+{
+    for (uint64_t seed = 1; seed <= 12; seed++) {
+        begin(seed, 3);
+        raft_id old = sim_leader(sim), paused = old % 3 + 1, third = paused % 3 + 1;
+        bool are_both_paused = seed % 2 == 0;
+        sim_pause(sim, paused);
+        if (are_both_paused)
+            sim_pause(sim, third);
+        sim_run_us(sim, 120 * MS);
+        sim_pause(sim, old);
+        stop(are_both_paused ? 0 : NODE(third));
+        sim_resume(sim, paused);
+        if (are_both_paused)
+            sim_resume(sim, third);
+        start(NODE(third));
+        sim_run_us(sim, 10 * MS);
+        sim_isolate(sim, old);
+        sim_run_us(sim, 3 * SECOND);
+        set_key();
+        stop(NODE(paused) | NODE(third));
+        sim_set_wall_clock(sim, third, are_both_paused ? 0 : HOUR);
+        sim_resume(sim, old);
+        sim_run_us(sim, 30 * SECOND);
+        sim_heal(sim);
+        start(NODE(third));
+        sim_run_us(sim, 5 * SECOND);
+        delay_us();
+        sim_free(sim);
+    }
 }
 
 Test(outages, a_sole_voter_without_an_offset_of_its_own_takes_the_newest_one_in_its_log)

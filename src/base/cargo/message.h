@@ -136,7 +136,7 @@ struct message {
     bool vote_granted;
     enum refusal refusal;
     int64_t refusal_detail; /* see enum refusal */
-    bool has_heard_time; /* a granted vote has an estimate in time_us and time_epoch. This one is from no wall clock */
+    bool has_heard_time;    /* a granted vote's time_us is the last leader's time, counted on without a wall clock */
 
     /* TIMEOUT_NOW, RESPONSE_PRE_VOTE: why the sender gave up the lead of the term prev_term. */
     enum resignation resignation;

@@ -30,12 +30,13 @@ struct downtime_notice new_cluster_notice(const struct node_settings *node, cons
     struct downtime_notice notice = {
         .remedy = node->is_lone ? "To keep all keys, start the node with --count-downtime no."
                                 : "To keep all keys, start the node with \"count_downtime\": false in its config."};
+    if (!node->counts_downtime)
+        notice.remedy = "To let them expire, set \"count_downtime\": true before the first start.";
     int64_t seconds = report->downtime_us > 0 ? report->downtime_us / 1000000 : 0;
-    snprintf(notice.effect, sizeof notice.effect,
-             "Since then, %" PRId64 " h %" PRId64 " min %" PRId64 " s have passed. %s", seconds / 3600,
-             seconds / 60 % 60, seconds % 60,
+    snprintf(notice.effect, sizeof notice.effect, "The data are %" PRId64 " h %" PRId64 " min %" PRId64 " s old. %s",
+             seconds / 3600, seconds / 60 % 60, seconds % 60,
              node->counts_downtime ? "The start leaps over that time, and removes the keys that have expired."
-                                   : "With this config, no key expires by that.");
+                                   : "Keys that should have expired meanwhile stay.");
     return notice;
 }
 
@@ -63,11 +64,11 @@ static void print_report(const struct node_settings *node, const char *backup, b
         break;
     case REFOUND_OLD_DATA:
         print_old_data(backup != NULL ? backup : node->data_dir, report);
-        struct downtime_notice notice = new_cluster_notice(node, report);
-        printf("%s\n%s\n", notice.effect, notice.remedy);
         if (backup == NULL) /* the cluster of a backup may live on, beside its copy */
             print_old_members(&report->former.members, node->id);
     }
+    struct downtime_notice notice = new_cluster_notice(node, report);
+    printf("%s\n%s\n", notice.effect, notice.remedy);
     if (only_plans)
         printf(
             "Of several survivors, use only one: that with the highest last_term, and then the highest last_index.\n"

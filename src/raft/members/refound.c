@@ -143,8 +143,6 @@ static bool report_old_data(struct refounding *work, struct mailraft_error *err)
     report->last_index = work->state.head.index;
     report->last_term = work->state.head.term;
     report->last_wall_us = work->state.head.time_us + work->state.head.wall_offset_us;
-    struct clock_offset own = work->folder.ballot.offset;
-    report->downtime_us = clock_wall_us() - (own.epoch != 0 ? work->state.head.time_us + own.us : report->last_wall_us);
     return read_members(work, &report->former, err);
 }
 
@@ -281,6 +279,9 @@ static bool refound(const struct node_settings *settings, const struct snapshot_
     work->opened = memory_new(sizeof *work->opened);
     snprintf(work->temporary, sizeof work->temporary, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", settings->data_dir);
     bool good = run(work, backup, only_plans, err);
+    struct clock_offset own = work->folder.ballot.offset;
+    report->downtime_us =
+        clock_wall_us() - work->state.head.time_us - (own.epoch != 0 ? own.us : work->state.head.wall_offset_us);
     rebuild_fini(&work->state);
     storage_opened_free(work->opened);
     folder_close(&work->folder);

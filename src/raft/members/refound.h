@@ -35,14 +35,14 @@ enum refound_source {
 struct refound_report {
     enum refound_source source;
     struct configuration founded; /* with the index and term of the new snapshot; zeros: there is none */
+    int64_t downtime_us;          /* since the data's last entry, as a start would count it (requests/downtime.h) */
 
     /* Only valid for REFOUND_OLD_DATA. */
     struct configuration former; /* the newest one in the old data */
     raft_index last_index;       /* of the old data's last entry, like the next two */
     raft_term last_term;
     int64_t last_wall_us;
-    int64_t downtime_us; /* since that entry, as the node would count it now (requests/downtime.h) */
-    bool is_cut;         /* the survivor had later entries, but its files are damaged there */
+    bool is_cut; /* the survivor had later entries, but its files are damaged there */
 };
 
 /* All functions need an empty state machine, and leave the state in it. */

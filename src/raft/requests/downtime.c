@@ -5,11 +5,10 @@
 #include "base/clock.h"
 #include "raft/server.h"
 
-/* An offset is saved if it has been this far from the saved one for this long. A late heartbeat then costs no sync. */
-#define MOVED_US     20000
-#define MOVED_FOR_US 200000
+#define MOVED_US     20000  /* a smaller change of the offset is not saved */
+#define MOVED_FOR_US 200000 /* nor a shorter one, as by a late heartbeat, unless the clock was set */
 
-#define AGREEMENT_US 250000 /* estimates that differ by more show that a clock is wrong */
+#define AGREEMENT_US 250000 /* estimates that differ by more show that time may be lost */
 
 /* ---- Our offset ---- */
 
@@ -32,9 +31,12 @@ void downtime_begin(struct server *server, const struct storage_opened *opened)
 void downtime_watch_clock(struct server *server)
 {
     struct downtime *downtime = &server->downtime;
-    if (!downtime->has_heard)
+    if (downtime->heard_term == 0)
         return;
-    struct clock_offset offset = {downtime->epoch, clock_wall_us() - cluster_time_now(&server->time, clock_now_us())};
+    int64_t now_us = clock_now_us(), wall_us = clock_wall_us();
+    int64_t patience_us = llabs(wall_us - now_us - downtime->wall_lead_us) < MOVED_US ? MOVED_FOR_US : 0;
+    struct clock_offset offset = {downtime->epoch, wall_us - cluster_time_now(&server->time, now_us)};
+    downtime->wall_lead_us = wall_us - now_us;
     if (!server->settings.counts_downtime || llabs(offset.us) > WALL_OFFSET_US_MAX)
         offset = (struct clock_offset){0, 0};
     if (llabs(offset.us - downtime->saved.us) < MOVED_US)
@@ -42,7 +44,7 @@ void downtime_watch_clock(struct server *server)
     else if (downtime->moved_us == 0)
         downtime->moved_us = server->now_us;
     if (offset.epoch != downtime->saved.epoch ||
-        (downtime->moved_us != 0 && server->now_us >= downtime->moved_us + MOVED_FOR_US))
+        (downtime->moved_us != 0 && server->now_us >= downtime->moved_us + patience_us))
         save(server, offset);
 }
 
@@ -53,7 +55,7 @@ void downtime_hear(struct server *server)
     raft_term epoch = message->time_epoch != 0 ? message->time_epoch : message->curr_term;
     bool is_new = epoch != server->downtime.epoch;
     cluster_time_hear(&server->time, message->time_us, server->now_us);
-    server->downtime.has_heard = true;
+    server->downtime.heard_term = message->curr_term;
     server->downtime.epoch = epoch;
     if (is_new || server->letter->link.channel == CHANNEL_URGENT)
         downtime_watch_clock(server);
@@ -75,9 +77,9 @@ void downtime_tell(const struct server *server, struct message *vote)
     if (!server->settings.counts_downtime || downtime->epoch == 0)
         return;
     vote->time_epoch = downtime->epoch;
-    vote->has_heard_time = downtime->has_heard;
-    vote->time_us = downtime->has_heard ? cluster_time_now(&server->time, server->now_us)
-                                        : time_by_clock(server, downtime->saved.us);
+    vote->has_heard_time = downtime->heard_term != 0 && downtime->heard_term >= server->message->last_log_term;
+    vote->time_us = downtime->heard_term != 0 ? cluster_time_now(&server->time, server->now_us)
+                                              : time_by_clock(server, downtime->saved.us);
 }
 
 static void add_estimate(struct server *server, raft_id id, const struct message *vote)
@@ -88,8 +90,8 @@ static void add_estimate(struct server *server, raft_id id, const struct message
         votes->missing_id = id;
         return;
     }
-    if (vote->has_heard_time && (votes->count.id == 0 || estimate.lead_us < votes->count.lead_us))
-        votes->count = estimate;
+    if (vote->has_heard_time && (votes->heard.id == 0 || estimate.lead_us < votes->heard.lead_us))
+        votes->heard = estimate;
     if (votes->lowest.id == 0 || estimate.lead_us < votes->lowest.lead_us)
         votes->lowest = estimate;
     if (votes->highest.id == 0 || estimate.lead_us > votes->highest.lead_us)
@@ -120,35 +122,66 @@ static void leap(struct server *server, struct estimate estimate, const char *ca
              leap_us > 0 ? leap_us / 1000 : 0, estimate.id, cause);
 }
 
-/* Returns false if time may have been lost. */
-static bool count_downtime(struct server *server)
+static bool is_sole_voter(const struct server *server)
+{
+    return quorum_has(server, 1ULL << server->self);
+}
+
+static void add_own_estimate(struct server *server)
 {
     const struct downtime *downtime = &server->downtime;
-    const struct estimates *votes = &downtime->votes;
-    bool is_sole_voter = quorum_has(server, 1ULL << server->self);
-    struct message own = {.time_us = is_sole_voter ? time_by_clock(server, downtime->logged_offset_us) : 0};
-    downtime_tell(server, &own);
+    struct message own = {.time_epoch = downtime->epoch};
+    if (downtime->saved.epoch != 0)
+        own.time_us = time_by_clock(server, downtime->saved.us);
+    else if (is_sole_voter(server))
+        own.time_us = time_by_clock(server, downtime->logged_offset_us);
     add_estimate(server, server->settings.id, &own);
-    if (votes->count.id != 0) {
-        leap(server, votes->count, "has kept running");
+}
+
+static void warn_of_loss(const struct server *server, raft_id id, const char *cause)
+{
+    log_warn(server->log, "The downtime may not count in full, so keys may expire late cause=\"node %d %s\"", id,
+             cause);
+}
+
+/* Returns whether a voter's estimate lies well ahead of our time. */
+static bool is_behind_a_voter(const struct server *server)
+{
+    struct estimate highest = server->downtime.votes.highest;
+    return highest.id != 0 &&
+           server->now_us + highest.lead_us - AGREEMENT_US > cluster_time_now(&server->time, server->now_us);
+}
+
+/* Returns false if no second node backs the result. */
+static bool count_downtime(struct server *server)
+{
+    const struct estimates *votes = &server->downtime.votes;
+    add_own_estimate(server);
+    if (votes->heard.id != 0) {
+        leap(server, votes->heard, "has kept running");
         return true;
     }
     if (votes->missing_id != 0) {
-        log_warn(server->log, "Couldn't count the downtime, so keys may expire late unsure=%d", votes->missing_id);
+        warn_of_loss(server, votes->missing_id, "has no estimate");
         return false;
     }
-    leap(server, votes->lowest, is_sole_voter ? "is the only voter, and trusts its clock" : "has the lowest estimate");
-    return !is_sole_voter && votes->highest.lead_us - votes->lowest.lead_us < AGREEMENT_US;
+    bool is_before_log = server->now_us + votes->lowest.lead_us + AGREEMENT_US < server->time.entry_time_us;
+    leap(server, votes->lowest, is_sole_voter(server) ? "is the only voter" : "has the lowest estimate");
+    if (is_before_log || is_behind_a_voter(server))
+        warn_of_loss(server, votes->lowest.id, is_before_log ? "has had its clock set back" : "is behind the others");
+    return !is_sole_voter(server);
 }
 
 void downtime_choose(struct server *server)
 {
     struct downtime *downtime = &server->downtime;
-    bool is_first = !cluster_time_known(&server->time);
-    if (is_first) /* the first leader of all starts the cluster's time */
+    bool keeps_epoch = downtime->heard_term != 0;
+    if (!cluster_time_known(&server->time)) /* the first leader of all starts the cluster's time */
         cluster_time_hear(&server->time, clock_wall_us(), server->now_us);
-    if (!downtime->has_heard && (is_first || !server->settings.counts_downtime || !count_downtime(server)))
+    else if (downtime->heard_term == 0 && server->settings.counts_downtime)
+        keeps_epoch = count_downtime(server);
+    if (!keeps_epoch || is_behind_a_voter(server))
         downtime->epoch = server->current_term;
-    downtime->has_heard = true;
+    downtime->heard_term = server->current_term;
     downtime_watch_clock(server);
 }

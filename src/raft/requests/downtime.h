@@ -1,18 +1,19 @@
 /* downtime.h - how a new leader adds the length of an outage to the cluster's time (cluster_time.h).
  *
- * Too late a time would give a lock to two holders. So in doubt, the time rather stays behind.
+ * A time that is ahead would give a lock to two holders. So in doubt, the time stays behind.
  *
  * Estimates: each vote carries one. A node that has heard the time since its start names its own count. Any other node
  *            names its wall clock, less the offset between the two that it has saved. Without settings.counts_downtime
  *            or a saved offset, it names none. Neither does a member before version 0.5.
- * Choice:    a leader that has heard the time keeps it. Otherwise it takes the count of a voter. If there is none, it
- *            takes the lowest estimate of its majority, so wrong clocks on a minority let nothing expire early. If an
- *            estimate is missing, the outage is not counted. The choice comes before the leader's first entry.
+ * Choice:    a leader that has heard the time keeps it. Otherwise it takes the count of a voter that has heard the time
+ *            in the term of the log's last entry, or later. If there is none, it takes the lowest estimate of its
+ *            majority, so wrong clocks on a minority let nothing expire early. If an estimate is missing, the outage
+ *            is not counted. The choice comes before the leader's first entry.
  * Offset:    is the node's own. The logged one has the error of the old leader's clock, so only a sole voter may fall
  *            back on it. Both include the time that earlier outages have lost. That is never caught up, because keys
  *            that were written since would expire early.
- * Epoch:     is the term of the last leader that may have lost time. A node that has missed this leader is ahead by the
- *            loss. So an estimate of another epoch than the candidate's counts as missing.
+ * Epoch:     a leader that may have lost time begins a new epoch, whose number is its term. A node that was away still
+ *            estimates the time without that loss. So an estimate of another epoch counts as missing.
  * Threads:   the server's thread only. */
 #ifndef RAFT_DOWNTIME_H
 #define RAFT_DOWNTIME_H
@@ -29,15 +30,17 @@ struct estimate {
 };
 
 struct downtime {
-    bool has_heard;            /* the time, since this node's start; a leader has, too */
+    raft_term heard_term;      /* in which this process has last heard or chosen the time; 0: it has not yet */
     raft_term epoch;           /* 0: unknown */
     struct clock_offset saved; /* as the scribe was last told */
     int64_t logged_offset_us;  /* the newest one in the log, at this node's start */
+    int64_t wall_lead_us;      /* of the wall clock over the monotonic one, at the last look */
     int64_t moved_us;          /* since when our offset differs from the saved one; 0: it does not */
 
     struct estimates { /* of the present round of votes */
-        struct estimate count, lowest, highest;
-        raft_id missing_id; /* a node that has named none; 0: all have */
+        struct estimate lowest, highest;
+        struct estimate heard; /* the lowest one that is certain without a wall clock */
+        raft_id missing_id;    /* a node that has named none; 0: all have */
     } votes;
 };
 
@@ -49,7 +52,7 @@ void downtime_hear(struct server *server);
 /* Saves our offset if it has moved, as when somebody sets the clock. Call it about once per heartbeat. */
 void downtime_watch_clock(struct server *server);
 
-void downtime_tell(const struct server *server, struct message *vote); /* adds our estimate */
+void downtime_tell(const struct server *server, struct message *vote); /* adds our estimate for the present candidate */
 
 void downtime_begin_round(struct server *server); /* forgets the estimates of earlier votes */
 void downtime_note_vote(struct server *server);   /* the present message grants a vote that counts */
