@@ -23,8 +23,9 @@ enum {
     AT_NOTE = 40,
     AT_EPOCH = 44,
     AT_OFFSET = 52,
-    AT_OFFSET_CHECKSUM = 60,
-    USED_BYTES = 68
+    AT_FORMER_OFFSET = 60,
+    AT_OFFSET_CHECKSUM = 68,
+    USED_BYTES = 76
 };
 
 enum slot_state { SLOT_DAMAGED, SLOT_VALID, SLOT_OF_NEWER_VERSION };
@@ -60,15 +61,18 @@ static void encode_offset(uint8_t *bytes, struct clock_offset offset)
 {
     bytes_put_u64(bytes + AT_EPOCH, offset.epoch);
     bytes_put_u64(bytes + AT_OFFSET, (uint64_t)offset.us);
+    bytes_put_u64(bytes + AT_FORMER_OFFSET, (uint64_t)offset.former_us);
     bytes_put_u64(bytes + AT_OFFSET_CHECKSUM, offset.epoch != 0 ? bytes_checksum(bytes, AT_OFFSET_CHECKSUM) : 0);
 }
 
 static struct clock_offset decode_offset(const uint8_t *bytes)
 {
-    struct clock_offset offset = {bytes_get_u64(bytes + AT_EPOCH), (int64_t)bytes_get_u64(bytes + AT_OFFSET)};
+    struct clock_offset offset = {bytes_get_u64(bytes + AT_EPOCH), (int64_t)bytes_get_u64(bytes + AT_OFFSET),
+                                  (int64_t)bytes_get_u64(bytes + AT_FORMER_OFFSET)};
     bool is_valid = bytes_get_u64(bytes + AT_OFFSET_CHECKSUM) == bytes_checksum(bytes, AT_OFFSET_CHECKSUM) &&
-                    offset.epoch < INT64_MAX && offset.us >= -WALL_OFFSET_US_MAX && offset.us <= WALL_OFFSET_US_MAX;
-    return is_valid ? offset : (struct clock_offset){0, 0};
+                    offset.epoch < INT64_MAX && offset.us >= -WALL_OFFSET_US_MAX && offset.us <= offset.former_us &&
+                    offset.former_us <= WALL_OFFSET_US_MAX;
+    return is_valid ? offset : (struct clock_offset){.epoch = 0};
 }
 
 static struct ballot_slot decode(const uint8_t *bytes)

@@ -10,9 +10,10 @@
  *                24  u64  id of the node that got the vote; -1 (all bits set): no vote in this term yet
  *                32  u64  XXH3-64 of the 32 bytes before it
  *                40  u32  note: the bytes "PEER" if the node has other members; otherwise 0
- *                44  u64  epoch of the offset (raft/requests/downtime.h). Without an offset, all three fields are 0
+ *                44  u64  epoch of the offset (raft/requests/downtime.h). Without an offset, all four fields are 0
  *                52  i64  the offset, in microseconds
- *                60  u64  XXH3-64 of the 60 bytes before it
+ *                60  i64  the former offset
+ *                68  u64  XXH3-64 of the 68 bytes before it
  *
  *            Sequence number and term are below 2^63-1, and ids are 1 to 2^31-1. A record with other numbers is
  *            damaged, even if its checksum matches. Later versions must keep magic, version and checksum at these

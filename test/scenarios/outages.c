@@ -215,6 +215,23 @@ Test(outages, time_that_a_pause_has_lost_does_not_come_back)
     }
 }
 
+Test(outages, starts_with_a_date_in_the_past_cost_no_key_when_the_date_is_right_again)
+{
+    static const int64_t LEADS[] = {-1000 * HOUR, -1000 * HOUR, 0, 0};
+    for (int count = 1; count <= 3; count += 2) {
+        begin(1, count);
+        for (size_t i = 0; i < sizeof LEADS / sizeof *LEADS; i++) {
+            stop(ALL);
+            for (raft_id id = 1; id <= count; id++)
+                sim_set_wall_clock(sim, id, LEADS[i]);
+            start(ALL);
+            cr_assert_lt(delay_us(), (LEADS[i] != 0 ? OUTAGE_US + 2 * SECOND : 0) + SKEW_US);
+            sim_run_us(sim, SECOND);
+        }
+        sim_free(sim);
+    }
+}
+
 Test(outages, a_sole_voter_without_an_offset_of_its_own_takes_the_newest_one_in_its_log)
 {
     sim = served_cluster(1, 1);

@@ -16,6 +16,7 @@ struct ballot {
 struct clock_offset {
     raft_term epoch;
     int64_t us;
+    int64_t former_us; /* a higher one, from before a start with a clock that was set back; otherwise the same */
 };
 
 /* The debt of a node that does not know how long its log was: it may have had any entry of the debt's term. */

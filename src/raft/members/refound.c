@@ -223,7 +223,7 @@ static bool found(struct refounding *work, struct mailraft_error *err)
 static bool forget_offset(struct refounding *work, struct mailraft_error *err)
 {
     struct ballot_file *ballot = &work->folder.ballot;
-    return ballot->offset.epoch == 0 || ballot_save_offset(ballot, (struct clock_offset){0, 0}, err);
+    return ballot->offset.epoch == 0 || ballot_save_offset(ballot, (struct clock_offset){.epoch = 0}, err);
 }
 
 static bool restore(struct refounding *work, const struct snapshot_source *backup, struct mailraft_error *err)

@@ -8,7 +8,8 @@
 #define MOVED_US     20000  /* a smaller change of the offset is not saved */
 #define MOVED_FOR_US 200000 /* nor a shorter one, as by a late heartbeat, unless the clock was set */
 
-#define AGREEMENT_US 250000 /* estimates that differ by more show that time may be lost */
+#define AGREEMENT_US 250000   /* estimates that differ by more show that time may be lost */
+#define SET_BACK_US  60000000 /* see Set back in downtime.h */
 
 /* ---- Our offset ---- */
 
@@ -28,6 +29,14 @@ void downtime_begin(struct server *server, const struct storage_opened *opened)
                                                                  : opened->snapshot.wall_offset_us};
 }
 
+static bool keeps_former(const struct downtime *downtime, int64_t offset_us)
+{
+    const struct clock_offset *saved = &downtime->saved;
+    bool is_first_look = downtime->wall_lead_us == 0;
+    return saved->epoch != 0 && (is_first_look || saved->former_us != saved->us) &&
+           offset_us < saved->former_us - SET_BACK_US;
+}
+
 void downtime_watch_clock(struct server *server)
 {
     struct downtime *downtime = &server->downtime;
@@ -35,10 +44,11 @@ void downtime_watch_clock(struct server *server)
         return;
     int64_t now_us = clock_now_us(), wall_us = clock_wall_us();
     int64_t patience_us = llabs(wall_us - now_us - downtime->wall_lead_us) < MOVED_US ? MOVED_FOR_US : 0;
-    struct clock_offset offset = {downtime->epoch, wall_us - cluster_time_now(&server->time, now_us)};
+    struct clock_offset offset = {downtime->epoch, .us = wall_us - cluster_time_now(&server->time, now_us)};
+    offset.former_us = keeps_former(downtime, offset.us) ? downtime->saved.former_us : offset.us;
     downtime->wall_lead_us = wall_us - now_us;
     if (!server->settings.counts_downtime || llabs(offset.us) > WALL_OFFSET_US_MAX)
-        offset = (struct clock_offset){0, 0};
+        offset = (struct clock_offset){.epoch = 0};
     if (llabs(offset.us - downtime->saved.us) < MOVED_US)
         downtime->moved_us = 0;
     else if (downtime->moved_us == 0)
@@ -67,8 +77,15 @@ void downtime_hear(struct server *server)
 static int64_t time_by_clock(const struct server *server, int64_t offset_us)
 {
     int64_t wall_us = clock_wall_us();
-    wall_us -= clock_now_us() - server->now_us;
+    wall_us -= clock_now_us() - server->now_us; /* in this order, a pause between the two makes the time lower */
     return offset_us >= -WALL_OFFSET_US_MAX && offset_us < wall_us ? wall_us - offset_us : 0;
+}
+
+static int64_t time_by_own_offset(const struct server *server)
+{
+    struct clock_offset offset = server->downtime.saved;
+    int64_t time_us = time_by_clock(server, offset.former_us);
+    return time_us >= server->time.entry_time_us ? time_us : time_by_clock(server, offset.us);
 }
 
 void downtime_tell(const struct server *server, struct message *vote)
@@ -78,8 +95,8 @@ void downtime_tell(const struct server *server, struct message *vote)
         return;
     vote->time_epoch = downtime->epoch;
     vote->has_heard_time = downtime->heard_term != 0 && downtime->heard_term >= server->message->last_log_term;
-    vote->time_us = downtime->heard_term != 0 ? cluster_time_now(&server->time, server->now_us)
-                                              : time_by_clock(server, downtime->saved.us);
+    vote->time_us =
+        downtime->heard_term != 0 ? cluster_time_now(&server->time, server->now_us) : time_by_own_offset(server);
 }
 
 static void add_estimate(struct server *server, raft_id id, const struct message *vote)
@@ -132,7 +149,7 @@ static void add_own_estimate(struct server *server)
     const struct downtime *downtime = &server->downtime;
     struct message own = {.time_epoch = downtime->epoch};
     if (downtime->saved.epoch != 0)
-        own.time_us = time_by_clock(server, downtime->saved.us);
+        own.time_us = time_by_own_offset(server);
     else if (is_sole_voter(server))
         own.time_us = time_by_clock(server, downtime->logged_offset_us);
     add_estimate(server, server->settings.id, &own);

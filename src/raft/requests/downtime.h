@@ -12,6 +12,8 @@
  * Offset:    is the node's own. The logged one has the error of the old leader's clock, so only a sole voter may fall
  *            back on it. Both include the time that earlier outages have lost. That is never caught up, because keys
  *            that were written since would expire early.
+ * Set back:  a machine may start once with a date far in the past. The node then keeps its former offset, too, and uses
+ *            that if a later start has a date that fits it. Otherwise the correction would look like an outage.
  * Epoch:     a leader that may have lost time begins a new epoch, whose number is its term. A node that was away still
  *            estimates the time without that loss. So an estimate of another epoch counts as missing.
  * Threads:   the server's thread only. */
@@ -34,7 +36,7 @@ struct downtime {
     raft_term epoch;           /* 0: unknown */
     struct clock_offset saved; /* as the scribe was last told */
     int64_t logged_offset_us;  /* the newest one in the log, at this node's start */
-    int64_t wall_lead_us;      /* of the wall clock over the monotonic one, at the last look */
+    int64_t wall_lead_us;      /* of the wall clock over the monotonic one, at the last look; 0: there was none */
     int64_t moved_us;          /* since when our offset differs from the saved one; 0: it does not */
 
     struct estimates { /* of the present round of votes */

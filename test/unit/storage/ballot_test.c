@@ -195,12 +195,12 @@ static void swap_offset(void *context)
 Test(ballot, the_offset_outlasts_damage_to_a_slot_but_not_the_vote_of_an_older_program)
 {
     struct sim *sim = machine_with((struct process){0});
-    struct clock_offset offset = {3, -5};
+    struct clock_offset offset = {3, -5, 7};
     cr_assert(sim_run_on(sim, 1, swap_offset, &offset));
     sim_disk_flip(sim, 1, PATH, 0);
-    offset = (struct clock_offset){4, 6};
+    offset = (struct clock_offset){4, 6, 6};
     cr_assert(sim_run_on(sim, 1, swap_offset, &offset));
-    cr_assert(offset.epoch == 3 && offset.us == -5);
+    cr_assert(offset.epoch == 3 && offset.us == -5 && offset.former_us == 7);
     put_record(sim, 0, 1, 2, (struct ballot){5, 1});
     cr_assert(sim_run_on(sim, 1, swap_offset, &offset));
     cr_assert_eq(offset.epoch, 0);
