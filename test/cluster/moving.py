@@ -713,6 +713,7 @@ def a_save_hides_no_write_from_the_switch():
     mover = start_following(origin)
     mover.kill()
     mover.wait()
+    wait_for("the end of the fork", lambda: b"rdb_bgsave_in_progress:0" in origin("INFO", "persistence"))
     write(origin, "SET pending 1", "SAVE")
     switch = start_mover("--switch", origin.url, gate.url)
     wait_for("the last write", gate.reached.is_set)
