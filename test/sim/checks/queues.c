@@ -18,11 +18,13 @@
 
 #define CALLS_MAX     4096
 #define LENGTH_MAX    4096
-#define ANSWER_MAX    128
+#define ANSWER_MAX    256
 #define ARGUMENTS_MAX 256 /* a registration of subscriptions has the most */
 #define BULK          "$40\r\n" QUEUES_ELEMENT "\r\n"
 #define BULK_BYTES    47
 #define NO_MEMORY     "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
+
+#define SHORT_OF_MEMORY "-" STORE_OOM STORE_OOM_SHORT "\r\n"
 
 /* A pause between two entries is at least this long. Only this much of it counts against leases
  * (store/waiting/leases.h). */
@@ -322,9 +324,12 @@ static void follow_push(struct queues *queues, const struct text *arguments, siz
 {
     struct call *call = &queues->calls[read_digits(arguments[1].bytes, arguments[1].size) / QUEUES_PUSH_MAX];
     size_t size = strlen(call->answer);
+    const char *refusal = take_refusal(queues);
 
-    if (take_refusal(queues) != NULL) {
-        snprintf(call->answer + size, ANSWER_MAX - size, NO_MEMORY);
+    if (refusal != NULL) {
+        bool is_short = cable_begins(refusal, SHORT_OF_MEMORY);
+
+        snprintf(call->answer + size, ANSWER_MAX - size, is_short ? SHORT_OF_MEMORY : NO_MEMORY);
         call->stage = queues->is_transaction ? CLOSED : UNLOGGED;
         return;
     }
@@ -583,7 +588,8 @@ static void explain_answer(struct queues *queues, struct call *call)
         call->answered_index = 0;
         queues->unexplained_count--;
     } else if (queues->index >= call->answered_index) {
-        sim_fail("call %d gets an answer that is not due to it", (int)(call - queues->calls));
+        sim_fail("call %d gets an answer that is not due to it: %s in place of %s", (int)(call - queues->calls), answer,
+                 call->answer);
     }
 }
 
