@@ -76,10 +76,9 @@ Test(snapshots, a_leader_whose_data_is_wrong_sends_none)
     hands_close(sim);
 }
 
-Test(snapshots, a_follower_discards_a_longer_log_that_conflicts_with_the_snapshot, .timeout = 120)
+/* Restarts a deposed leader whose uncommitted entries reach beyond the new leader's snapshot. */
+static void return_with_a_longer_log(struct sim *sim, raft_id deposed, raft_id leader)
 {
-    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
-    raft_id deposed = sim_leader(sim), leader = hands_next(deposed, 1, 3), ids[] = {leader, deposed};
     sim_isolate(sim, deposed);
     for (int i = 0; i < 2000; i++) {
         cr_assert(sim_propose(sim, deposed, "add 2"));
@@ -91,6 +90,13 @@ Test(snapshots, a_follower_discards_a_longer_log_that_conflicts_with_the_snapsho
     hands_elect(sim, leader);
     write_on(sim, leader);
     sim_restart(sim, deposed);
+}
+
+Test(snapshots, a_follower_discards_a_longer_log_that_conflicts_with_the_snapshot, .timeout = 120)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id deposed = sim_leader(sim), leader = hands_next(deposed, 1, 3), ids[] = {leader, deposed};
+    return_with_a_longer_log(sim, deposed, leader);
     cr_assert(sim_run_until(sim, 5 * SECOND, has_the_same, ids), "%s", sim_log_text(sim, deposed));
     cr_assert(sim_log_has(sim, deposed, "Got a snapshot of the leader "));
     cr_assert_lt(hands_last_index(sim, leader), 2000, "the discarded log was longer");
@@ -107,6 +113,22 @@ static bool is_taken(struct sim *sim, void *context)
 {
     const raft_id *ids = context;
     return sim_server(sim, ids[1])->compaction.status.index > 0;
+}
+
+Test(snapshots, the_rest_of_a_discarded_log_leaves_no_gap_behind_the_snapshot, .timeout = 120)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id deposed = sim_leader(sim), leader = hands_next(deposed, 1, 3), ids[] = {leader, deposed};
+    return_with_a_longer_log(sim, deposed, leader);
+    cr_assert(sim_run_until(sim, 5 * SECOND, is_complete, ids));
+    sim_isolate(sim, deposed);
+    cr_assert(sim_run_until(sim, 5 * SECOND, is_taken, ids));
+    sim_run_us(sim, 2 * SECOND);
+    sim_power_cut(sim, deposed);
+    sim_heal(sim);
+    sim_restart(sim, deposed);
+    cr_assert(sim_run_until(sim, 20 * SECOND, has_the_same, ids), "%s", sim_log_text(sim, deposed));
+    hands_close(sim);
 }
 
 /* The leader gives a follower time to read a complete file. It must not wait for one that will never answer. */

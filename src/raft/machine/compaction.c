@@ -101,7 +101,8 @@ void compaction_logged(struct server *server)
 {
     const struct run *place_in_log = &server->letter->place;
     server->compaction.log_bytes += place_in_log->bytes;
-    server->compaction.last_file = place_in_log->file;
+    if (server->letter->number > server->raft_log.gone_number)
+        server->compaction.last_file = place_in_log->file;
     server->compaction.surplus_bytes = server->letter->surplus_bytes;
 }
 
@@ -299,6 +300,13 @@ static void cut_log(struct server *server)
     compaction->first_file = file;
     raft_log_drop(&server->raft_log, file);
     log_reader_remove(server->log_reader, file);
+}
+
+void compaction_discard_log(struct server *server, raft_index index)
+{
+    const struct run *next = catalog_find(&server->raft_log.catalog, index + 1);
+    if (next != NULL)
+        server->compaction.last_file = next->file;
 }
 
 void compaction_take(struct server *server, const struct snapshot *snapshot, uint64_t state_bytes)

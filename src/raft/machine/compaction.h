@@ -43,7 +43,7 @@ struct compaction {
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */
     uint64_t first_file;           /* all files of the log before this one were removed */
-    uint64_t last_file;            /* the file with the newest frame; 0: not known */
+    uint64_t last_file;            /* the file with the newest frame that is not discarded; 0: not known */
     struct history_status history; /* as the archivist has reported it last */
 };
 
@@ -71,6 +71,10 @@ void compaction_save(struct server *server);
 
 /* The present letter is a LETTER_SNAPSHOT_SAVED about a snapshot that this node has written, or given up. */
 void compaction_saved(struct server *server);
+
+/* Call this before the leader's snapshot up to `index` replaces the log. The files with later entries stay until the
+ * new log has a frame. Otherwise a restart could find a gap between the snapshot and the last file. */
+void compaction_discard_log(struct server *server, raft_index index);
 
 /* Notes that this snapshot is now the newest one, and removes the log files that it makes unnecessary.
  * state_bytes: about how much memory its state takes. */

@@ -290,6 +290,7 @@ void install_saved_part(struct server *server)
 /* Lets the log begin anew behind the snapshot. */
 static void replace_log(struct server *server, const struct snapshot *snapshot)
 {
+    compaction_discard_log(server, snapshot->index);
     raft_log_begin_anew(&server->raft_log, snapshot);
     scribe_begin_anew(server->scribe, snapshot->index, snapshot->term);
     server->unsaved_since_us = CLOCK_NEVER;
