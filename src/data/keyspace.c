@@ -57,19 +57,6 @@ static void count_bytes(struct keyspace *keyspace, const struct key *key, int si
     keyspace->unpinned_bytes[expires] += key_is_pinned(keyspace, key) ? 0 : bytes[FORMULA_CLOSE];
 }
 
-uint64_t keyspace_use_hash(const struct keyspace *keyspace, uint64_t hash)
-{
-    return hash ^ keyspace_number(keyspace) * UINT64_C(0x9e3779b97f4a7c15);
-}
-
-static void count_use(const struct keyspace *keyspace, uint64_t hash, bool is_found)
-{
-    struct use_counter *uses = &keyspace->databases->uses;
-    if (hash != uses->last_hash && (is_found || uses->counts_misses) && keyspace_number(keyspace) < DATABASE_COUNT)
-        sketch_count(uses->sketch, keyspace_use_hash(keyspace, hash));
-    uses->last_hash = hash;
-}
-
 struct twins keyspace_twins(const struct keyspace *keyspace, uint64_t hash)
 {
     return twins_in(table_find(&keyspace->keys, hash));
@@ -84,8 +71,9 @@ void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct
         link = text_equals(key_name(twins.links[i]), name) ? &twins.links[i] : NULL;
     bool found = link != NULL;
     databases_count_step(keyspace->databases);
-    if (keyspace->databases->uses.sketch != NULL)
-        count_use(keyspace, hash, found);
+    const struct use_observer *uses = &keyspace->databases->uses;
+    if (uses->context != NULL)
+        uses->looked_up(uses->context, keyspace_number(keyspace), hash, found ? *link : NULL);
     const struct journal *journal = keyspace->databases->journal;
     if (journal != NULL && journal->looked_up != NULL)
         journal->looked_up(journal->context, keyspace_number(keyspace), name, hash ^ keyspace_number(keyspace),
@@ -200,6 +188,8 @@ struct key *keyspace_unlink_as(struct keyspace *keyspace, uint64_t hash, void **
         databases_note_removal(
             databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
     announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : event, key);
+    if (databases->uses.context != NULL && (databases->journal == NULL || databases->journal->may_stay))
+        databases->uses.removed(databases->uses.context, keyspace_number(keyspace), hash, event == KEY_EVICTED);
     twins_remove(&keyspace->keys, hash, link);
     return key;
 }
@@ -531,9 +521,9 @@ struct lookups databases_lookups(const struct databases *databases)
     return databases->lookups;
 }
 
-void databases_count_uses(struct databases *databases, struct use_counter counter)
+void databases_set_use_observer(struct databases *databases, struct use_observer observer)
 {
-    databases->uses = counter;
+    databases->uses = observer;
 }
 
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name)

@@ -33,7 +33,6 @@
 #define DATA_KEYSPACE_H
 
 #include "data/count.h"
-#include "data/sketch.h"
 #include "mailraft/buffer.h"
 #include "mailraft/machine.h"
 
@@ -192,14 +191,13 @@ uint64_t databases_expired_fields(const struct databases *databases);
 /* Counts the expiries that keys and fields have got. Only its growth within an entry is the same on all nodes. */
 uint64_t databases_added_expiries(const struct databases *databases);
 
-/* Counts look-ups in the databases that are not hidden as uses of their keys. Several in a row count once. */
-struct use_counter {
-    struct use_sketch *sketch; /* borrowed; NULL: nothing is counted */
-    bool counts_misses;
-    uint64_t last_hash;
+/* Learns of each look-up, and of each removal outside of a trial. The functions must not look up or change keys. */
+struct use_observer {
+    void (*looked_up)(void *context, size_t keyspace, uint64_t hash, const struct key *key); /* key: NULL if absent */
+    void (*removed)(void *context, size_t keyspace, uint64_t hash, bool is_evicted);
+    void *context; /* NULL: there is no observer */
 };
-void databases_count_uses(struct databases *databases, struct use_counter counter);
-uint64_t keyspace_use_hash(const struct keyspace *keyspace, uint64_t hash); /* a key's hash for the sketch */
+void databases_set_use_observer(struct databases *databases, struct use_observer observer);
 
 /* Returns whether a snapshot or a trial may need a key as it is now. */
 bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key);

@@ -81,7 +81,7 @@ struct databases {
     struct lookups lookups;
     uint64_t expired_fields, added_expiries;
     struct foresight foresight;
-    struct use_counter uses;
+    struct use_observer uses;
     struct hints *hints; /* survivors.c; NULL: none */
 };
 

@@ -100,11 +100,11 @@ struct store_call {
     struct blocking *blocking; /* NULL: the command must not wait, as in a transaction or a script */
     struct text user;          /* as the request's stamp names it; empty if there is none */
 
-    struct store_figures *figures;     /* NULL: hits and misses are not counted */
-    struct use_sketch *uses;           /* NULL: the uses of keys are not counted */
-    struct use_sketch *followers_uses; /* gets the leader's uses from an entry; NULL: this node leads */
-    struct leases *leases;             /* NULL except in a query, and in an entry that is applied for good */
-    struct line_index *lines;          /* NULL below FEATURE_LINE_INDEX */
+    struct store_figures *figures;      /* NULL: hits and misses are not counted */
+    struct use_tracker *uses;           /* NULL: the uses of keys are not counted */
+    struct use_tracker *followers_uses; /* gets the leader's uses from an entry; NULL: this node leads */
+    struct leases *leases;              /* NULL except in a query, and in an entry that is applied for good */
+    struct line_index *lines;           /* NULL below FEATURE_LINE_INDEX */
 };
 
 /* The functions of all operations. */

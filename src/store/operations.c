@@ -1,6 +1,7 @@
 #include "store/operations.h"
 
 #include "base/board.h"
+#include "store/eviction/use_tracker.h"
 #include "store/feature.h"
 #include "store/reclaim.h"
 
@@ -78,10 +79,9 @@ static void run_once(enum store_op op, struct store_call *call)
     int words = (int)call->count + 1;
     bool is_counted = operation->read && call->figures != NULL;
     struct lookups before = is_counted ? databases_lookups(call->databases) : (struct lookups){0, 0};
-    bool is_use = call->uses != NULL && !operation->peeks && !operation->is_for_node && !operation->script &&
-                  policy_counts_uses(pool_policy(call->maxmemory, keyspace_number(call->keyspace)));
+    bool is_use = call->uses != NULL && !operation->peeks && !operation->is_for_node && !operation->script;
     if (is_use)
-        databases_count_uses(call->databases, (struct use_counter){call->uses, .counts_misses = operation->read});
+        use_tracker_begin(call->uses, operation->read);
     call->op = op;
     call->answer_began = call->out->size;
     call->is_read = operation->read;
@@ -96,7 +96,7 @@ static void run_once(enum store_op op, struct store_call *call)
     while (call->opened != NULL)
         store_close(call);
     if (is_use)
-        databases_count_uses(call->databases, (struct use_counter){.sketch = NULL});
+        use_tracker_end(call->uses);
     if (is_counted)
         count_lookups(call, before);
 }

@@ -263,8 +263,9 @@ static bool fit_answer(const struct store *store, struct store_call *call, size_
 static void let_count(struct store *store, struct store_call *call)
 {
     call->figures = &store->figures;
-    sketch_follow(&store->uses, atomic_load_explicit(&store->figures.is_follower, memory_order_relaxed));
-    call->uses = maxmemory_counts_uses(&store->maxmemory) ? &store->uses : NULL;
+    call->uses = maxmemory_counts_uses(&store->maxmemory) ? store->uses : NULL;
+    if (call->uses != NULL)
+        use_tracker_follow(call->uses, atomic_load_explicit(&store->figures.is_follower, memory_order_relaxed));
 }
 
 /* ---- Trials: on the leader, for requests with scripts ---- */
@@ -407,7 +408,7 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
         if (store->counts_logged)
             let_count(store, &call);
         else
-            call.followers_uses = &store->uses;
+            call.followers_uses = store->uses;
         call.leases = store->trial.databases == NULL ? store->leases : NULL;
         call.index = entry->index;
         call.is_alone = (contents.flags & STORE_TRANSACTION) == 0;
@@ -471,15 +472,8 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
 
 static void note_pools(struct store *store)
 {
-    size_t key_count = 0;
     memory_publish(&store->memory, store->databases, &store->maxmemory);
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
-        if (policy_counts_uses(pool_policy(&store->maxmemory, i)))
-            key_count += keyspace_count(databases_at(store->databases, i));
-    if (maxmemory_counts_uses(&store->maxmemory))
-        sketch_fit(&store->uses, key_count);
-    else
-        sketch_fini(&store->uses);
+    use_tracker_fit(store->uses, store->databases, &store->maxmemory);
 }
 
 static void load_maxmemory(struct store *store)
@@ -673,7 +667,7 @@ static int64_t try_read(void *context, const void *query, size_t size, int64_t t
     atomic_store_explicit(&store->figures.is_reading, true, memory_order_relaxed);
     run_query(store, (struct text){query, size}, time_us, true, reply);
     atomic_store_explicit(&store->figures.is_reading, false, memory_order_relaxed);
-    uses_answer(&store->memory, &store->uses);
+    uses_answer(&store->memory, store->uses);
     int64_t due_ms = foresight->due_ms;
     *foresight = (struct foresight){0, 0};
     if (due_ms != 0)
@@ -752,6 +746,7 @@ static size_t measure_memory(void *context)
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
 {
     struct store *store = memory_new(sizeof *store);
+    store->uses = use_tracker_new();
     store->memory_bytes_max = memory_bytes_max;
     store->answer_bytes_max = store_answer_bytes_max(memory_bytes_max);
     store->work_max = WORK_MAX;
@@ -827,7 +822,7 @@ void store_note_leading(struct store *store, bool leads)
 
 bool store_take_uses(struct store *store, size_t bytes_max, struct mailraft_buffer *uses)
 {
-    return uses_take(&store->memory, &store->uses, bytes_max, uses);
+    return uses_take(&store->memory, store->uses, bytes_max, uses);
 }
 
 void store_enable_scripts(struct store *store, const struct script_settings *settings)
@@ -845,7 +840,7 @@ void store_free(struct store *store)
     memory_free(store->arguments);
     buffer_fini(&store->scratch);
     load_abandon(store->load);
-    sketch_fini(&store->uses);
+    use_tracker_free(store->uses);
     memory_publisher_fini(&store->memory);
     leases_free(store->leases);
     known_users_free(store->users);

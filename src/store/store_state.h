@@ -41,7 +41,7 @@ struct store {
     uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
     uint64_t last_capacity;     /* of the last one that has */
     uint64_t growth_limit;      /* of the present entry; 0: none */
-    struct use_sketch uses;     /* empty unless the policy needs it */
+    struct use_tracker *uses;
 };
 
 /* ---- prepare.c: the leader checks a request before it logs it ---- */

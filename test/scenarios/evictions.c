@@ -161,7 +161,7 @@ Test(evictions, a_flood_through_a_failover_gets_no_error_in_a_cluster_with_users
 /* The backstop would evict these keys as readily as any others. */
 Test(evictions, a_flood_waits_for_the_leaders_victims_so_that_keys_in_use_stay)
 {
-    set_policy();
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory %d maxmemory-policy allkeys-lfu", LIMIT), "OK");
     for (int i = 0; i < 50 * 12; i++)
         caller_ask(admin, i < 50 ? "SET hot%d v" : "GET hot%d", i % 50);
     for (int i = 0; i < 200; i++)
@@ -172,6 +172,42 @@ Test(evictions, a_flood_waits_for_the_leaders_victims_so_that_keys_in_use_stay)
     for (int i = 0; i < 50; i++)
         left += atoi(caller_ask(admin, "EXISTS hot%d", i));
     cr_assert_geq(left, 48, "only %d keys in use are left", left);
+}
+
+/* Fills the memory with keys that are read often, and then reads the oldest ones once more, all at a follower. */
+static void use_oldest_keys_last(void)
+{
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory 120000 maxmemory-policy allkeys-lru"), "OK");
+    for (int i = 0; i < 200; i++)
+        caller_ask(client, "SET old%d %0400d", i, i);
+    for (int i = 0; i < 200 * 20; i++)
+        caller_ask(client, "STRLEN old%d", i % 200);
+    sim_run_us(sim, SECOND);
+    for (int i = 0; i < 30; i++)
+        caller_ask(client, "STRLEN old%d", i);
+    sim_run_us(sim, SECOND);
+}
+
+static void assert_those_keys_outlast_idle_ones(void)
+{
+    for (int i = 0; i < 120; i++)
+        cr_assert_str_eq(caller_ask(client, "SET new%d %0400d", i, i), "OK");
+    cr_assert_gt(info_number(admin, "cluster_evicted_keys:"), 60);
+    for (int i = 0; i < 30; i++)
+        cr_assert_str_eq(caller_ask(client, "EXISTS old%d new%d", i, i), "2", "a key was evicted before idle ones");
+}
+
+Test(evictions, lru_counts_a_single_read_at_a_follower)
+{
+    use_oldest_keys_last();
+    assert_those_keys_outlast_idle_ones();
+}
+
+Test(evictions, a_new_leader_knows_the_last_uses_at_other_nodes)
+{
+    use_oldest_keys_last();
+    cr_assert_str_eq(caller_ask(admin, "RAFT TRANSFER %d", follower % 3 + 1), "OK");
+    assert_those_keys_outlast_idle_ones();
 }
 
 /* ---- Budgets ---- */
@@ -223,7 +259,7 @@ Test(evictions, an_idle_cache_logs_nothing)
 {
     select_cache(LIMIT);
     for (int i = 0; i < 12; i++)
-        caller_ask(client, "GET hot");
+        caller_ask(client, i == 0 ? "SET hot v" : "GET hot");
     sim_run_us(sim, SECOND);
     raft_index index = sim_server(sim, follower)->commit_index;
     sim_run_us(sim, 5 * SECOND);

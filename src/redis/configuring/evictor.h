@@ -1,7 +1,7 @@
 /* evictor.h - the errand for maxmemory, its policy and the budgets (store/eviction/eviction.h).
  *
  * The evictor first declares the settings of this node's config. After that, it evicts while this node leads: it
- * asks the store for victims and for the news of its sketch, and logs them if there are any. It does so at once if a
+ * asks the store for victims and for the news of uses, and logs them if there are any. It does so at once if a
  * pool exceeds its limit, and otherwise a few times a second. A list whose outcome is unknown is dropped. On any
  * other node, it tells the leader which keys the clients have read here (store/eviction/uses.h).
  *

@@ -1,6 +1,7 @@
 #include "store/eviction/eviction.h"
 
 #include "base/bytes.h"
+#include "store/eviction/use_tracker.h"
 
 #define SPARED_MAX      4096               /* protected keys that one walk passes */
 #define OVERSHOOT_SHARE 8                  /* one request may add this part of the limit to a full pool, ... */
@@ -197,7 +198,7 @@ void store_evict(struct store_call *call)
     struct text list = call->arguments[0], rest = text_behind(list, least(list.size, LIST_HEAD_BYTES));
     struct text uses = {rest.bytes, least(rest.size, text_u64(list, 1))};
     if (call->followers_uses != NULL)
-        sketch_learn(call->followers_uses, uses);
+        use_tracker_learn(call->followers_uses, uses);
     bool may_evict = call->maxmemory != NULL && call->scripts == NULL;
     reply_put_integer(call->out,
                       may_evict ? (int64_t)evict_victims(call, text_u64(list, 0), text_behind(rest, uses.size)) : 0);

@@ -12,10 +12,8 @@
  *            expire first under a volatile policy, and random ones under any other.
  * Order:     no key is evicted within a transaction or a script.
  * Protected: the keys of locks and of the mover are never evicted (data/candidates.h), nor are hidden keyspaces.
- * Uses:      only the leader sees reads. It logs the news of its sketch with the victims, so that its successor knows
- *            which keys are in use. No data depend on a follower's sketch.
  * Format:    numbers are u64, little-endian. A *list* has the index of the last entry that the leader has seen, the
- *            size of the sketch's news, these news (data/sketch.h), and a database (u8) and a hash for each victim.
+ *            size of the news of uses, these news (use_tracker.h), and a database (u8) and a hash for each victim.
  *
  * STORE_CHOOSE_VICTIMS numbers  takes the capacity, and how many bytes the list may have. Answers 'V' and a list.
  * STORE_EVICT list              evicts the victims that have not changed since, as far as that is still needed and

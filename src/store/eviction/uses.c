@@ -18,7 +18,7 @@ void uses_count_lookups(const struct store_figures *figures, size_t database, st
     }
 }
 
-bool uses_take(struct memory_publisher *memory, struct use_sketch *sketch, size_t bytes_max,
+bool uses_take(struct memory_publisher *memory, struct use_tracker *tracker, size_t bytes_max,
                struct mailraft_buffer *argument)
 {
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
@@ -27,7 +27,7 @@ bool uses_take(struct memory_publisher *memory, struct use_sketch *sketch, size_
         memory->untold[i] = (struct lookups){0, 0};
     }
     size_t numbers_max = bytes_max / sizeof(uint64_t);
-    return sketch_take_uses(sketch, numbers_max > LOOKUP_NUMBERS ? numbers_max - LOOKUP_NUMBERS : 1, argument);
+    return use_tracker_take_ids(tracker, numbers_max > LOOKUP_NUMBERS ? numbers_max - LOOKUP_NUMBERS : 1, argument);
 }
 
 void uses_ask(struct memory_publisher *memory, size_t bytes_max)
@@ -44,13 +44,13 @@ bool uses_collect(struct memory_publisher *memory, struct mailraft_buffer *argum
     return argument->size > 0;
 }
 
-void uses_answer(struct memory_publisher *memory, struct use_sketch *sketch)
+void uses_answer(struct memory_publisher *memory, struct use_tracker *tracker)
 {
     if (memory->uses_wanted == 0)
         return;
     mutex_lock(&memory->mutex);
     if (memory->uses.size == 0)
-        uses_take(memory, sketch, atomic_exchange(&memory->uses_wanted, 0), &memory->uses);
+        uses_take(memory, tracker, atomic_exchange(&memory->uses_wanted, 0), &memory->uses);
     mutex_unlock(&memory->mutex);
 }
 
@@ -59,7 +59,7 @@ void store_count_uses(struct store_call *call)
     struct text numbers = call->arguments[0];
     for (size_t i = 0; call->figures != NULL && i < DATABASE_COUNT; i++)
         uses_count_lookups(call->figures, i, (struct lookups){text_u64(numbers, 2 * i), text_u64(numbers, 2 * i + 1)});
-    for (size_t i = LOOKUP_NUMBERS; call->uses != NULL && i < numbers.size / sizeof(uint64_t); i++)
-        sketch_count(call->uses, text_u64(numbers, i));
+    if (call->uses != NULL && numbers.size > LOOKUP_NUMBERS * sizeof(uint64_t))
+        use_tracker_count_ids(call->uses, text_behind(numbers, LOOKUP_NUMBERS * sizeof(uint64_t)));
     reply_put_simple(call->out, "OK");
 }

@@ -4,32 +4,28 @@
  * then drawn a page at a time, and those within that worth become victims. So a choice takes about eight looks for
  * each victim, and needs no order of all keys.
  *
- * LRU and LFU both go by the recent uses of a key, and then by its last change. They differ in how fast uses fade. The
- * newest eighth of the keys goes last, because a new key has had no time to be used. */
+ * LRU goes by the last use of a key, and LRM by its last change. LFU goes by the count of its uses, and then by the
+ * last one. LFU and the random policies spare a window of the newest keys (use_tracker.h). */
 #include <stdlib.h>
 
 #include "base/buffer.h"
 #include "data/table.h"
 #include "store/eviction/eviction.h"
+#include "store/eviction/use_tracker.h"
 
 #define SAMPLE_COUNT   64
 #define SHARE          8    /* one in this many keys counts as lowest, and as newest */
 #define VICTIMS_MAX    4096 /* in one entry, which then takes some milliseconds */
 #define VAIN_DRAWS_MAX 64   /* in a row */
-#define USES_SHARE     3    /* the news of the sketch may take this part of a list */
+#define USES_SHARE     3    /* the news of uses may take this part of a list */
 #define VERSION_BITS   56
-
-/* An eviction lets uses fade as much as this many uses do. So keys that nobody reads any more go, even if clients only
- * write. Under LRU, uses halve whenever the cache has been replaced about five times. */
-#define LRU_AGEING 3
-#define LFU_AGEING 1
 
 struct selection {
     struct store_call *call;
     size_t pool;
     enum eviction_policy policy;
     size_t key_counts[DATABASE_COUNT], key_count; /* that the policy allows to evict */
-    uint64_t version_max;                         /* keys above it are the newest */
+    uint64_t window_time;                         /* the keys in the window were used later */
     uint64_t worth_max;                           /* of a victim */
     int64_t excess_bytes;                         /* that have yet to be found */
     size_t count, count_max;                      /* of victims */
@@ -41,18 +37,21 @@ struct sampled {
     struct candidate candidate;
 };
 
+static struct use use_of(const struct selection *selection, const struct keyspace *keyspace, struct candidate candidate)
+{
+    return use_tracker_get(selection->call->uses, keyspace_number(keyspace), candidate);
+}
+
 static uint64_t worth_of(const struct selection *selection, const struct keyspace *keyspace, struct candidate candidate)
 {
     if (selection->policy == POLICY_VOLATILE_TTL)
         return (uint64_t)key_expiry_ms(candidate.key);
-    uint64_t version = key_version(candidate.key), uses = 0;
-    if (version > selection->version_max)
-        uses = SKETCH_USES_MAX + 1;
-    else if (selection->policy == POLICY_ALLKEYS_RANDOM || selection->policy == POLICY_VOLATILE_RANDOM)
+    struct use use = use_of(selection, keyspace, candidate);
+    if (use.time > selection->window_time)
+        return (uint64_t)(USE_COUNT_MAX + 1) << VERSION_BITS | use.time;
+    if (selection->policy == POLICY_ALLKEYS_RANDOM || selection->policy == POLICY_VOLATILE_RANDOM)
         return 0;
-    else if (selection->call->uses != NULL && policy_counts_uses(selection->policy))
-        uses = sketch_estimate(selection->call->uses, keyspace_use_hash(keyspace, candidate.hash));
-    return uses << VERSION_BITS | version;
+    return (uint64_t)(policy_is_lfu(selection->policy) ? use.count : 0) << VERSION_BITS | use.time;
 }
 
 static bool needs_more(const struct selection *selection)
@@ -64,7 +63,7 @@ static bool needs_more(const struct selection *selection)
 static bool offer(void *context, struct keyspace *keyspace, struct candidate candidate)
 {
     struct selection *selection = context;
-    uint64_t id = keyspace_use_hash(keyspace, candidate.hash);
+    uint64_t id = use_id(keyspace_number(keyspace), candidate.hash);
     if (needs_more(selection) && worth_of(selection, keyspace, candidate) <= selection->worth_max &&
         table_find(&selection->chosen, id) == NULL && !candidates_spare(keyspace, candidate.key)) {
         table_add(&selection->chosen, id, selection);
@@ -100,6 +99,18 @@ static uint64_t number_at_rank(uint64_t *numbers, size_t count, size_t rank)
     return numbers[rank];
 }
 
+/* times: of the last uses in a sample. */
+static void place_window(struct selection *selection, uint64_t *times, size_t count)
+{
+    double share = 1.0 / SHARE;
+    if (policy_is_lfu(selection->policy) && selection->call->uses != NULL)
+        share = use_tracker_adapt_window(selection->call->uses, selection->pool, selection->key_count,
+                                         number_at_rank(times, count, (count - 1) / IDLE_SHARE));
+    selection->window_time = number_at_rank(times, count, count - 1 - (size_t)(share * (double)count));
+    if (selection->window_time == times[count - 1]) /* there are few keys, or one entry has written many */
+        selection->window_time -= times[0] < times[count - 1];
+}
+
 /* Sets the two bounds from a sample, whose lowest keys become the first victims. Returns false if it is empty. */
 static bool take_sample(struct selection *selection)
 {
@@ -110,13 +121,11 @@ static bool take_sample(struct selection *selection)
         struct sampled *next = &sample[count];
         if (draw(selection, &next->keyspace, &next->candidate, 1) > 0 &&
             !candidates_spare(next->keyspace, next->candidate.key))
-            numbers[count++] = key_version(next->candidate.key);
+            numbers[count++] = use_of(selection, next->keyspace, next->candidate).time;
     }
     if (count == 0)
         return false;
-    selection->version_max = number_at_rank(numbers, count, count - 1 - count / SHARE);
-    if (selection->version_max == numbers[count - 1]) /* there are few keys, or one entry has written many */
-        selection->version_max -= numbers[0] < numbers[count - 1];
+    place_window(selection, numbers, count);
     for (size_t i = 0; i < count; i++)
         numbers[i] = worth_of(selection, sample[i].keyspace, sample[i].candidate);
     selection->worth_max = number_at_rank(numbers, count, count / SHARE);
@@ -154,8 +163,6 @@ static void choose(struct selection *selection)
     else /* nearly all keys are protected, so any other one will do */
         eviction_walk(call->databases, call->maxmemory, selection->pool, offer, selection);
     table_clear(&selection->chosen);
-    if (call->uses != NULL && policy_counts_uses(selection->policy))
-        sketch_age(call->uses, selection->count * (policy_is_lfu(selection->policy) ? LFU_AGEING : LRU_AGEING));
 }
 
 /* The pools that are too full get equal parts of the list, so that a flooded one cannot hold up the others. */
@@ -181,7 +188,7 @@ void store_choose_victims(struct store_call *call)
     uint64_t fitting = (list_bytes_max - uses_bytes_max) / VICTIM_BYTES;
     struct mailraft_buffer uses = {.bytes = NULL};
     if (call->uses != NULL)
-        sketch_take_news(call->uses, uses_bytes_max, &uses);
+        use_tracker_take_news(call->uses, call->time_us, uses_bytes_max, &uses);
     mailraft_buffer_put(call->out, "V", 1);
     buffer_put_u64(call->out, databases_moment(call->databases).index);
     buffer_put_u64(call->out, uses.size);

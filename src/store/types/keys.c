@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "resp/number.h"
+#include "store/eviction/use_tracker.h"
 #include "store/feature.h"
 #include "store/scripts/functions.h"
 #include "store/types/hashes.h"
@@ -292,8 +293,8 @@ static void put_encoding(struct store_call *call, const struct key *key)
 static void put_frequency(struct store_call *call, const struct key *key)
 {
     if (policy_is_lfu(maxmemory_policy_in(call->maxmemory, keyspace_number(call->keyspace)))) {
-        uint64_t hash = keyspace_use_hash(call->keyspace, text_hash(key_name(key), databases_secret(call->databases)));
-        reply_put_integer(call->out, call->uses != NULL ? sketch_estimate(call->uses, hash) : 0);
+        struct candidate candidate = {text_hash(key_name(key), databases_secret(call->databases)), key};
+        reply_put_integer(call->out, use_tracker_get(call->uses, keyspace_number(call->keyspace), candidate).count);
         return;
     }
     reply_put_error(call->out,

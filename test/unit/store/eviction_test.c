@@ -239,7 +239,7 @@ Test(eviction, a_volatile_policy_refuses_writes_before_it_evicts_a_key_without_a
     }
 }
 
-Test(eviction, keys_that_are_read_outlast_a_scan_under_lru_and_lfu)
+Test(eviction, keys_that_are_read_outlast_a_scan_only_under_lfu)
 {
     for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy <= POLICY_ALLKEYS_LRM; policy++) {
         ask("flushall");
@@ -248,8 +248,47 @@ Test(eviction, keys_that_are_read_outlast_a_scan_under_lru_and_lfu)
         read_keys("hot", 100, 12);
         fill(POLICY_NAMES[policy], 2 * KEYS_FIT, "");
         int left = count_keys("hot", 100);
-        cr_assert(policy == POLICY_ALLKEYS_LRM ? left < 5 : left > 95, "%s: %d", POLICY_NAMES[policy], left);
+        cr_assert(policy == POLICY_ALLKEYS_LFU ? left > 95 : left < 5, "%s: %d", POLICY_NAMES[policy], left);
     }
+}
+
+Test(eviction, lru_goes_by_the_last_use_however_often_a_key_was_read_before)
+{
+    for (int is_volatile = 0; is_volatile < 2; is_volatile++) {
+        ask("flushall");
+        set_policy(is_volatile ? POLICY_VOLATILE_LRU : POLICY_ALLKEYS_LRU);
+        fill("active", 100, EXPIRING);
+        fill("idle", 700, EXPIRING);
+        read_keys("idle", 700, 6);
+        choose();
+        evict();
+        read_keys("active", 100, 1);
+        fill("new", 400, EXPIRING);
+        cr_assert_eq(count_keys("active", 100), 100);
+        cr_assert_eq(count_keys("new", 400), 400);
+    }
+}
+
+/* Lets 400 visitors take turns. Each logs in, clicks five times, and leaves. Returns how many clicks have missed. */
+static int visit(int first_turn, int turns)
+{
+    int misses = 0;
+    for (int step = first_turn * 400; step < (first_turn + turns) * 400; step++) {
+        int place = step % 400, turn = step / 400 + place, visitor = turn / 6 * 400 + place;
+        if (strcmp(ask("strlen|visitor%d", visitor), ":0") != 0)
+            continue;
+        misses += turn % 6 != 0;
+        write_keys("visitor", visitor, 1, "");
+        make_room();
+    }
+    return misses;
+}
+
+Test(eviction, lfu_stops_trusting_counts_while_visitors_come_and_go)
+{
+    set_policy(POLICY_ALLKEYS_LFU);
+    visit(0, 20);
+    cr_assert_lt(visit(20, 20), 20 * 400 / 50);
 }
 
 Test(eviction, a_new_key_lives_until_its_first_read_even_if_all_others_are_read_often)
