@@ -22,7 +22,8 @@ struct cache_stats {
 struct client_stats {        /* all zeros at first */
     _Atomic bool is_loading; /* a lone node does not serve yet (redis/finding/startup.h) */
     _Atomic uint64_t clients, connections, failed_logins;
-    _Atomic uint64_t maxmemory; /* 0: not set */
+    _Atomic uint64_t maxmemory;    /* 0: not set */
+    _Atomic uint64_t capacity_max; /* up to which maxmemory raises the capacity of a lone node */
     _Atomic uint64_t evictable_bytes, evicted_keys;
     struct cache_stats caches[STATS_DATABASES];
     struct command_times {
@@ -34,7 +35,9 @@ struct client_stats {        /* all zeros at first */
 /* Returns how much memory the data may take. capacity: the least that a member has. */
 static inline uint64_t client_stats_limit(const struct client_stats *stats, uint64_t capacity)
 {
-    uint64_t maxmemory = stats->maxmemory;
+    uint64_t maxmemory = stats->maxmemory, capacity_max = stats->capacity_max;
+    if (maxmemory != 0 && capacity < capacity_max)
+        capacity = capacity_max;
     return maxmemory != 0 && maxmemory < capacity ? maxmemory : capacity;
 }
 

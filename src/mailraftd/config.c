@@ -334,6 +334,11 @@ static bool set_budgets(struct json_object *object, struct config *config, struc
     const char *mistake = budgets_read(text_from(config->cache_databases), first->budgets);
     if (mistake != NULL)
         return error_raise(err, &CONFIG_ERROR, "cache_databases: %s", mistake);
+    uint32_t level = config->node.feature_allowed;
+    if (budgets_have_policies(first->budgets) && level != 0 && level < FEATURE_CACHE_POLICY)
+        return error_raise(err, &CONFIG_ERROR,
+                           "cache_databases: a budget with a policy needs a feature_level_max of at least %d",
+                           FEATURE_CACHE_POLICY);
     return config->node.memory_bytes_max == 0 || config_check_budgets(config, config->node.memory_bytes_max, err);
 }
 

@@ -16,7 +16,7 @@
 #define CONFIG_SCRIPT_MS_USUAL 60000  /* ... and for any script */
 #define CONFIG_SCRIPT_MS_MAX   300000 /* half the time for which the store keeps a blocked client's answer */
 #define CONFIG_CLIENTS_MAX     1000000
-#define CONFIG_BUDGETS_MAX     500  /* bytes of the text of cache_databases */
+#define CONFIG_BUDGETS_MAX     600  /* bytes of the text of cache_databases */
 #define CONFIG_COMMANDS_MAX    4000 /* bytes of the text of disabled_commands */
 
 /* The sizes whose defaults follow the machine (sizing.h). */

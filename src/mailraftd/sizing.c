@@ -91,7 +91,9 @@ static void fit_data(struct config *config, const struct memory_limit *memory)
     }
     size_t limit = node->memory_bytes_max;
     config->service.sessions.memory_bytes_max = config->service.clients.output_excess_max = limit;
-    config->memory_fits = limit <= MAX(usual, rest / 2) || limit + LARGE_VALUES_BYTES <= rest;
+    uint64_t fitting = MAX(usual, rest - MIN(rest - rest / 2, LARGE_VALUES_BYTES));
+    config->memory_fits = limit <= fitting;
+    config->service.sessions.capacity_max = MAX(fitting, memory->counts_addresses ? 0 : memory->bytes / 2);
 }
 
 bool sizing_check_caches(const struct config *config, const struct memory_limit *memory, struct mailraft_error *err)

@@ -349,8 +349,10 @@ static void take_status(struct sessions *sessions, const struct status *status)
         sessions->settings.request_bytes_max =
             status->has_large_entries ? LARGE_REQUEST_BYTES : sessions->usual_request_bytes;
     sessions->status_asked_us = 0;
-    if (sessions->settings.store != NULL)
+    if (sessions->settings.store != NULL) {
         store_note_leading(sessions->settings.store, status->leader_id == sessions->settings.id);
+        memory_set_capacity_max(store_figures(sessions->settings.store)->memory, evictor_capacity_max(sessions));
+    }
     announcer_take_status(sessions);
     finish_awaiting(sessions, NEEDS_STATUS);
     if (status->open)

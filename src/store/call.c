@@ -626,7 +626,7 @@ bool store_may_grow(struct store_call *call, size_t bytes)
     if (has_room(call, bytes))
         return true;
     bool is_cache = call->keyspace != NULL && pool_of(call->maxmemory, keyspace_number(call->keyspace)) != POOL_COMMON;
-    const char *reason = is_cache ? " The write does not fit into this database's share of cache-databases." : "";
+    const char *reason = is_cache ? STORE_OOM_CACHE : "";
     if (ceiling_for(call, 0, bytes) < counted_ceiling(call, 0, bytes))
         reason = STORE_OOM_SHORT;
     reply_put_error(call->out, STORE_OOM "%s", reason);

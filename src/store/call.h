@@ -265,6 +265,7 @@ uint64_t store_next_random(uint64_t *state);
 
 #define STORE_OOM       "OOM command not allowed when used memory > 'maxmemory'."
 #define STORE_OOM_SHORT " A member of the cluster is short of memory." /* follows if the growth limit is the reason */
+#define STORE_OOM_CACHE " The write does not fit into this database's share of cache-databases."
 
 /* Workers take their jobs with these commands. So they may pass the growth limit, although maxmemory refuses them. */
 static inline bool store_op_moves(enum store_op op)

@@ -25,6 +25,8 @@
 #define FEATURE_TIMEOUTS     8 /* one entry ends many waiters whose time is over */
 #define FEATURE_GROWTH_LIMIT 8 /* a request may have a second limit, which follows the members' real memory */
 #define FEATURE_RECLAIM      8 /* the leader sets the pace of freeing, and expired keys make room for any write */
+#define FEATURE_CACHE_POLICY 8 /* a budget can have a policy, and a key that outgrows its pool is evicted */
+#define FEATURE_RAISED_LIMIT 8 /* a lone node's maxmemory can exceed that of its config */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "base/bytes.h"
+#include "data/tidy.h"
 #include "store/feature.h"
 #include "store/reclaim.h"
 #include "store/scripts/scripts.h"
@@ -23,7 +24,7 @@ void store_put_read_error(struct mailraft_buffer *out, const struct store_conten
 /* Leaves the limit out while neither the data nor an answer can reach it. */
 static struct growth_limit growth_for(const struct store *store, const struct mailraft_proposal *proposal)
 {
-    uint64_t capacity = proposal->memory_bytes_max;
+    uint64_t capacity = memory_capacity(&store->memory, proposal->memory_bytes_max);
     if (store->headroom == NULL || proposal->feature_level < FEATURE_GROWTH_LIMIT)
         return (struct growth_limit){0};
     struct growth_limit growth = store->headroom->growth;
@@ -36,7 +37,7 @@ static struct store_settled settle(const struct store *store, const struct mailr
 {
     static const uint8_t none[KEYSPACE_SECRET_BYTES];
     _Static_assert(MAILRAFT_RANDOM_BYTES >= 8 + KEYSPACE_SECRET_BYTES, "enough random bits for both");
-    return (struct store_settled){.limit = proposal->memory_bytes_max,
+    return (struct store_settled){.limit = memory_capacity(&store->memory, proposal->memory_bytes_max),
                                   .random = bytes_get_u64(proposal->random),
                                   .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8,
                                   .growth = growth_for(store, proposal)};
@@ -76,7 +77,7 @@ static bool is_upkeep(struct store_contents contents)
 /* Checks the disks and the memory. If keys are evicted, commands that are not applied yet do not count, because their
  * keys may be evictable. If keys have expired, only the entry can tell whether they make enough room. */
 static bool check_room(const struct store *store, const struct mailraft_proposal *proposal,
-                       const struct store_contents *contents, struct growth_limit growth,
+                       const struct store_contents *contents, const struct store_settled *settled,
                        struct mailraft_buffer *answer)
 {
     if (has_only_scripts(contents) || is_upkeep(*contents))
@@ -84,11 +85,11 @@ static bool check_room(const struct store *store, const struct mailraft_proposal
     if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
         return false;
     uint64_t limit = store->memory.maxmemory;
-    limit = limit != 0 && limit < proposal->memory_bytes_max ? limit : proposal->memory_bytes_max;
+    limit = limit != 0 && limit < settled->limit ? limit : settled->limit;
     uint64_t held = store->memory.evicts ? store->memory.fixed_bytes : proposal->memory_bytes;
     if (proposal->feature_level >= FEATURE_RECLAIM && store->deadline_us <= proposal->time_us)
         held = 0;
-    return !contents->grows || refuse_excess(contents, held, limit, growth, answer) == 0;
+    return !contents->grows || refuse_excess(contents, held, limit, settled->growth, answer) == 0;
 }
 
 static uint64_t fixed_bytes_of(const struct store_call *call)
@@ -97,7 +98,23 @@ static uint64_t fixed_bytes_of(const struct store_call *call)
         return databases_bytes(call->databases);
     struct pools pools;
     pools_measure(&pools, call->databases, call->maxmemory);
-    return pools_fixed_bytes(&pools);
+    return pools_fixed_bytes(&pools, call->maxmemory);
+}
+
+/* Refuses a transaction for a cache whose kept keys (pools.h) leave no room for it. Otherwise only a part would run. */
+static bool check_cache(const struct store_contents *contents, const struct store_call *call)
+{
+    size_t pool = pool_of(call->maxmemory, contents->growing_database);
+    if (pool == POOL_COMMON)
+        return true;
+    struct pools pools;
+    pools_measure(&pools, call->databases, call->maxmemory);
+    uint64_t kept = pool_kept_bytes(&pools, call->maxmemory, pool);
+    if (kept == 0 || kept + contents->size <= pool_limit(&pools, call->maxmemory, call->limit, pool) ||
+        keyspace_has_expired(databases_at(call->databases, pool)))
+        return true;
+    reply_put_error(call->out, STORE_OOM STORE_OOM_CACHE);
+    return false;
 }
 
 bool store_check_transaction(const struct store_contents *contents, struct store_call *call)
@@ -111,7 +128,7 @@ bool store_check_transaction(const struct store_contents *contents, struct store
             return false;
         call->out->size = began;
     }
-    return true;
+    return check_cache(contents, call);
 }
 
 /* Answers SCRIPT KILL and FUNCTION STATS, which cannot wait for the machine's thread, because that one is busy with the
@@ -151,7 +168,7 @@ bool store_prepare(void *context, const struct mailraft_proposal *proposal, stru
         return false;
     }
     struct store_settled settled = settle(store, proposal);
-    if (!check_room(store, proposal, &contents, settled.growth, command))
+    if (!check_room(store, proposal, &contents, &settled, command))
         return false;
     store_request_settle(proposal->request, proposal->size, &settled, command);
     return true;

@@ -227,25 +227,25 @@ static struct store_call call_for(struct store *store, const struct store_conten
 {
     const struct maxmemory *settings = &store->maxmemory;
     bool has_settings = settings->policy != POLICY_NOEVICTION || settings->bytes != 0 || settings->budget_sum != 0;
-    return (struct store_call){.databases = store->databases,
-                               .out = out,
-                               .news = &store->news,
-                               .ready =
-                                   !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
-                               .lines = lines_of(store),
-                               .awaited = out != &store->scratch,
-                               .answer_bytes_max = store->answer_bytes_max,
-                               .work_max = store->work_max,
-                               .resp3 = (contents->flags & STORE_RESP3) != 0,
-                               .time_us = time_us,
-                               .wall_offset_us = store->last.wall_offset_us,
-                               .feature_level = store->last.feature_level,
-                               .user = contents->stamp.name,
-                               .limit = contents->settled.limit,
-                               .maxmemory = has_settings ? settings : NULL,
-                               .growth = contents->settled.growth,
-                               .start_bytes = has_settings ? databases_bytes(store->databases) : 0,
-                               .random = contents->settled.random};
+    return (struct store_call){
+        .databases = store->databases,
+        .out = out,
+        .news = &store->news,
+        .ready = !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
+        .lines = lines_of(store),
+        .awaited = out != &store->scratch,
+        .answer_bytes_max = store_answer_bytes_max(memory_capacity(&store->memory, store->memory_bytes_max)),
+        .work_max = store->work_max,
+        .resp3 = (contents->flags & STORE_RESP3) != 0,
+        .time_us = time_us,
+        .wall_offset_us = store->last.wall_offset_us,
+        .feature_level = store->last.feature_level,
+        .user = contents->stamp.name,
+        .limit = contents->settled.limit,
+        .maxmemory = has_settings ? settings : NULL,
+        .growth = contents->settled.growth,
+        .start_bytes = has_settings ? databases_bytes(store->databases) : 0,
+        .random = contents->settled.random};
 }
 
 /* Lowers the limit of an answer to this node's free memory, but not below `least`. Returns whether it has done so. */
@@ -255,8 +255,9 @@ static bool fit_answer(const struct store *store, struct store_call *call, size_
         return false;
     int64_t any = headroom_above(store->headroom, WATERMARK_GROWTH), margin = store->headroom->margin_bytes;
     int64_t free_bytes = MAX(any, MIN(any + margin / 2, margin / 3)); /* only a moderate answer may use the margin */
-    call->answer_bytes_max = MIN(store->answer_bytes_max, (size_t)MAX(free_bytes, (int64_t)least));
-    return call->answer_bytes_max < store->answer_bytes_max;
+    size_t usual = call->answer_bytes_max;
+    call->answer_bytes_max = MIN(usual, (size_t)MAX(free_bytes, (int64_t)least));
+    return call->answer_bytes_max < usual;
 }
 
 /* Lets a call count hits, misses and uses. */
@@ -472,7 +473,7 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
 
 static void note_pools(struct store *store)
 {
-    memory_publish(&store->memory, store->databases, &store->maxmemory);
+    memory_publish(&store->memory, store->databases, &store->maxmemory, store->last_growth_limit);
     use_tracker_fit(store->uses, store->databases, &store->maxmemory);
 }
 
@@ -509,8 +510,10 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     known_users_follow(store->users, store->databases);
     if (store->has_new_settings)
         load_maxmemory(store);
-    if (store->capacity != UINT64_MAX)
+    if (store->capacity != UINT64_MAX) {
         store->last_capacity = store->capacity;
+        store->last_growth_limit = store->growth_limit;
+    }
     return is_known;
 }
 
@@ -748,7 +751,6 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     struct store *store = memory_new(sizeof *store);
     store->uses = use_tracker_new();
     store->memory_bytes_max = memory_bytes_max;
-    store->answer_bytes_max = store_answer_bytes_max(memory_bytes_max);
     store->work_max = WORK_MAX;
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);

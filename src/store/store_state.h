@@ -9,7 +9,6 @@
 struct store {
     size_t memory_bytes_max;     /* as given to store_new() */
     struct scripts *scripts;     /* NULL: not enabled */
-    size_t answer_bytes_max;     /* for the answer to one request */
     uint64_t work_max;           /* likewise for its work (work.h) */
     uint32_t feature_highest;    /* the highest feature level that this program knows */
     atomic_bool has_secret;      /* the databases have one. Written by the machine's thread; `prepare` reads it */
@@ -34,13 +33,13 @@ struct store {
     _Atomic uint64_t steps;         /* store_steps(): other threads read it, but seldom */
     struct trial trial;
     struct news news;
-    struct collection ready;    /* for waiters.h; empty between entries */
-    struct line_index *lines;   /* valid from FEATURE_LINE_INDEX on */
-    struct maxmemory maxmemory; /* as of the last entry that was applied for good */
-    bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
-    uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
-    uint64_t last_capacity;     /* of the last one that has */
-    uint64_t growth_limit;      /* of the present entry; 0: none */
+    struct collection ready;                   /* for waiters.h; empty between entries */
+    struct line_index *lines;                  /* valid from FEATURE_LINE_INDEX on */
+    struct maxmemory maxmemory;                /* as of the last entry that was applied for good */
+    bool has_new_settings;                     /* KEYSPACE_SETTINGS may have changed since */
+    uint64_t capacity;                         /* of the present entry; UINT64_MAX: it has executed no request */
+    uint64_t growth_limit;                     /* of the present entry; 0: none */
+    uint64_t last_capacity, last_growth_limit; /* of the last entry that has executed a request */
     struct use_tracker *uses;
 };
 

@@ -129,6 +129,23 @@ def budgets_are_taken_from_flags_and_files():
     kill(*nodes)
 
 
+def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
+    configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb:volatile-lru", feature_level_max=7)
+    refused(2, "feature_level_max of at least 8", "1.json")
+    configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb:volatile-lru")
+    run_nodes(1, 2, 3)
+    cache, jobs = member(id := follower(), db=1), member(id)
+    assert cache.sadd("tag", "item") and "the members can hold" in error_of(jobs.config_set, "maxmemory", 2 * LIMIT)
+    flood(cache, ex=9999)
+    kill(leader())
+    flood(cache, ex=9999)
+    assert budgets_of(jobs) == f"1={BUDGET}:volatile-lru" and settled(cache)["budget"] == BUDGET
+    assert policy_of(cache) == cache.info()["maxmemory_policy"] == "volatile-lru" and policy_of(jobs) == "noeviction"
+    assert "OOM" in error_of(flood, cache) and cache.smembers("tag") == {"item"}
+    flood(jobs)
+    kill(*nodes)
+
+
 def a_restart_keeps_the_budgets_of_a_client_unless_the_config_has_changed():
     def restart(*flags):
         stop(node)

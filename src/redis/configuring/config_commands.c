@@ -19,6 +19,7 @@
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/tracking.h"
 #include "resp/number.h"
+#include "redis/queue/throttle.h"
 #include "store/waiting/channels.h"
 #include "store/feature.h"
 
@@ -342,7 +343,7 @@ static void put_settings(struct session *session, void *context, const uint8_t *
         if (!is_wanted[i] || (is_stored && events.size == 0))
             continue;
         reply_put_text(&found, SETTINGS[i].name);
-        snprintf(text, sizeof text, "%" PRIu64, maxmemory_limit(&memory, session->sessions->status.memory_bytes_max));
+        snprintf(text, sizeof text, "%" PRIu64, maxmemory_limit(&memory, throttle_capacity(session->sessions)));
         if (is_stored && events.bytes[0] == '$')
             mailraft_buffer_put(&found, events.bytes, events.size);
         else if (SETTINGS[i].set == check_policy)
@@ -463,7 +464,7 @@ struct stored_part {
     enum store_op op; /* 0: it has none */
     struct text arguments[4];
     size_t count;
-    uint64_t bytes[2], policy[2], budgets[DATABASE_COUNT]; /* the arguments point here */
+    uint64_t bytes[3], policy[2], budgets[DATABASE_COUNT]; /* the arguments point here */
 };
 
 /* Below the level of a setting, its first value can still be set. */
@@ -473,7 +474,7 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
     const struct text *bytes = value_in(words, count, MAXMEMORY), *policy = value_in(words, count, POLICY);
     const struct text *events = value_in(words, count, EVENTS), *caches = value_in(words, count, CACHES);
     *part = (struct stored_part){.bytes = {bytes != NULL ? (uint64_t)config_size_of(bytes->bytes, bytes->size) : 0,
-                                           sessions->settings.memory_bytes_max},
+                                           sessions->settings.memory_bytes_max, evictor_capacity_max(sessions)},
                                  .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
                                             sessions->settings.first.needs_maxmemory}};
     if (caches != NULL)
@@ -483,8 +484,9 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
     bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION &&
                     budgets_sum(part->budgets) == 0;
     if ((bytes != NULL || policy != NULL || caches != NULL) && (may_have_memory || !is_first)) {
-        part->op = STORE_SET_SETTINGS;
-        part->arguments[part->count++] = text_from_u64s(part->bytes, bytes != NULL ? 2 : 0);
+        part->op = budgets_have_policies(part->budgets) ? STORE_SET_POLICIES : STORE_SET_SETTINGS;
+        size_t numbers = part->bytes[2] != 0 ? 3 : 2;
+        part->arguments[part->count++] = text_from_u64s(part->bytes, bytes != NULL ? numbers : 0);
         part->arguments[part->count++] = text_from_u64s(part->policy, policy != NULL ? 2 : 0);
         part->arguments[part->count++] = text_from_u64s(part->budgets, caches != NULL ? DATABASE_COUNT : 0);
     }

@@ -41,12 +41,21 @@ static bool is_alone(const struct sessions *sessions)
     return sessions->settings.first.is_alone && sessions->settings.members.count == 1;
 }
 
+uint64_t evictor_capacity_max(const struct sessions *sessions)
+{
+    bool is_held_back = sessions->status.open && sessions->status.feature_level < FEATURE_RAISED_LIMIT;
+    return is_alone(sessions) && !is_held_back ? sessions->settings.capacity_max : 0;
+}
+
 /* A node without a policy or budgets logs nothing, unless it is alone and its config has changed. */
 static bool must_declare(const struct sessions *sessions, const struct maxmemory *settings)
 {
     const struct first_settings *first = &sessions->settings.first;
     const struct evictor *evictor = sessions->evictor;
-    if (evictor->has_declared || (evictor->was_refused && sessions->status.feature_level < FEATURE_EVICTION))
+    if (evictor->has_declared)
+        return false;
+    if (evictor->was_refused && sessions->status.feature_level <
+                                    (budgets_have_policies(first->budgets) ? FEATURE_CACHE_POLICY : FEATURE_EVICTION))
         return false;
     bool has_changed = settings->declared != 0 || settings->declared_budgets != 0 ||
                        (settings->bytes != 0 && first->has_maxmemory) ||
@@ -85,7 +94,8 @@ static void put_declaration(const struct sessions *sessions, struct store_reques
     memcpy(budgets, first->budgets, sizeof budgets);
     struct text arguments[] = {text_from_u64s(policy, declares(sessions, first->has_policy) ? 3 : 0),
                                text_from_u64s(budgets, declares(sessions, first->has_budgets) ? DATABASE_COUNT : 0)};
-    store_request_op(request, STORE_DECLARE_SETTINGS, arguments, 2);
+    store_request_op(request, budgets_have_policies(first->budgets) ? STORE_DECLARE_POLICIES : STORE_DECLARE_SETTINGS,
+                     arguments, 2);
 }
 
 /* The uses are in the state machine. If the applier works on that, it is asked for them, and the errand is soon
@@ -123,9 +133,10 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
         evictor->step = STEP_TELL;
         put_uses(sessions, request);
     } else if (evictor->list.size == 0) {
-        uint64_t numbers[] = {sessions->status.memory_bytes_max, errand_bytes_max(sessions)};
+        uint64_t numbers[] = {throttle_capacity(sessions), errand_bytes_max(sessions),
+                              throttle_memory(sessions)->pools.growth_limit};
         evictor->step = STEP_CHOOSE;
-        store_request_op(request, STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 2)}, 1);
+        store_request_op(request, STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 3)}, 1);
     } else {
         evictor->step = STEP_EVICT;
         store_request_op(request, STORE_EVICT, (struct text[]){text_from_buffer(&evictor->list)}, 1);
@@ -187,7 +198,7 @@ static bool end_step(struct sessions *sessions, struct text answer)
 static bool must_evict(const struct sessions *sessions, const struct memory_view *memory)
 {
     return maxmemory_evicts(&memory->settings) &&
-           pools_excess_bytes(&memory->pools, &memory->settings, sessions->status.memory_bytes_max) > 0;
+           pools_excess_bytes(&memory->pools, &memory->settings, throttle_capacity(sessions)) > 0;
 }
 
 /* One step in vain is no reason for a pause, because the pool may have filled up only after the choice. */
@@ -214,7 +225,7 @@ static void log_change(struct sessions *sessions, const struct maxmemory *settin
         memcmp(settings->budgets, logged->budgets, sizeof settings->budgets) == 0)
         return;
     log_info(sessions->log, "Memory settings maxmemory=%" PRIu64 " policy=%s evicts=%s caches=\"%s\"",
-             maxmemory_limit(settings, sessions->status.memory_bytes_max), POLICY_NAMES[settings->policy],
+             maxmemory_limit(settings, throttle_capacity(sessions)), POLICY_NAMES[settings->policy],
              maxmemory_has_policy(settings) ? "yes" : "no", budgets_text(settings->budgets, budgets));
     *logged = *settings;
 }

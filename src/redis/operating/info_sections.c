@@ -10,6 +10,7 @@
 #include "redis/finding/roles.h"
 #include "redis/finding/sentinel.h"
 #include "redis/queue/queue.h"
+#include "redis/queue/throttle.h"
 #include "redis/statistics/statistics.h"
 #include "redis/transactions/watches.h"
 #include "redis/users/acl_log.h"
@@ -220,18 +221,17 @@ static void put_caches(struct info_report *report)
             put(report,
                 "cache_db%zu:budget=%" PRIu64 ",limit=%" PRIu64 ",used=%" PRIu64 ",keys=%" PRIu64 ",hits=%" PRIu64
                 ",misses=%" PRIu64 ",evicted=%" PRIu64,
-                i, settings->budgets[i],
-                pool_limit(&report->pools, settings, report->sessions->status.memory_bytes_max, i),
+                i, budget_bytes(settings->budgets[i]),
+                pool_limit(&report->pools, settings, throttle_capacity(report->sessions), i),
                 report->pools.list[i].bytes, report->databases[i].keys, report->lookups[i].hits,
                 report->lookups[i].misses, settings->evicted[i]);
 }
 
 static void put_memory(struct info_report *report)
 {
-    const struct status *status = &report->sessions->status;
     const struct memory_figures memory = memory_figures_of(report->session);
     const struct memory_ratios ratios = memory_ratios_of(&memory);
-    uint64_t limit = maxmemory_limit(&report->maxmemory, status->memory_bytes_max);
+    uint64_t limit = maxmemory_limit(&report->maxmemory, throttle_capacity(report->sessions));
     put_size(report, "used_memory", memory.used);
     if (memory.resident > 0)
         put_size(report, "used_memory_rss", memory.resident);
@@ -249,7 +249,7 @@ static void put_memory(struct info_report *report)
         POLICY_NAMES[maxmemory_policy_in(&report->maxmemory, report->session->database)]);
     put(report, "mem_evictable:%" PRIu64, pools_evictable_bytes(&report->pools));
     put(report, "mem_to_evict:%" PRIu64,
-        pools_excess_bytes(&report->pools, &report->maxmemory, status->memory_bytes_max));
+        pools_excess_bytes(&report->pools, &report->maxmemory, throttle_capacity(report->sessions)));
     if (report->knows_evictions) /* mailraft-move needs a count that is never stale and never reset */
         put(report, "cluster_evicted_keys:%" PRIu64, maxmemory_evicted(&report->maxmemory));
     put(report, "mem_not_counted_for_evict:0"); /* all of used_memory counts against the limit */

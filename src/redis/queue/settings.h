@@ -36,7 +36,7 @@ struct first_settings {
     bool has_policy;
     enum eviction_policy policy;
     bool has_budgets;
-    uint64_t budgets[DATABASE_COUNT]; /* of cache-databases, in bytes; 0: the database is no cache */
+    uint64_t budgets[DATABASE_COUNT]; /* of cache-databases (store/eviction/budgets.h) */
     bool has_maxmemory;   /* the config names a limit, or 0. At a lone node, this replaces that of CONFIG SET */
     bool is_alone;        /* the config lists no other member, so even the lack of a policy is declared (maxmemory.h) */
     bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */
@@ -68,6 +68,7 @@ struct sessions_settings {
     size_t monitor_bytes_max;      /* of the lines for MONITOR that wait until its rights are confirmed */
     size_t flight_bytes_max;   /* of the requests of all clients that have no answer yet; beyond it, nothing is read */
     size_t memory_bytes_max;   /* of the data, on this node: reported by CONFIG */
+    size_t capacity_max;       /* the most that the machine allows for it; 0: unknown */
     size_t tracking_bytes_max; /* of the keys and prefixes that are tracked for all clients (tracking.h) */
     int64_t tracking_keys_max; /* likewise for the number of different keys; 0: no limit */
     size_t connections_max;    /* only reported */

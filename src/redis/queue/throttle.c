@@ -16,6 +16,13 @@ const struct memory_view *throttle_memory(struct sessions *sessions)
     return &sessions->memory;
 }
 
+uint64_t throttle_capacity(const struct sessions *sessions)
+{
+    const struct store *store = sessions->settings.store;
+    uint64_t configured = sessions->status.memory_bytes_max;
+    return store != NULL ? memory_capacity(store_figures(store)->memory, configured) : configured;
+}
+
 /* Finds the pool that a request may grow. Returns false if there is none, or if that pool does not evict. */
 static bool find_pool(const struct exchange *exchange, const struct maxmemory *settings, size_t *pool)
 {
@@ -35,7 +42,7 @@ static bool has_room(struct sessions *sessions, size_t number)
     const struct memory_view *memory = &sessions->memory;
     const struct pool *pool = &memory->pools.list[number];
     struct throttle *throttle = &sessions->throttles[number];
-    uint64_t limit = pool_limit(&memory->pools, &memory->settings, sessions->status.memory_bytes_max, number);
+    uint64_t limit = pool_limit(&memory->pools, &memory->settings, throttle_capacity(sessions), number);
     uint64_t most = store_with_reserve(limit), slack = (most - limit) / 4;
     if (pool->bytes <= limit + slack) {
         throttle->full_us = 0;

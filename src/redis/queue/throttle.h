@@ -18,6 +18,7 @@
 
 /* Returns the settings and the pools as this node has applied them. They are valid until the next call. */
 const struct memory_view *throttle_memory(struct sessions *sessions);
+uint64_t throttle_capacity(const struct sessions *sessions); /* store/eviction/maxmemory.h */
 
 /* Returns whether an exchange may be sent now. If so, it counts as in flight until throttle_land(). */
 bool throttle_admit(struct exchange *exchange);

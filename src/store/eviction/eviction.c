@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "store/eviction/use_tracker.h"
+#include "store/feature.h"
 
 #define SPARED_MAX      4096               /* protected keys that one walk passes */
 #define OVERSHOOT_SHARE 8                  /* one request may add this part of the limit to a full pool, ... */
@@ -24,9 +25,12 @@ static uint64_t sum(uint64_t one, uint64_t other)
 
 /* ---- Credit ---- */
 
-/* The key that an operation grows makes no room for itself. So no value outgrows its pool. */
+/* Below FEATURE_CACHE_POLICY, the key that an operation grows makes no room for itself. From that level on, it may
+ * outgrow its pool, and is then evicted. */
 static uint64_t own_evictable_bytes(const struct store_call *call, enum eviction_policy policy)
 {
+    if (call->feature_level >= FEATURE_CACHE_POLICY)
+        return 0;
     const struct key *key =
         call->count > 0 && call->keyspace != NULL ? keyspace_peek(call->keyspace, call->arguments[0]) : NULL;
     return key != NULL && (key_expires(key) || !policy_is_volatile(policy)) ? keyspace_key_bytes(call->keyspace, key)
@@ -50,6 +54,7 @@ uint64_t eviction_ceiling(const struct store_call *call, uint64_t common_room, u
     pools_measure(&pools, call->databases, settings);
     size_t number = call->keyspace != NULL ? pool_of(settings, keyspace_number(call->keyspace)) : POOL_COMMON;
     const struct pool *pool = &pools.list[number];
+    common_room -= least(common_room, pools_kept_bytes(&pools, settings));
     uint64_t room = number == POOL_COMMON ? common_room : pool_limit(&pools, settings, call->limit, number);
     uint64_t bytes = databases_bytes(call->databases);
     uint64_t plain = sum(bytes - pool->bytes, store_with_quarters(room, reserve_quarters));
@@ -67,9 +72,7 @@ uint64_t eviction_credit(const struct store_call *call)
     struct pools pools;
     pools_measure(&pools, call->databases, call->maxmemory);
     size_t number = call->keyspace != NULL ? pool_of(call->maxmemory, keyspace_number(call->keyspace)) : POOL_COMMON;
-    uint64_t evictable = pools.list[number].evictable_bytes;
-    uint64_t own = least(evictable, own_evictable_bytes(call, pool_policy(call->maxmemory, number)));
-    return (number == POOL_COMMON ? pools_evictable_bytes(&pools) : evictable) - own;
+    return number == POOL_COMMON ? pools_evictable_bytes(&pools) : pools.list[number].evictable_bytes;
 }
 
 /* ---- Walking ---- */
@@ -77,7 +80,7 @@ uint64_t eviction_credit(const struct store_call *call)
 static size_t evictable_in(const struct databases *databases, const struct maxmemory *settings, size_t pool,
                            size_t database)
 {
-    if (pool_of(settings, database) != pool)
+    if (pool_of(settings, database) != pool || pool_policy(settings, pool) == POLICY_NOEVICTION)
         return 0;
     return candidates_bytes(databases_at(databases, database), policy_is_volatile(pool_policy(settings, pool)));
 }
@@ -167,8 +170,10 @@ static void prefetch_victims(const struct store_call *call, struct text victims)
 int64_t eviction_excess_bytes(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity,
                               size_t pool)
 {
+    if (pools->list[pool].evictable_bytes == 0)
+        return 0;
     uint64_t bytes = pools->list[pool].bytes, limit = pool_limit(pools, settings, capacity, pool);
-    return pools->list[pool].evictable_bytes > 0 && bytes > limit ? (int64_t)(bytes - (limit - limit / 64)) : 0;
+    return (int64_t)most(bytes > limit ? bytes - (limit - limit / 64) : 0, pool_shortage(pools, settings, pool));
 }
 
 /* The leader has left out protected keys. Taking a lock changes both of its keys, so their versions protect it here. */
@@ -177,6 +182,7 @@ static uint64_t evict_victims(struct store_call *call, uint64_t chosen_index, st
     struct purge purge = {call->maxmemory, chosen_index, .removed = 0};
     struct pools pools;
     pools_measure(&pools, call->databases, call->maxmemory);
+    pools.growth_limit = call->growth.bytes;
     for (size_t i = 0; i < POOL_COUNT; i++)
         purge.excess_bytes[i] = eviction_excess_bytes(&pools, call->maxmemory, call->limit, i);
     for (size_t at = 0; at + VICTIM_BYTES <= victims.size; at += VICTIM_BYTES) {
@@ -243,7 +249,7 @@ void eviction_stop_growth(struct databases *databases, const struct maxmemory *s
     uint64_t bytes = databases_bytes(databases), bytes_before = 0;
     for (size_t i = 0; i < POOL_COUNT; i++)
         bytes_before += before->list[i].bytes;
-    uint64_t owed = bytes - least(bytes, most(limit, bytes_before));
+    uint64_t owed = bytes - least(bytes, most(sum(limit, pools_growth_slack(limit)), bytes_before));
     if (owed == 0)
         return;
     struct pools pools;

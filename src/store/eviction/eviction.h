@@ -15,7 +15,8 @@
  * Format:    numbers are u64, little-endian. A *list* has the index of the last entry that the leader has seen, the
  *            size of the news of uses, these news (use_tracker.h), and a database (u8) and a hash for each victim.
  *
- * STORE_CHOOSE_VICTIMS numbers  takes the capacity, and how many bytes the list may have. Answers 'V' and a list.
+ * STORE_CHOOSE_VICTIMS numbers  takes the capacity, how many bytes the list may have, and the growth limit. Answers 'V'
+ *                               and a list.
  * STORE_EVICT list              evicts the victims that have not changed since, as far as that is still needed and
  *                               allowed. Answers with how many keys it has removed. */
 #ifndef STORE_EVICTION_H
@@ -52,7 +53,7 @@ void eviction_backstop(struct databases *databases, const struct maxmemory *sett
 /* Returns how many bytes could be evicted for an operation. */
 uint64_t eviction_credit(const struct store_call *call);
 
-/* Evicts as much as an entry has added above the growth limit. Chooses the keys as the backstop does. */
+/* Evicts as much as an entry has added above the growth limit and its slack. Chooses the keys as the backstop does. */
 void eviction_stop_growth(struct databases *databases, const struct maxmemory *settings, uint64_t limit,
                           const struct pools *before);
 

@@ -1,9 +1,11 @@
 #include "store/eviction/maxmemory.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "store/call.h"
+#include "store/feature.h"
 
 #define RECORD_KEY   "maxmemory"
 #define SCALAR_COUNT 5 /* in the record */
@@ -28,11 +30,12 @@ static enum eviction_policy policy_numbered(uint64_t number)
 
 /* ---- The record ---- */
 
-static void read_budgets(struct maxmemory *settings, struct text numbers, size_t first)
+static void read_budgets(struct maxmemory *settings, struct text numbers, size_t first, bool has_policies)
 {
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
-        uint64_t bytes = text_u64(numbers, first + i);
-        settings->budgets[i] = bytes < BUDGET_BYTES_MAX ? bytes : BUDGET_BYTES_MAX;
+        uint64_t budget = text_u64(numbers, first + i), bytes = budget_bytes(budget);
+        bool is_valid = has_policies && bytes > 0 && bytes <= BUDGET_BYTES_MAX && budget_policy(budget) < POLICY_COUNT;
+        settings->budgets[i] = is_valid ? budget : MIN(budget, BUDGET_BYTES_MAX);
     }
     settings->budget_sum = budgets_sum(settings->budgets);
 }
@@ -44,7 +47,7 @@ struct maxmemory maxmemory_read(struct text record)
                                  .bytes = text_u64(record, 2),
                                  .declared = text_u64(record, 3),
                                  .declared_budgets = text_u64(record, 4)};
-    read_budgets(&settings, record, SCALAR_COUNT);
+    read_budgets(&settings, record, SCALAR_COUNT, true);
     for (size_t i = 0; i < DATABASE_COUNT; i++)
         settings.evicted[i] = text_u64(record, SCALAR_COUNT + DATABASE_COUNT + i);
     return settings;
@@ -106,9 +109,13 @@ void store_get_settings(struct store_call *call)
     store_get_events(call);
 }
 
-static bool check_bytes(uint64_t bytes, uint64_t capacity, struct mailraft_buffer *error)
+static bool check_bytes(uint64_t bytes, uint64_t capacity, uint64_t capacity_max, struct mailraft_buffer *error)
 {
-    if (bytes > capacity)
+    capacity = MAX(capacity, capacity_max);
+    if (bytes > capacity && capacity_max != 0)
+        reply_put_error(error, SET_FAILED "this machine can hold at most %" PRIu64 " bytes of data", "maxmemory",
+                        capacity);
+    else if (bytes > capacity)
         reply_put_error(error,
                         SET_FAILED "the members can hold at most %" PRIu64
                                    " bytes. For more, raise max_memory_bytes in their configs, or the maxmemory "
@@ -127,7 +134,7 @@ static bool check_budgets(const struct maxmemory *settings, uint64_t capacity, s
     return settings->budget_sum <= most;
 }
 
-/* A client of a cache is shown POLICY_OF_CACHES. Writing that back would let all other databases evict. */
+/* A client of a cache is shown the cache's policy. Writing that back would let all other databases evict. */
 static bool check_database(const struct store_call *call, const struct maxmemory *settings)
 {
     size_t database = keyspace_number(call->keyspace);
@@ -144,9 +151,13 @@ void store_set_settings(struct store_call *call)
 {
     struct text bytes = call->arguments[0], policy = call->arguments[1], budgets = call->arguments[2];
     struct maxmemory settings = maxmemory_load(call->databases);
+    uint64_t capacity_max = call->feature_level >= FEATURE_RAISED_LIMIT ? text_u64(bytes, 2) : 0;
     if (settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1))
         bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
-    if (!check_bytes(text_u64(bytes, 0), call->limit, call->out) ||
+    if (capacity_max != 0 && !settings.needs_maxmemory && text_u64(bytes, 0) == 0 &&
+        settings.bytes > text_u64(bytes, 1))
+        bytes = text_from(""); /* 0 asks for no limit, so it must not undo a raise */
+    if (!check_bytes(text_u64(bytes, 0), call->limit, capacity_max, call->out) ||
         (policy.size > 0 && !check_database(call, &settings)))
         return;
     if (bytes.size > 0)
@@ -156,8 +167,8 @@ void store_set_settings(struct store_call *call)
         settings.needs_maxmemory = text_u64(policy, 1) != 0;
     }
     if (budgets.size > 0)
-        read_budgets(&settings, budgets, 0);
-    if (budgets.size > 0 && !check_budgets(&settings, call->limit, call->out))
+        read_budgets(&settings, budgets, 0, call->op == STORE_SET_POLICIES);
+    if (budgets.size > 0 && !check_budgets(&settings, MAX(call->limit, MIN(settings.bytes, capacity_max)), call->out))
         return;
     maxmemory_save(call->databases, &settings, call->index);
     struct store_call events = *call;
@@ -180,10 +191,10 @@ static void declare_policy(struct maxmemory *settings, struct text numbers)
 }
 
 /* Budgets that are too large for the smallest member shrink (pools.h), because nobody is there to take a refusal. */
-static void declare_budgets(struct maxmemory *settings, struct text numbers)
+static void declare_budgets(struct maxmemory *settings, struct text numbers, bool has_policies)
 {
     struct maxmemory declared = *settings;
-    read_budgets(&declared, numbers, 0);
+    read_budgets(&declared, numbers, 0, has_policies);
     declared.declared_budgets = budgets_checksum(declared.budgets);
     if (declared.declared_budgets != settings->declared_budgets)
         *settings = declared;
@@ -195,7 +206,7 @@ void store_declare_settings(struct store_call *call)
     if (call->arguments[0].size > 0)
         declare_policy(&settings, call->arguments[0]);
     if (call->arguments[1].size > 0)
-        declare_budgets(&settings, call->arguments[1]);
+        declare_budgets(&settings, call->arguments[1], call->op == STORE_DECLARE_POLICIES);
     maxmemory_save(call->databases, &settings, call->index);
     call->must_answer = true;
     store_get_settings(call);

@@ -1,7 +1,8 @@
 /* maxmemory.h - maxmemory, maxmemory-policy and cache-databases, as replicated data in KEYSPACE_SETTINGS.
  *
  * Limits:    the *capacity* is the least memory that a member has for the data. The leader logs it with each request.
- *            The *limit* is maxmemory, or the capacity if that is less.
+ *            The *limit* is maxmemory, or the capacity if that is less. A lone node's capacity grows with
+ *            maxmemory (view.h).
  * Configs:   a node *declares* the policy and the budgets of its config when it starts. A declaration counts only if
  *            it differs from the last one. So a restart does not undo CONFIG SET, but a changed config does. A lone
  *            node whose config has a limit also removes the maxmemory of CONFIG SET at each start, as Redis does.
@@ -10,10 +11,12 @@
  *            "maxmemory" holds it. An empty argument leaves its setting as it is.
  *
  * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
- * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` is maxmemory, and what the client's
- *                                                  node shows while that is 0. `policy` is the record's first two.
+ * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` is maxmemory, what the client's node
+ *                                                  shows while that is 0, and its `capacity_max` (view.h). `policy` is
+ *                                                  the record's first two.
  * STORE_DECLARE_SETTINGS policy budgets            `policy` is `declared`, `needs_maxmemory`, and whether to set
- *                                                  `bytes` to 0. Answers like STORE_GET_SETTINGS. */
+ *                                                  `bytes` to 0. Answers like STORE_GET_SETTINGS.
+ * STORE_SET_POLICIES, STORE_DECLARE_POLICIES       replace those two if a budget has a policy, and need its level. */
 #ifndef STORE_MAXMEMORY_H
 #define STORE_MAXMEMORY_H
 
@@ -34,7 +37,7 @@ enum eviction_policy {
     POLICY_COUNT
 };
 
-#define POLICY_OF_CACHES POLICY_ALLKEYS_LFU
+#define POLICY_OF_CACHES POLICY_ALLKEYS_LFU /* unless a budget names another one */
 
 extern const char *const POLICY_NAMES[POLICY_COUNT + 1]; /* ends with NULL */
 
@@ -53,6 +56,16 @@ static inline bool policy_is_lfu(enum eviction_policy policy)
 static inline bool policy_counts_uses(enum eviction_policy policy)
 {
     return policy_is_lfu(policy) || policy == POLICY_ALLKEYS_LRU || policy == POLICY_VOLATILE_LRU;
+}
+
+static inline uint64_t budget_with_policy(uint64_t bytes, enum eviction_policy policy)
+{
+    return (uint64_t)(1 + policy) << BUDGET_SIZE_BITS | bytes;
+}
+
+static inline enum eviction_policy budget_policy(uint64_t budget)
+{
+    return budget != budget_bytes(budget) ? (enum eviction_policy)((budget >> BUDGET_SIZE_BITS) - 1) : POLICY_OF_CACHES;
 }
 
 /* All zeros in a cluster that has never set anything. */
@@ -90,7 +103,8 @@ static inline enum eviction_policy maxmemory_policy_in(const struct maxmemory *s
 {
     if (settings == NULL)
         return POLICY_NOEVICTION;
-    return database < DATABASE_COUNT && settings->budgets[database] != 0 ? POLICY_OF_CACHES : settings->policy;
+    return database < DATABASE_COUNT && settings->budgets[database] != 0 ? budget_policy(settings->budgets[database])
+                                                                         : settings->policy;
 }
 
 uint64_t maxmemory_evicted(const struct maxmemory *settings); /* from all databases */

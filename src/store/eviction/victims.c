@@ -166,12 +166,13 @@ static void choose(struct selection *selection)
 }
 
 /* The pools that are too full get equal parts of the list, so that a flooded one cannot hold up the others. */
-static void choose_in_pools(struct store_call *call, uint64_t capacity, size_t count_max)
+static void choose_in_pools(struct store_call *call, uint64_t capacity, uint64_t growth_limit, size_t count_max)
 {
     struct pools pools;
     int64_t excess_bytes[POOL_COUNT];
     size_t full_count = 0;
     pools_measure(&pools, call->databases, call->maxmemory);
+    pools.growth_limit = growth_limit;
     for (size_t i = 0; i < POOL_COUNT; i++) {
         excess_bytes[i] = eviction_excess_bytes(&pools, call->maxmemory, capacity, i);
         full_count += excess_bytes[i] > 0;
@@ -195,5 +196,6 @@ void store_choose_victims(struct store_call *call)
     mailraft_buffer_put(call->out, uses.bytes, uses.size);
     buffer_fini(&uses);
     if (call->maxmemory != NULL)
-        choose_in_pools(call, text_u64(call->arguments[0], 0), fitting < VICTIMS_MAX ? fitting : VICTIMS_MAX);
+        choose_in_pools(call, text_u64(call->arguments[0], 0), text_u64(call->arguments[0], 2),
+                        fitting < VICTIMS_MAX ? fitting : VICTIMS_MAX);
 }

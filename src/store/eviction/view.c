@@ -1,5 +1,7 @@
 #include "store/eviction/view.h"
 
+#include <sys/param.h>
+
 #include "base/buffer.h"
 
 _Static_assert(STATS_DATABASES == DATABASE_COUNT, "operators see each database");
@@ -29,7 +31,7 @@ static void show_to_operators(struct client_stats *stats, const struct databases
     show(&stats->evictable_bytes, pools_evictable_bytes(&view->pools));
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         struct cache_stats *cache = &stats->caches[i];
-        show(&cache->budget_bytes, view->settings.budgets[i]);
+        show(&cache->budget_bytes, budget_bytes(view->settings.budgets[i]));
         show(&cache->bytes, view->pools.list[i].bytes);
         show(&cache->keys, keyspace_count(databases_at(databases, i)));
         show(&cache->evicted_keys, view->settings.evicted[i]);
@@ -37,19 +39,33 @@ static void show_to_operators(struct client_stats *stats, const struct databases
 }
 
 void memory_publish(struct memory_publisher *publisher, const struct databases *databases,
-                    const struct maxmemory *settings)
+                    const struct maxmemory *settings, uint64_t growth_limit)
 {
     struct memory_view view = {.version = publisher->version + 1, .settings = *settings};
     pools_measure(&view.pools, databases, settings);
+    view.pools.growth_limit = growth_limit;
     mutex_lock(&publisher->mutex);
     publisher->view = view;
     mutex_unlock(&publisher->mutex);
     publisher->version = view.version;
     show(&publisher->maxmemory, settings->bytes);
-    show(&publisher->fixed_bytes, pools_fixed_bytes(&view.pools));
+    show(&publisher->fixed_bytes, pools_fixed_bytes(&view.pools, settings));
     publisher->evicts = maxmemory_evicts(settings);
     if (publisher->stats != NULL)
         show_to_operators(publisher->stats, databases, &view);
+}
+
+void memory_set_capacity_max(struct memory_publisher *publisher, uint64_t bytes)
+{
+    publisher->capacity_max = bytes;
+    if (publisher->stats != NULL)
+        publisher->stats->capacity_max = bytes;
+}
+
+uint64_t memory_capacity(const struct memory_publisher *publisher, uint64_t configured)
+{
+    uint64_t maxmemory = publisher->maxmemory, capacity_max = publisher->capacity_max;
+    return MAX(configured, MIN(maxmemory, capacity_max));
 }
 
 void memory_follow(struct memory_publisher *publisher, struct memory_view *copy)

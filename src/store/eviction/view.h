@@ -21,7 +21,7 @@ struct memory_publisher {
     struct memory_view view;
 
     /* For the check of each request, which takes no lock. */
-    _Atomic uint64_t maxmemory, fixed_bytes;
+    _Atomic uint64_t maxmemory, fixed_bytes, capacity_max;
     _Atomic bool evicts;
 
     struct client_stats *stats; /* borrowed; NULL: operators see nothing */
@@ -36,7 +36,11 @@ void memory_publisher_init(struct memory_publisher *publisher);
 void memory_publisher_fini(struct memory_publisher *publisher);
 
 void memory_publish(struct memory_publisher *publisher, const struct databases *databases,
-                    const struct maxmemory *settings);
+                    const struct maxmemory *settings, uint64_t growth_limit);
+
+/* Lets maxmemory raise the capacity up to this size. That is only for a lone node; all others set 0. */
+void memory_set_capacity_max(struct memory_publisher *publisher, uint64_t bytes);
+uint64_t memory_capacity(const struct memory_publisher *publisher, uint64_t configured); /* by the members' configs */
 
 /* Brings a copy up to date. That costs next to nothing if it is so already. */
 void memory_follow(struct memory_publisher *publisher, struct memory_view *copy);

@@ -33,6 +33,7 @@ struct occasion {
     const struct mailraft_entry *entry;
     uint64_t limit;
     raft_index chosen_index; /* the leader has chosen the entry's victims after this entry; 0: it has none */
+    bool is_short;           /* the data were above the growth limit of those victims */
 };
 
 static struct known_key *find_key(const struct evictions *evictions, size_t database, struct text name)
@@ -75,7 +76,7 @@ static bool has_expiry(const struct mailraft_machine *store, const struct known_
 
 static struct occasion occasion_of(const struct evictions *evictions, const struct mailraft_entry *entry)
 {
-    struct occasion occasion = {entry, UINT64_MAX, 0};
+    struct occasion occasion = {entry, UINT64_MAX, 0, false};
     struct store_contents contents;
     struct text list;
     size_t count;
@@ -89,6 +90,11 @@ static struct occasion occasion_of(const struct evictions *evictions, const stru
     if ((contents.flags & STORE_TRANSACTION) == 0 && contents.arguments_max == 1 &&
         store_contents_take_op(&contents, &list, &count) == STORE_EVICT)
         occasion.chosen_index = text_u64(list, 0);
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < POOL_COUNT; i++)
+        bytes += evictions->memory.pools.list[i].bytes;
+    occasion.is_short = contents.settled.growth.bytes != 0 && bytes > contents.settled.growth.bytes;
     return occasion;
 }
 
@@ -102,10 +108,11 @@ static bool is_protected(const struct known_key *key)
 static bool had_room(const struct memory_view *memory, uint64_t limit, size_t database)
 {
     const struct pool *common = &memory->pools.list[POOL_COMMON];
-    uint64_t budget = memory->settings.budgets[database], sum = memory->settings.budget_sum;
+    uint64_t budget = budget_bytes(memory->settings.budgets[database]);
+    uint64_t kept = pools_kept_bytes(&memory->pools, &memory->settings), sum = memory->settings.budget_sum + kept;
 
     if (budget == 0)
-        return common->bytes <= limit;
+        return common->bytes + kept <= limit;
     return memory->pools.list[database].bytes <= budget && sum <= limit / 4 * 3 && common->bytes + sum <= limit;
 }
 
@@ -113,18 +120,18 @@ static bool had_room(const struct memory_view *memory, uint64_t limit, size_t da
 static const char *objection(const struct evictions *evictions, struct occasion occasion, const struct known_key *key)
 {
     const struct maxmemory *settings = &evictions->memory.settings;
-    bool is_cached = settings->budgets[key->database] != 0;
+    uint64_t budget = settings->budgets[key->database];
+    enum eviction_policy policy = budget != 0 ? budget_policy(budget) : settings->policy;
 
-    if (!is_cached && settings->policy == POLICY_NOEVICTION)
-        return "its database has neither a policy nor a budget";
+    if (policy == POLICY_NOEVICTION)
+        return budget != 0 ? "its cache has the policy noeviction" : "its database has neither a policy nor a budget";
     if (is_protected(key))
         return "it is protected";
-    if (!is_cached && policy_is_volatile(settings->policy) && !key->expires &&
-        key->changed_index < occasion.entry->index)
+    if (policy_is_volatile(policy) && !key->expires && key->changed_index < occasion.entry->index)
         return "it has no expiry";
     if (occasion.chosen_index != 0 && key->changed_index > occasion.chosen_index)
         return "it has changed since it was chosen";
-    if (occasion.chosen_index != 0 && had_room(&evictions->memory, occasion.limit, key->database))
+    if (occasion.chosen_index != 0 && !occasion.is_short && had_room(&evictions->memory, occasion.limit, key->database))
         return "the data are within their limit";
     return NULL;
 }
@@ -163,7 +170,7 @@ static void check_growth(const struct memory_view *before, const struct memory_v
 {
     for (size_t i = 0; i < POOL_COUNT; i++) {
         const struct pool *pool = &after->pools.list[i];
-        uint64_t limit = i == POOL_COMMON ? occasion.limit : before->settings.budgets[i];
+        uint64_t limit = i == POOL_COMMON ? occasion.limit : budget_bytes(before->settings.budgets[i]);
 
         if (pool->bytes > before->pools.list[i].bytes && pool->bytes > store_with_reserve(limit) &&
             pool->evictable_bytes > EVICTIONS_PROTECTED_BYTES)

@@ -47,6 +47,8 @@ void flooder_draw_budgets(struct sim *sim, uint64_t budgets[DATABASE_COUNT])
         bool is_cache = (i != 0 || sim->evicts_all) && sim_chance(sim, CHANCES[i]);
 
         budgets[i] = is_cache ? (uint64_t)sim_draw(sim, VALUE_BYTES_MAX, CACHE_BYTES_MAX) : 0;
+        if (is_cache && sim_chance(sim, 0.3))
+            budgets[i] = budget_with_policy(budgets[i], (enum eviction_policy)sim_draw(sim, 0, POLICY_COUNT));
     }
 }
 
@@ -169,7 +171,7 @@ static bool is_within_limit(struct sim *sim, void *context)
 
     (void)context;
     for (size_t i = 0; i < DATABASE_COUNT; i++)
-        if (memory->pools.list[i].bytes > memory->settings.budgets[i] &&
+        if (memory->pools.list[i].bytes > budget_bytes(memory->settings.budgets[i]) &&
             memory->pools.list[i].evictable_bytes > EVICTIONS_PROTECTED_BYTES)
             return false;
     return store_figures(store)->bytes <= limit_at(sim_leader(sim)) ||
@@ -190,7 +192,7 @@ static void flood(struct flooder *flooder, raft_id leader, size_t database, int6
     say(flooder, leader, "SELECT %zu\r\n", database);
     await_ok(flooder, within_us);
     for (int i = 0; i < KEYS / 2; i++) {
-        bool has_room = pools_fixed_bytes(&memory->pools) + ROOM_BYTES < limit_at(leader);
+        bool has_room = pools_fixed_bytes(&memory->pools, &memory->settings) + ROOM_BYTES < limit_at(leader);
 
         send_write(flooder, leader);
         if (cable_begins(await_answer(flooder, within_us), "-OOM") && has_room)

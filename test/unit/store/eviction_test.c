@@ -92,8 +92,8 @@ static uint64_t evicted(void)
 /* Returns whether there are any victims. */
 static bool choose(void)
 {
-    uint64_t numbers[] = {twins.proposal.memory_bytes_max, STORE_SHORT_BYTES_MAX};
-    request_of(STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 2)}, 1);
+    uint64_t numbers[] = {twins.proposal.memory_bytes_max, STORE_SHORT_BYTES_MAX, view().pools.growth_limit};
+    request_of(STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 3)}, 1);
     buffer_clear(&victims);
     twins.leader.read(twins.leader.context, request.bytes, request.size, twins.proposal.time_us, &victims);
     return victims.size > 1 + LIST_HEAD_BYTES + text_u64(text_behind(text_from_buffer(&victims), 1), 1);
@@ -451,7 +451,7 @@ static const char *set_budgets(const char *value)
     uint64_t bytes = LIMIT, budgets[DATABASE_COUNT];
     cr_assert_null(budgets_read(text_from(value), budgets));
     twins_run(request_of(
-        STORE_SET_SETTINGS,
+        budgets_have_policies(budgets) ? STORE_SET_POLICIES : STORE_SET_SETTINGS,
         (struct text[]){text_from_u64s(&bytes, 1), text_from(""), text_from_u64s(budgets, DATABASE_COUNT)}, 3));
     return twins_answer();
 }
@@ -475,12 +475,13 @@ static int fill_up(void)
 
 Test(eviction, a_value_of_budgets_is_read_and_written_again)
 {
-    static const char *const WRONG[] = {"1",      "=1mb", "1=",          "1=0",      "16=1mb",
-                                        "-1=1mb", "1=1x", "1=1mb 1=2mb", "1=2000gb", "a=1"};
+    static const char *const WRONG[] = {
+        "1",           "=1mb",     "1=",  "1=0",    "16=1mb",    "-1=1mb",        "1=1x",
+        "1=1mb 1=2mb", "1=2000gb", "a=1", "1=1mb:", "1=1mb:lru", "1=:noeviction", "1=1mb:volatile-lru:"};
     uint64_t budgets[DATABASE_COUNT];
     char text[BUDGETS_TEXT_MAX];
-    cr_assert_null(budgets_read(text_from(" 15=1KB,  0=512mb "), budgets));
-    cr_assert_str_eq(budgets_text(budgets, text), "0=536870912 15=1024");
+    cr_assert_null(budgets_read(text_from(" 15=1KB:Volatile-TTL,  0=512mb "), budgets));
+    cr_assert_str_eq(budgets_text(budgets, text), "0=536870912 15=1024:volatile-ttl");
     for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++)
         cr_assert_not_null(budgets_read(text_from(WRONG[i]), budgets), "%s", WRONG[i]);
 }
@@ -545,7 +546,7 @@ Test(eviction, a_policy_evicts_no_key_for_the_sake_of_a_cache)
     cr_assert_leq(twins.standing.memory_bytes, LIMIT);
 }
 
-Test(eviction, no_value_outgrows_its_cache)
+Test(eviction, a_value_that_is_larger_than_its_cache_is_refused)
 {
     set_budgets("1=20000");
     ask("setrange|large|30000|x");
@@ -556,6 +557,34 @@ Test(eviction, no_value_outgrows_its_cache)
     set_budgets("1=500");
     ask("set|large|" VALUE);
     cr_assert_str_eq(ask("mset|a|1|large|" VALUE VALUE VALUE VALUE), NO_SHARE);
+}
+
+Test(eviction, a_key_that_outgrows_its_pool_is_evicted_between_requests)
+{
+    set_budgets("1=20000");
+    set_policy(POLICY_ALLKEYS_LRU);
+    for (unsigned i = 0; i < 4; i++) {
+        uint64_t before = evicted();
+        twins.database = i % 2;
+        for (int pushed = 0; evicted() == before; pushed++) {
+            cr_assert_lt(pushed, 2 * LIMIT / 130);
+            cr_assert_eq(ask("rpush|growing|" VALUE)[0], ':', "%s", twins_answer());
+            if (i < 2) /* otherwise the backstop does it */
+                make_room();
+        }
+        cr_assert_str_eq(ask("dbsize"), ":0");
+    }
+    cr_assert_str_eq(
+        ask("eval|for i = 1, 300 do redis.call('rpush', 'l', '" VALUE "') end return redis.call('llen', 'l')|0"),
+        ":300");
+    cr_assert_str_eq(ask("dbsize"), ":0");
+}
+
+Test(eviction, no_value_outgrows_its_cache_at_the_level_before)
+{
+    twins.proposal.feature_level = FEATURE_CACHE_POLICY - 1;
+    cr_assert_not_null(strstr(set_budgets("1=20000:volatile-lru"), "needs feature level 8"));
+    twins.database = 1;
     set_budgets("1=20000");
     for (int i = 0; i < 2; i++) {
         for (int pushed = 0; ask("%s|growing|" VALUE, i == 0 ? "append" : "rpush")[0] == ':'; pushed++) {
@@ -565,6 +594,41 @@ Test(eviction, no_value_outgrows_its_cache)
         cr_assert_str_eq(twins_answer(), NO_SHARE);
         cr_assert_str_eq(ask("del|growing"), ":1");
     }
+}
+
+Test(eviction, a_cache_that_has_nothing_left_to_evict_is_the_only_one_to_refuse_writes)
+{
+    set_budgets("1=30000:volatile-lru 2=30000:noeviction 3=30000");
+    for (unsigned database = 1; database <= 2; database++) {
+        int count = 0;
+        twins.database = database;
+        fill("due", database == 1 ? KEYS_FIT : 10, EXPIRING);
+        for (; strcmp(ask("set|tag%d|" VALUE, count), "+OK") == 0; count++)
+            make_room();
+        cr_assert_str_eq(twins_answer(), NO_SHARE);
+        cr_assert_eq(count_keys("tag", count), count);
+        cr_assert_eq(count_keys("due", KEYS_FIT), database == 1 ? 0 : 10);
+        cr_assert(view().pools.list[database].bytes > 29000 && view().pools.list[database].bytes <= 30000);
+        cr_assert_str_eq(ask("del|tag0\tset|a|" VALUE VALUE VALUE), NO_SHARE, "a transaction runs whole or not at all");
+    }
+    fill_cache(3);
+    write_keys("job", 0, 100, "");
+}
+
+Test(eviction, keys_that_a_cache_must_keep_count_against_the_whole_limit)
+{
+    set_budgets("1=100000:volatile-lru 2=50000");
+    twins.database = 1;
+    write_keys("tag", 0, 300, "");
+    fill("due", KEYS_FIT, EXPIRING);
+    fill_cache(2);
+    for (int i = 0; strcmp(ask("set|job%d|" VALUE, i), "+OK") == 0; i++) {
+        make_room();
+        cr_assert_leq(twins.standing.memory_bytes, LIMIT);
+    }
+    cr_assert_gt(twins.standing.memory_bytes, LIMIT - 1000);
+    twins.database = 1;
+    cr_assert_str_eq(ask("dbsize"), ":300");
 }
 
 Test(eviction, a_key_cannot_move_from_a_cache_into_data_that_are_full)
@@ -616,6 +680,18 @@ Test(eviction, at_the_growth_limit_a_write_evicts_only_as_much_as_it_adds)
     headroom.growth.is_critical = true;
     cr_assert_str_eq(ask("set|more|v"), OOM STORE_OOM_SHORT);
     cr_assert_not_null(strstr(ask(WRITE_MANY "|0|40"), STORE_OOM_SHORT));
+}
+
+Test(eviction, at_the_growth_limit_the_leader_still_chooses_by_use)
+{
+    set_policy(POLICY_ALLKEYS_LRU);
+    write_keys("active", 0, 100, "");
+    write_keys("idle", 0, 600, "");
+    read_keys("active", 100, 1);
+    size_t bytes = stop_growth();
+    fill("new", 300, "");
+    cr_assert(twins.standing.memory_bytes < bytes + 500 && twins.standing.memory_bytes > bytes - 500);
+    cr_assert_eq(count_keys("active", 100) + count_keys("new", 300), 400);
 }
 
 Test(eviction, at_the_growth_limit_only_workers_go_on_without_a_policy)
