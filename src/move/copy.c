@@ -191,10 +191,17 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     struct sender sender = {.pipeline = &pipeline, .keeps = plan->conflict == CONFLICT_KEEP, .date_of = date_of};
     int64_t evictions = capacity_evictions(target);
     sender_learn_rights(&sender);
+    struct evictable evictable;
+    if (plan->is_takeover) {
+        evictable_init(&evictable, target);
+        pipeline.evictable = &evictable;
+    }
     struct choice choice = choose(plan, spool, sender_sink(&sender));
     choice.next.lack = sender_forget_key;
     target->failed |= !spool_read(spool, "Copying", &choice, target->err);
     bool has_arrived = pipeline_finish(&pipeline) && check_arrival(plan, spool, &sender, evictions);
+    if (pipeline.evictable != NULL)
+        has_arrived &= evictable_finish(&evictable, target, choice.keys);
     sender_clean_up(&sender);
     sender_fini(&sender);
     if (!has_arrived)

@@ -42,7 +42,9 @@ static void take_answer(struct pipeline *pipeline, const struct rdb_key *key, en
             pipeline->see_existing(pipeline->context, key);
         pipeline->existing_count++;
     } else if (answer.type == '-' && !text_begins(answer.text, "ERR no such key")) { /* it expired before its RENAME */
-        remote_refuse(pipeline->remote, report_name(key->database, key->name, name), answer.text);
+        if (pipeline->evictable == NULL ||
+            !evictable_excuses(pipeline->evictable, key, meaning == MEANS_NOTHING, answer.text))
+            remote_refuse(pipeline->remote, report_name(key->database, key->name, name), answer.text);
     } else if (meaning == MEANS_EXISTS && pipeline->see_missing != NULL) {
         pipeline->see_missing(pipeline->context, key);
     }
@@ -87,7 +89,8 @@ static void end_extended(struct pipeline *pipeline)
     pipeline->command = NULL;
     reply_put_array(&pipeline->remote->out, pipeline->word_count);
     mailraft_buffer_put(&pipeline->remote->out, pipeline->words.bytes, pipeline->words.size);
-    note_question(pipeline, (struct text){pipeline->subject.bytes, pipeline->subject.size}, RDB_STAYS, MEANS_NOTHING);
+    note_question(pipeline, (struct text){pipeline->subject.bytes, pipeline->subject.size}, pipeline->expiry_ms,
+                  MEANS_NOTHING);
 }
 
 static void prepare(struct pipeline *pipeline, const struct rdb_key *key)
@@ -125,6 +128,7 @@ void pipeline_extend(struct pipeline *pipeline, const struct rdb_key *key, const
     if (pipeline->command != command || pipeline->database != key->database || is_large) {
         prepare(pipeline, key);
         pipeline->command = command;
+        pipeline->expiry_ms = key->expiry_ms;
         pipeline->word_count = 0;
         buffer_clear(&pipeline->words);
         buffer_clear(&pipeline->subject);

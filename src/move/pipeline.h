@@ -5,6 +5,7 @@
 #define MOVE_PIPELINE_H
 
 #include "client/remote.h"
+#include "move/evictable.h"
 #include "rdb/sink.h"
 
 /* The meanings that the answer to a command can have. */
@@ -14,13 +15,14 @@ enum meaning {
     MEANS_STORED  /* of SET NX, RESTORE, RENAMENX and FUNCTION LOAD: a refusal says that the key exists */
 };
 
-/* The caller sets the first five fields, and leaves the rest zero. */
+/* The caller sets the first six fields, and leaves the rest zero. */
 struct pipeline {
     struct remote *remote;
     void (*see_existing)(void *context, const struct rdb_key *key); /* for each key that exists; may be NULL */
     void (*see_missing)(void *context, const struct rdb_key *key);  /* for each that EXISTS denies; may be NULL */
     void *context;
-    bool only_records; /* the commands stay in the remote's `out`, so it needs no connection */
+    bool only_records;           /* the commands stay in the remote's `out`, so it needs no connection */
+    struct evictable *evictable; /* excuses some errors; may be NULL */
 
     uint64_t existing_count;
 
@@ -31,6 +33,7 @@ struct pipeline {
     /* The command that pipeline_extend() builds. */
     const char *command;
     struct mailraft_buffer words, subject;
+    int64_t expiry_ms; /* of the subject */
     size_t word_count;
 };
 

@@ -239,7 +239,7 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
     case 'I':
         return plan->takes_incomplete = true;
     case 'T':
-        return plan->is_takeover = true;
+        return plan->is_takeover = plan->allows_evictions = true;
     case 't':
         return read_number("--tolerance", INT32_MAX, &plan->tolerance_ms, err);
     default:

@@ -1,6 +1,8 @@
 """eviction.py TEST - tests of nodes that evict keys, and of the tools around them. It is run as lone.py is."""
 import itertools
 import json
+import re
+import shutil
 import subprocess
 import threading
 import urllib.request
@@ -215,6 +217,26 @@ def only_a_config_that_names_maxmemory_undoes_that_of_a_client():
     assert client().dbsize() == 5000
     assert client().config_set("maxmemory", LIMIT) and settled(client())["maxmemory"] == LIMIT
     stop(node)
+
+
+def a_lone_node_can_raise_its_maxmemory_until_it_restarts():
+    configure(1)
+    run_nodes(1)
+    server, raised = member(1), 64 << 20
+    assert "OOM" in error_of(flood, server)
+    assert "this machine can hold at most" in error_of(server.config_set, "maxmemory", "1000000gb")
+    assert "three quarters" in error_of(server.execute_command, "CONFIG SET maxmemory 64mb cache-databases 1=60mb")
+    assert server.info()["maxmemory"] == LIMIT
+    pipeline = server.pipeline(transaction=False).execute_command("CONFIG SET maxmemory 64mb cache-databases 1=8mb")
+    assert len(pipeline.setrange("large", 20 << 20, "v").get("large").execute()[2]) > 20 << 20
+    assert server.config_set("maxmemory", 0) and server.config_get("maxmemory") == {"maxmemory": str(raised)}
+    assert server.info()["maxmemory"] == metric(1, "mailraft_memory_max_bytes") == raised
+    assert "OOM" in error_of(server.setrange, "large", raised, "v")
+    kill(1)
+    run_nodes(1)
+    wait_for("the config's limit", lambda: member(1).info()["maxmemory"] == LIMIT)
+    assert member(1).strlen("large") > 20 << 20
+    kill(1)
 
 
 def a_lowered_limit_is_reached_while_clients_are_served():
@@ -451,15 +473,40 @@ def a_copy_waits_for_a_target_that_is_slow_to_elect_its_first_leader():
     kill(*nodes)
 
 
-def a_policy_acts_only_after_a_whole_dump_is_taken_over():
+def take_over_cache(*flags):
+    """Starts on the dump anew. Returns the node, and the count of its warning."""
+    shutil.rmtree("mailraft-data", ignore_errors=True)
+    node = spawn(MAILRAFTD, *flags, log=(log := f"takeover{next(serials)}"))
+    wait_for("the takeover", lambda: node.poll() is not None or client().dbsize() >= 0)
+    assert node.poll() is None, Path(log).read_text()
+    return node, sum(map(int, re.findall(r"do not fit keys=(\d+)", Path(log).read_text())))
+
+
+def a_takeover_evicts_only_what_the_policy_allows():
     server = start_redis()
-    flood(client(), 3000)
+    flood(client(), 1500)
+    lasting = client().keys()
+    flood(client(), 3000, ex=9999)
     stop_redis(server)
-    refused(3, "was not taken over", "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru")
-    node = start("--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
-    assert client().dbsize() == 3000 and client().info()["evicted_keys"] == 0
-    flood(client())
-    assert client().info()["evicted_keys"] > 0
+    refused(3, "does not fit", "--maxmemory", "2mb")
+    refused(3, "does not fit", "--maxmemory", "1mb", "--maxmemory-policy", "volatile-lru")
+    for size, policy, least in ("8mb", "allkeys-lru", 4500), ("1mb", "allkeys-lru", 800), ("2mb", "volatile-lru", 1700):
+        node, evicted = take_over_cache("--maxmemory", size, "--maxmemory-policy", policy)
+        assert client().dbsize() == 4500 - evicted >= least
+        assert policy == "allkeys-lru" or client().exists(*lasting) == 1500
+        stop(node)
+
+
+def a_takeover_drops_a_key_that_is_larger_than_its_cache_as_a_whole():
+    server, cache = start_redis(), client(db=1)
+    flood(client(), 1000)
+    assert cache.rpush("list", *[VALUE] * 3000, "end") and cache.set("text", VALUE * 3000 + "end")
+    assert all(cache.xadd("stream", {"field": VALUE * 100}) for _ in range(30)) and cache.xgroup_create("stream", "g")
+    assert all(cache.expire(key, 9999) for key in cache.keys()) and cache.sadd("tag", "list")
+    stop_redis(server)
+    refused(3, "raise the cache's budget", "--cache-databases", "1=1mb:noeviction")
+    node, evicted = take_over_cache("--maxmemory", "4mb", "--cache-databases", "1=1mb:volatile-lru")
+    assert evicted == 3 and client().dbsize() == 1000 and cache.keys() == ["tag"], cache.keys()
     stop(node)
 
 

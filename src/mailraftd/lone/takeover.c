@@ -26,8 +26,9 @@
 #include "mailraftd/supervisor.h"
 
 #define MOVER             "mailraft-move"
-#define MOVER_CLIENTS_MAX 16 /* in place of maxclients, which may be too low for it */
-#define STOP_POLL_MS      20 /* how often the caller looks for a signal to stop */
+#define EVICTED_PREFIX    "Warning: evicted " /* of a line of move/evictable.c */
+#define MOVER_CLIENTS_MAX 16                  /* in place of maxclients, which may be too low for it */
+#define STOP_POLL_MS      20                  /* how often the caller looks for a signal to stop */
 #define UNLOCK_MS         2000
 #define PROGRESS_US       1000000
 
@@ -138,9 +139,10 @@ static int run_node(const struct takeover *takeover, const struct address *clien
     sessions->start = START_EMPTY;
     sessions->present_as = PRESENT_STANDALONE;
     sessions->first.has_events = false;
-    sessions->first.has_policy = false; /* data that does not fit must fail */
-    sessions->first.has_budgets = false;
-    memset(sessions->first.budgets, 0, sizeof sessions->first.budgets);
+    if (sessions->first.needs_maxmemory) { /* the policy rests, but the mover would take it for a permission */
+        sessions->first.has_policy = false;
+        sessions->first.policy = POLICY_NOEVICTION;
+    }
     secret_set_all(sessions->password, (const char *[]){password->text}, 1);
     unsetenv("NOTIFY_SOCKET");
     dup2(takeover->far_end, STDERR_FILENO);
@@ -299,8 +301,9 @@ void takeover_free(struct takeover *takeover)
 struct child_output {
     char line[2 * MAILRAFT_ERROR_MESSAGE_MAX]; /* the beginning of the next one */
     size_t size;
-    bool lacks_memory, lacks_disk;     /* as an error says */
-    char progress[LINE_MAX_BYTES / 4]; /* the last line about it, escaped for the log */
+    bool lacks_memory, lacks_budget, lacks_disk; /* as an error says */
+    uint64_t evicted;                            /* as a warning says */
+    char progress[LINE_MAX_BYTES / 4];           /* the last line about it, escaped for the log */
 };
 
 /* Passes a line on to standard error, unless it shows the mover's progress. */
@@ -314,8 +317,11 @@ static void take_byte(struct child_output *output, char byte)
     output->line[output->size] = '\0';
     output->size = 0;
     output->lacks_memory |= strstr(output->line, "used memory > 'maxmemory'") != NULL;
+    output->lacks_budget |= strstr(output->line, "share of cache-databases") != NULL;
     output->lacks_disk |=
         strstr(output->line, strerror(ENOSPC)) != NULL || strstr(output->line, "MISCONF the disks") != NULL;
+    if (strncmp(output->line, EVICTED_PREFIX, strlen(EVICTED_PREFIX)) == 0)
+        output->evicted = strtoull(output->line + strlen(EVICTED_PREFIX), NULL, 10);
     if (strstr(output->line, " MB/s") != NULL && strncmp(output->line, MOVER, strlen(MOVER)) != 0)
         line_escape(output->line, output->progress, sizeof output->progress);
     else
@@ -360,8 +366,9 @@ static bool explain_failure(const struct takeover *takeover, const struct child_
     if (output->lacks_disk)
         return error_raise(err, &STORAGE_ERROR, "%s was not taken over, because the disk is full", config->source);
     if (output->lacks_memory)
-        return error_raise(err, &DAMAGED_ERROR, "%s was not taken over, because it does not fit; raise %s",
-                           config->source, config->path != NULL ? "max_memory_bytes" : "maxmemory");
+        return error_raise(err, &DAMAGED_ERROR, "%s was not taken over, because it does not fit; raise %s%s",
+                           config->source, output->lacks_budget ? "the cache's budget or " : "",
+                           config->path != NULL ? "max_memory_bytes" : "maxmemory");
     if (err->class == NULL)
         error_raise(err, &SERVER_ERROR, "%s was not taken over, because a child process was killed", config->source);
     return false;
@@ -381,6 +388,8 @@ bool takeover_run(struct takeover *takeover, struct log *log, struct mailraft_er
         clear_away(takeover->folder);
     if (!takeover->is_done)
         return explain_failure(takeover, &output, err);
+    if (output.evicted > 0)
+        log_warn(log, "Evicted keys of the source that do not fit keys=%" PRIu64, output.evicted);
     log_info(log, "Took over source=\"%s\" took_ms=%" PRId64, shown, (clock_now_us() - began_us) / 1000);
     fprintf(stderr,
             "mailraftd: %s is outdated from now on, and a Redis would still load it. See \"Back to Redis\" in the "

@@ -2,7 +2,7 @@
  * read.
  *
  * Order:     1. A child process runs a node on the folder DATA_DIR.import, at a free port with a random password.
- *            2. mailraft-move copies the data into that node.
+ *            2. mailraft-move copies the data into that node, which evicts as its config allows (move/evictable.h).
  *            3. The node stops, and its folder is renamed to DATA_DIR.
  *            After a crash there is no DATA_DIR, so the next start begins again. A lock on DATA_DIR.import lets only
  *            one process do this at a time.
