@@ -109,6 +109,15 @@ static void squeeze_memory(struct swarm *swarm)
 /* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
  * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive.
  * While a follower lags, workers and publishers hurry, so that its snapshot skips news. */
+/* Rovers hang up instead of waiting, so they can send scripts faster than a slow cluster runs them. The checks after
+ * the faults would then measure that backlog. */
+static bool must_spare_leader(const struct swarm *swarm)
+{
+    raft_id leader = sim_leader(swarm->sim);
+
+    return swarm->is_mended && leader != NO_ONE && sim_server(swarm->sim, leader)->trials.waiting.first != NULL;
+}
+
 static void proposal_fire(struct event *event)
 {
     struct swarm *swarm = (struct swarm *)event;
@@ -124,7 +133,7 @@ static void proposal_fire(struct event *event)
             users_call(swarm->users);
         else
             propose_some(swarm);
-        if (swarm->rovers != NULL && sim_chance(sim, BURST_SHARE))
+        if (swarm->rovers != NULL && sim_chance(sim, BURST_SHARE) && !must_spare_leader(swarm))
             rovers_call(swarm->rovers);
         if (swarm->restorer != NULL)
             restorer_call(swarm->restorer);
