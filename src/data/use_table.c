@@ -89,8 +89,8 @@ static void add(const struct use_table *table, const struct use_shard *shard, st
         *highest = slot;
 }
 
-/* Resizes a shard that is too small by a sixteenth to a quarter, or twice too large. The first bound differs between
- * shards, because otherwise all would grow at the same moment. */
+/* Resizes a shard that is too small, or twice as large as needed. Each shard tolerates a different lack of room, from a
+ * sixteenth to a quarter, because otherwise all would grow at the same moment. */
 static void fit_shard(const struct use_table *table, struct use_shard *shard)
 {
     struct use_shard old = *shard;

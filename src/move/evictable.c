@@ -89,8 +89,6 @@ bool evictable_finish(struct evictable *evictable, struct remote *target, uint64
     int64_t count = evictable->has_refusals ? count_evicted(target, sent) : capacity_evictions(target);
     report_end_progress();
     if (count > 0 && !target->failed) /* mailraftd reads this line, and logs the count */
-        fprintf(stderr,
-                "Warning: evicted %" PRId64 " of %" PRIu64 " keys that do not all fit, as their policy allows\n", count,
-                sent);
+        fprintf(stderr, "Warning: evicted %" PRId64 " of %" PRIu64 " keys to make the others fit\n", count, sent);
     return !target->failed;
 }

@@ -102,19 +102,23 @@ static uint64_t fixed_bytes_of(const struct store_call *call)
 }
 
 /* Refuses a transaction for a cache whose kept keys (pools.h) leave no room for it. Otherwise only a part would run. */
-static bool check_cache(const struct store_contents *contents, const struct store_call *call)
+static bool check_caches(const struct store_contents *contents, const struct store_call *call)
 {
-    size_t pool = pool_of(call->maxmemory, contents->growing_database);
-    if (pool == POOL_COMMON)
+    if (call->maxmemory == NULL || !budgets_have_policies(call->maxmemory->budgets))
         return true;
     struct pools pools;
+    size_t growth[KEYSPACE_COUNT] = {0};
     pools_measure(&pools, call->databases, call->maxmemory);
-    uint64_t kept = pool_kept_bytes(&pools, call->maxmemory, pool);
-    if (kept == 0 || kept + contents->size <= pool_limit(&pools, call->maxmemory, call->limit, pool) ||
-        keyspace_has_expired(databases_at(call->databases, pool)))
-        return true;
-    reply_put_error(call->out, STORE_OOM STORE_OOM_CACHE);
-    return false;
+    store_contents_add_growth(contents, growth);
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        uint64_t kept = pool_kept_bytes(&pools, call->maxmemory, i);
+        if (growth[i] > 0 && kept > 0 && kept + growth[i] > pool_limit(&pools, call->maxmemory, call->limit, i) &&
+            !keyspace_has_expired(databases_at(call->databases, i))) {
+            reply_put_error(call->out, STORE_OOM STORE_OOM_CACHE);
+            return false;
+        }
+    }
+    return true;
 }
 
 bool store_check_transaction(const struct store_contents *contents, struct store_call *call)
@@ -128,7 +132,7 @@ bool store_check_transaction(const struct store_contents *contents, struct store
             return false;
         call->out->size = began;
     }
-    return check_cache(contents, call);
+    return check_caches(contents, call);
 }
 
 /* Answers SCRIPT KILL and FUNCTION STATS, which cannot wait for the machine's thread, because that one is busy with the

@@ -233,6 +233,17 @@ static void check_ops(struct store_contents *contents, struct cursor *cursor)
         check_op(contents, cursor);
 }
 
+void store_contents_add_growth(const struct store_contents *contents, size_t *bytes)
+{
+    struct cursor cursor = {contents->op_at, SIZE_MAX, false};
+    for (size_t i = 0; i < contents->ops; i++) {
+        struct store_contents one = {.flags = contents->flags};
+        const uint8_t *begin = cursor.at;
+        check_op(&one, &cursor);
+        bytes[one.growing_database] += one.grows ? (size_t)(cursor.at - begin) : 0;
+    }
+}
+
 static void check_settled(struct store_contents *contents, struct cursor *cursor)
 {
     const uint8_t *settled = take(cursor, STORE_SETTLED_BYTES);

@@ -108,6 +108,9 @@ struct text store_contents_take_watch(struct store_contents *contents, uint64_t 
  * arguments_max. */
 enum store_op store_contents_take_op(struct store_contents *contents, struct text *arguments, size_t *count);
 
+/* Adds up the sizes of the operations that may grow each keyspace. Call it before any operation is taken. */
+void store_contents_add_growth(const struct store_contents *contents, size_t *bytes);
+
 /* Finds the first argument of a request, and its database, without checking the rest. Returns false if there is
  * no such argument, and for a transaction. */
 bool store_request_peek(const void *bytes, size_t size, size_t *database, struct text *argument);

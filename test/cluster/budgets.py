@@ -142,6 +142,8 @@ def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
     assert budgets_of(jobs) == f"1={BUDGET}:volatile-lru" and settled(cache)["budget"] == BUDGET
     assert policy_of(cache) == cache.info()["maxmemory_policy"] == "volatile-lru" and policy_of(jobs) == "noeviction"
     assert "OOM" in error_of(flood, cache) and cache.smembers("tag") == {"item"}
+    mixed = cache.pipeline().set("more", 2 * VALUE).execute_command("SELECT 0").set("job", "v")
+    assert "OOM" in error_of(mixed.execute_command("SELECT 1").execute) and not jobs.exists("job")
     flood(jobs)
     kill(*nodes)
 

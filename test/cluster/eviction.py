@@ -229,13 +229,14 @@ def a_lone_node_can_raise_its_maxmemory_until_it_restarts():
     assert server.info()["maxmemory"] == LIMIT
     pipeline = server.pipeline(transaction=False).execute_command("CONFIG SET maxmemory 64mb cache-databases 1=8mb")
     assert len(pipeline.setrange("large", 20 << 20, "v").get("large").execute()[2]) > 20 << 20
-    assert server.config_set("maxmemory", 0) and server.config_get("maxmemory") == {"maxmemory": str(raised)}
+    assert server.config_get("maxmemory") == {"maxmemory": str(raised)}
     assert server.info()["maxmemory"] == metric(1, "mailraft_memory_max_bytes") == raised
     assert "OOM" in error_of(server.setrange, "large", raised, "v")
     kill(1)
     run_nodes(1)
     wait_for("the config's limit", lambda: member(1).info()["maxmemory"] == LIMIT)
-    assert member(1).strlen("large") > 20 << 20
+    assert member(1).strlen("large") > 20 << 20 and "OOM" in error_of(member(1).set, "key", "v")
+    assert member(1).config_set("maxmemory", 0) and member(1).set("key", "v")
     kill(1)
 
 
@@ -493,6 +494,7 @@ def a_takeover_evicts_only_what_the_policy_allows():
     for size, policy, least in ("8mb", "allkeys-lru", 4500), ("1mb", "allkeys-lru", 800), ("2mb", "volatile-lru", 1700):
         node, evicted = take_over_cache("--maxmemory", size, "--maxmemory-policy", policy)
         assert client().dbsize() == 4500 - evicted >= least
+        assert policy_of(client()) == policy
         assert policy == "allkeys-lru" or client().exists(*lasting) == 1500
         stop(node)
 

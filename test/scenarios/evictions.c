@@ -5,6 +5,7 @@
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
+#include "sim/world.h"
 
 #define LIMIT 30000
 #define KEYS  1500 /* of which a few dozen fit */
@@ -242,9 +243,12 @@ Test(evictions, writes_to_a_full_cache_wait_in_their_order_while_other_databases
 
 Test(evictions, keys_that_were_read_often_stay_in_a_cache_after_a_failover)
 {
+    struct caller *reader = caller_open(sim, sim_leader(sim)); /* a follower would know its own reads */
     select_cache(LIMIT);
+    caller_ask(reader, "SELECT 1");
     for (int i = 0; i < 50 * 12; i++)
-        caller_ask(client, i < 50 ? "SET hot%d v" : "GET hot%d", i % 50);
+        caller_ask(reader, i < 50 ? "SET hot%d v" : "GET hot%d", i % 50);
+    caller_close(reader);
     sim_run_us(sim, SECOND);
     sim_kill(sim, sim_leader(sim));
     for (int i = 0; i < 300; i++)
@@ -264,4 +268,31 @@ Test(evictions, an_idle_cache_logs_nothing)
     raft_index index = sim_server(sim, follower)->commit_index;
     sim_run_us(sim, 5 * SECOND);
     cr_assert_eq(sim_server(sim, follower)->commit_index, index);
+}
+
+/* ---- A lone node ---- */
+
+Test(evictions, a_lone_node_evicts_only_at_its_raised_limit_even_after_a_crash)
+{
+    struct node_settings settings;
+    finish();
+    sim = sim_new(1);
+    sim_serve(sim, 5 * SECOND);
+    sim->capacity_max = (size_t)4 * LIMIT;
+    sim_configure(&settings, 1, 1);
+    settings.memory_bytes_max = LIMIT;
+    sim_add_node(sim, &settings);
+    served_settle(sim);
+    admin = caller_open(sim, 1);
+    cr_assert_eq(caller_ask(admin, "CONFIG SET maxmemory %d", 5 * LIMIT)[0], '-');
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory %d maxmemory-policy allkeys-lru", 3 * LIMIT), "OK");
+    send_flood(admin, "k");
+    await_flood(admin);
+    sim_kill(sim, 1);
+    sim_restart(sim, 1);
+    served_settle(sim);
+    client = caller_open(sim, 1);
+    await_room(client);
+    long bytes = info_number(client, "used_memory:");
+    cr_assert(bytes > 3L * LIMIT * 9 / 10 && bytes <= 3L * LIMIT, "%ld", bytes);
 }

@@ -418,6 +418,7 @@ struct sim {
     bool stays_packed;           /* no node allows aligned frames, so none heals (storage/segment.h) */
     struct queues *queues;       /* the checker for lists (queues.h); NULL: no client uses any */
     struct twin *twin;           /* the checker for rovers (twin.h); NULL: there are none */
+    size_t capacity_max;         /* up to which a lone node can raise its maxmemory; 0: no node counts as lone */
     struct evictions *evictions; /* their checker (evictions.h); NULL: no policy is ever set */
     bool evicts_all;             /* the allkeys policies may be set, too */
     struct cable *cables;        /* connections of clients to nodes */

@@ -123,6 +123,17 @@ static void follow_parent(pid_t parent)
         _exit(1);
 }
 
+/* Returns the policy during the import. Without a limit, none may evict. No key has been used yet, so a policy that
+ * goes by use or by age would only follow the order of the file, and empty the first database. */
+static enum eviction_policy import_policy(const struct first_settings *first)
+{
+    if (first->needs_maxmemory || first->policy == POLICY_NOEVICTION)
+        return POLICY_NOEVICTION;
+    if (first->policy == POLICY_VOLATILE_TTL)
+        return POLICY_VOLATILE_TTL;
+    return policy_is_volatile(first->policy) ? POLICY_VOLATILE_RANDOM : POLICY_ALLKEYS_RANDOM;
+}
+
 /* Runs the node of step 1, which only the mover can reach. Returns the exit status. */
 static int run_node(const struct takeover *takeover, const struct address *client, const struct config_secret *password)
 {
@@ -139,10 +150,7 @@ static int run_node(const struct takeover *takeover, const struct address *clien
     sessions->start = START_EMPTY;
     sessions->present_as = PRESENT_STANDALONE;
     sessions->first.has_events = false;
-    if (sessions->first.needs_maxmemory) { /* the policy rests, but the mover would take it for a permission */
-        sessions->first.has_policy = false;
-        sessions->first.policy = POLICY_NOEVICTION;
-    }
+    sessions->first.policy = import_policy(&sessions->first);
     secret_set_all(sessions->password, (const char *[]){password->text}, 1);
     unsetenv("NOTIFY_SOCKET");
     dup2(takeover->far_end, STDERR_FILENO);

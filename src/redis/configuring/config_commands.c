@@ -485,8 +485,8 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
                     budgets_sum(part->budgets) == 0;
     if ((bytes != NULL || policy != NULL || caches != NULL) && (may_have_memory || !is_first)) {
         part->op = budgets_have_policies(part->budgets) ? STORE_SET_POLICIES : STORE_SET_SETTINGS;
-        size_t numbers = part->bytes[2] != 0 ? 3 : 2;
-        part->arguments[part->count++] = text_from_u64s(part->bytes, bytes != NULL ? numbers : 0);
+        bool may_raise = part->bytes[2] != 0 && (part->bytes[0] != 0 || !sessions->settings.first.needs_maxmemory);
+        part->arguments[part->count++] = text_from_u64s(part->bytes, bytes == NULL ? 0 : may_raise ? 3 : 2);
         part->arguments[part->count++] = text_from_u64s(part->policy, policy != NULL ? 2 : 0);
         part->arguments[part->count++] = text_from_u64s(part->budgets, caches != NULL ? DATABASE_COUNT : 0);
     }

@@ -17,7 +17,7 @@ void evictor_fini(struct sessions *sessions);
 /* Schedules the errand if there is work, and logs changed settings. Call it at the end of each round. */
 void evictor_check(struct sessions *sessions);
 
-/* Returns how far CONFIG SET may raise maxmemory beyond the config. 0: this is no lone node. */
+/* Returns how far CONFIG SET may raise maxmemory beyond the config. 0: not at all. */
 uint64_t evictor_capacity_max(const struct sessions *sessions);
 
 /* Returns the settings to show to a client. A declaration that is under way counts already.

@@ -5,6 +5,7 @@
 #include "store/feature.h"
 
 #define SPARED_MAX      4096               /* protected keys that one walk passes */
+#define DOMINANT_LEAST  (16 * 1024)        /* bytes of a key; see dominates() */
 #define OVERSHOOT_SHARE 8                  /* one request may add this part of the limit to a full pool, ... */
 #define OVERSHOOT_LEAST (64 * 1024 * 1024) /* ... or as much as the largest request holds, up to the whole limit */
 
@@ -176,10 +177,20 @@ int64_t eviction_excess_bytes(const struct pools *pools, const struct maxmemory 
     return (int64_t)most(bytes > limit ? bytes - (limit - limit / 64) : 0, pool_shortage(pools, settings, pool));
 }
 
+/* Returns whether a key takes most of what its pool can evict. Such a victim goes even if it has changed since the
+ * choice. Otherwise a key that changes all the time could stay above the limit, and displace all others. */
+static bool dominates(const struct store_call *call, const struct pools *pools, const struct keyspace *keyspace,
+                      const struct key *key)
+{
+    uint64_t evictable = pools->list[pool_of(call->maxmemory, keyspace_number(keyspace))].evictable_bytes;
+    return call->feature_level >= FEATURE_CACHE_POLICY &&
+           keyspace_key_bytes(keyspace, key) > most(evictable / 2, DOMINANT_LEAST) && !candidates_spare(keyspace, key);
+}
+
 /* The leader has left out protected keys. Taking a lock changes both of its keys, so their versions protect it here. */
 static uint64_t evict_victims(struct store_call *call, uint64_t chosen_index, struct text victims)
 {
-    struct purge purge = {call->maxmemory, chosen_index, .removed = 0};
+    struct purge purge = {.settings = call->maxmemory};
     struct pools pools;
     pools_measure(&pools, call->databases, call->maxmemory);
     pools.growth_limit = call->growth.bytes;
@@ -191,6 +202,7 @@ static uint64_t evict_victims(struct store_call *call, uint64_t chosen_index, st
         struct keyspace *keyspace = keyspace_of(call, victims.bytes + at);
         uint64_t hash = bytes_get_u64(victims.bytes + at + 1);
         const struct key *key = candidates_find(keyspace, hash);
+        purge.version_max = key != NULL && dominates(call, &pools, keyspace, key) ? UINT64_MAX : chosen_index;
         if (key != NULL &&
             (key_expires(key) || !policy_is_volatile(pool_policy(call->maxmemory, keyspace_number(keyspace)))))
             evict(&purge, keyspace, (struct candidate){hash, key});

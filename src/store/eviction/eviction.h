@@ -17,8 +17,8 @@
  *
  * STORE_CHOOSE_VICTIMS numbers  takes the capacity, how many bytes the list may have, and the growth limit. Answers 'V'
  *                               and a list.
- * STORE_EVICT list              evicts the victims that have not changed since, as far as that is still needed and
- *                               allowed. Answers with how many keys it has removed. */
+ * STORE_EVICT list              evicts the victims that have not changed since, or take most of their pool, as far as
+ *                               that is still needed and allowed. Answers with how many keys it has removed. */
 #ifndef STORE_EVICTION_H
 #define STORE_EVICTION_H
 

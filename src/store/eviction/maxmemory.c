@@ -147,6 +147,15 @@ static bool check_database(const struct store_call *call, const struct maxmemory
     return false;
 }
 
+/* Returns maxmemory after a CONFIG SET. 0 removes a lowered limit. If a lone node has none, 0 lifts the limit of its
+ * config, as in Redis. */
+static uint64_t new_limit(const struct maxmemory *settings, struct text bytes, uint64_t capacity_max)
+{
+    uint64_t wanted = text_u64(bytes, 0), configured = text_u64(bytes, 1);
+    bool is_lowered = settings->bytes != 0 && settings->bytes < configured;
+    return wanted == 0 && !is_lowered && capacity_max > configured ? capacity_max : wanted;
+}
+
 void store_set_settings(struct store_call *call)
 {
     struct text bytes = call->arguments[0], policy = call->arguments[1], budgets = call->arguments[2];
@@ -154,14 +163,11 @@ void store_set_settings(struct store_call *call)
     uint64_t capacity_max = call->feature_level >= FEATURE_RAISED_LIMIT ? text_u64(bytes, 2) : 0;
     if (settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1))
         bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
-    if (capacity_max != 0 && !settings.needs_maxmemory && text_u64(bytes, 0) == 0 &&
-        settings.bytes > text_u64(bytes, 1))
-        bytes = text_from(""); /* 0 asks for no limit, so it must not undo a raise */
     if (!check_bytes(text_u64(bytes, 0), call->limit, capacity_max, call->out) ||
         (policy.size > 0 && !check_database(call, &settings)))
         return;
     if (bytes.size > 0)
-        settings.bytes = text_u64(bytes, 0);
+        settings.bytes = new_limit(&settings, bytes, capacity_max);
     if (policy.size > 0) {
         settings.policy = policy_numbered(text_u64(policy, 0));
         settings.needs_maxmemory = text_u64(policy, 1) != 0;

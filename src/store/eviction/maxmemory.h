@@ -11,9 +11,9 @@
  *            "maxmemory" holds it. An empty argument leaves its setting as it is.
  *
  * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
- * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` is maxmemory, what the client's node
- *                                                  shows while that is 0, and its `capacity_max` (view.h). `policy` is
- *                                                  the record's first two.
+ * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` has up to three numbers: maxmemory, the
+ *                                                  limit in the config of the client's node, and its `capacity_max`
+ *                                                  (view.h). `policy` is the record's first two.
  * STORE_DECLARE_SETTINGS policy budgets            `policy` is `declared`, `needs_maxmemory`, and whether to set
  *                                                  `bytes` to 0. Answers like STORE_GET_SETTINGS.
  * STORE_SET_POLICIES, STORE_DECLARE_POLICIES       replace those two if a budget has a policy, and need its level. */

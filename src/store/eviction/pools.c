@@ -57,8 +57,8 @@ static uint64_t flexible_bytes(const struct pools *pools, const struct maxmemory
     return minus(budget_bytes(settings->budgets[database]), pool_kept_bytes(pools, settings, database));
 }
 
-/* If the kept keys exceed the caches' share, each limit falls below them. Otherwise it would rise with each write that
- * uses the reserve. */
+/* If the kept keys exceed the caches' share, each limit is lowered by that excess. A limit that simply followed the
+ * kept keys would rise with each write that uses the reserve. */
 uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t pool)
 {
     uint64_t limit = maxmemory_limit(settings, capacity), kept = pools_kept_bytes(pools, settings), flexible_sum = 0;
@@ -66,7 +66,8 @@ uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings,
         return minus(limit, kept);
     for (size_t i = 0; i < DATABASE_COUNT; i++)
         flexible_sum += flexible_bytes(pools, settings, i);
-    uint64_t share = least(budgets_sum_max(limit), minus(limit, pools->list[POOL_COMMON].bytes));
+    uint64_t overdrawn = kept + flexible_sum - settings->budget_sum; /* kept beyond the budgets */
+    uint64_t share = least(budgets_sum_max(limit) + overdrawn, minus(limit, pools->list[POOL_COMMON].bytes));
     uint64_t budget = budget_bytes(settings->budgets[pool]), flexible = flexible_bytes(pools, settings, pool);
     if (share >= kept + flexible_sum)
         return budget;

@@ -9,7 +9,7 @@
  * The exception are the *kept* keys of a cache, which its policy cannot evict. They count against the limit like the
  * keys of the common pool, because the memory holds both.
  *
- * These rules are part of FEATURE_EVICTION, and the exception of FEATURE_CACHE_POLICY. */
+ * These rules are part of FEATURE_EVICTION. The exception is part of FEATURE_CACHE_POLICY. */
 #ifndef STORE_POOLS_H
 #define STORE_POOLS_H
 

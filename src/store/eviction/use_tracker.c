@@ -18,7 +18,7 @@
 #define GENERATION_SHARE 16  /* of the keys */
 
 struct epoch {
-    uint64_t time; /* its uses are later */
+    uint64_t time; /* when it began */
     int64_t end_us;
     size_t key_count; /* at its beginning */
     size_t removed;
@@ -93,7 +93,7 @@ struct use use_tracker_get(const struct use_tracker *tracker, size_t database, s
 
 /* ---- Counting ---- */
 
-/* Adds a use to the news if it is the key's first in the epoch, or doubles a count that matters. */
+/* Adds a use to the news if it is the key's first in the epoch, or doubles its count under LFU. */
 static void sample(struct use_tracker *tracker, size_t database, uint64_t hash, uint64_t last_time, unsigned count)
 {
     struct epoch *epoch = &tracker->epochs[database];

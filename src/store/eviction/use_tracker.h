@@ -6,7 +6,7 @@
  *            while clients only read. The news are a number (u64), by which version 0.4 ages its counts, and then an
  *            id (u64) and a count (u8) for each use.
  * Epochs:    the sample has each key's first use in an *epoch*. An epoch ends when an eighth of the keys has come or
- *            gone, or after a millisecond for each of its first uses. So reads alone add little to the log.
+ *            gone. It also ends when its rate of first uses falls to 1,000 a second. So reads add little to the log.
  * Window:    LFU spares the keys that were used last, because they have had no time to raise their counts. This
  *            *window* grows while the keys that were just evicted are in more demand than the *idle* keys, which LRU
  *            would evict next. Otherwise it shrinks. So LFU turns into LRU for as long as the counts mislead.
@@ -39,7 +39,7 @@ uint64_t use_id(size_t database, uint64_t hash);
 struct use use_tracker_get(const struct use_tracker *tracker, size_t database, struct candidate candidate);
 
 /* Adapts a pool's window to the uses since the last call, and returns its share of the keys.
- * idle_time: one in IDLE_SHARE keys was not used after it. */
+ * idle_time: the latest use among the idle keys, which are one in IDLE_SHARE. */
 #define IDLE_SHARE 8
 double use_tracker_adapt_window(struct use_tracker *tracker, size_t pool, size_t key_count, uint64_t idle_time);
 

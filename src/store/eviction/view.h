@@ -40,7 +40,9 @@ void memory_publish(struct memory_publisher *publisher, const struct databases *
 
 /* Lets maxmemory raise the capacity up to this size. That is only for a lone node; all others set 0. */
 void memory_set_capacity_max(struct memory_publisher *publisher, uint64_t bytes);
-uint64_t memory_capacity(const struct memory_publisher *publisher, uint64_t configured); /* by the members' configs */
+
+/* Returns the capacity. configured: the least that a member's config allows. */
+uint64_t memory_capacity(const struct memory_publisher *publisher, uint64_t configured);
 
 /* Brings a copy up to date. That costs next to nothing if it is so already. */
 void memory_follow(struct memory_publisher *publisher, struct memory_view *copy);

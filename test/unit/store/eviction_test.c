@@ -580,6 +580,23 @@ Test(eviction, a_key_that_outgrows_its_pool_is_evicted_between_requests)
     cr_assert_str_eq(ask("dbsize"), ":0");
 }
 
+Test(eviction, a_key_above_its_budget_goes_even_if_it_changes_all_the_time)
+{
+    set_budgets("0=20000");
+    while (!choose())
+        cr_assert_eq(ask("append|growing|" VALUE)[0], ':');
+    ask("setrange|growing|0|x");
+    cr_assert_str_eq(evict(), ":1");
+}
+
+Test(eviction, a_cache_that_keeps_more_than_its_budget_leaves_the_free_memory_to_the_others)
+{
+    write_keys("kept", 0, KEYS_FIT * 9 / 10, "");
+    set_budgets("0=20000:volatile-lru 2=10000");
+    fill_cache(2);
+    cr_assert_gt(view().pools.list[2].bytes, 9000);
+}
+
 Test(eviction, no_value_outgrows_its_cache_at_the_level_before)
 {
     twins.proposal.feature_level = FEATURE_CACHE_POLICY - 1;
