@@ -27,16 +27,17 @@ LAST_COLUMNS = ('middle half', 'ratio of processor time')
 
 
 def hits_table(bench: Bench) -> str:
-    def measure(with_scans: bool) -> dict[str, hit_rates.Outcome]:
-        print('bench: hit rates', 'with' if with_scans else 'without', 'scans', file=sys.stderr)
-        ours = {f'mailraft `{policy}`': (Mailraft(bench.build, PATIENT), policy) for policy in POLICIES}
+    def measure(load: str) -> dict[str, hit_rates.Outcome]:
+        print('bench: hit rates,', load, file=sys.stderr)
+        ours = {'mailraft `allkeys-lru`': (Mailraft(bench.build, PATIENT), 'allkeys-lru'),
+                'mailraft, a budget (`allkeys-lfu`)': (Mailraft(bench.build, PATIENT), hit_rates.BUDGET)}
         theirs = {f'Redis `{policy}`': (Redis(bench.build, bench.programs['Redis'], 0), policy) for policy in POLICIES}
-        return hit_rates.measure(ours | theirs, ROOM // bench.divisor, with_scans)
+        return hit_rates.measure(ours | theirs, ROOM // bench.divisor, load)
 
-    plain, scanned = measure(False), measure(True)
-    return page.table(['', 'Zipf: hits, %', 'keys held', 'with scans: hits, %', 'keys held'],
-                      ([name, *(cell for outcome in (plain[name], scanned[name])
-                                for cell in (f'{outcome.percent:.2f}', f'{outcome.keys:,.0f}'))] for name in plain))
+    columns = [measure(load) for load in hit_rates.LOADS]
+    return page.table(['hits, % (keys held)', *hit_rates.LOADS],
+                      ([name, *(f'{column[name].percent:.1f} ({column[name].keys:,.0f})' for column in columns)]
+                       for name in columns[0]))
 
 
 def compare(bench: Bench, row: Row, ours: Callable[[Row], Turn], other: Callable[[Row], Turn]) -> list[str]:
@@ -57,7 +58,7 @@ def full_table(bench: Bench) -> str:
         full_client, empty_client = (hit_rates.set_policy(cluster, POLICIES[0]) for cluster in (full, empty))
         loads.fill(bench.tools, wait_for(full.leader_port), KEYS // bench.divisor)
         wait_for(full.is_quiet)
-        hit_rates.limit_to_present_size(full_client)
+        full_client.config_set('maxmemory', hit_rates.present_size(full_client))
 
         def empty_turn(row: Row) -> Turn:
             turn = bench.turn(empty, row, NEW_KEYS)
