@@ -11,7 +11,7 @@
 #define TIME_BITS      35
 #define TIME_MASK      ((UINT64_C(1) << TIME_BITS) - 1)
 #define BLOCK_SLOTS    8
-#define BLOCK_KEYS     5  /* on average, in a shard that has just been resized */
+#define BLOCK_KEYS     5  /* on average, in a shard of the full size */
 #define HALF_LIFE_USES 16 /* per key */
 #define KEYS_LEAST     64 /* counts in a smaller database fade as if it had this many keys */
 
@@ -89,14 +89,23 @@ static void add(const struct use_table *table, const struct use_shard *shard, st
         *highest = slot;
 }
 
-/* Resizes a shard that is too small, or twice as large as needed. Each shard tolerates a different lack of room, from a
- * sixteenth to a quarter, because otherwise all would grow at the same moment. */
-static void fit_shard(const struct use_table *table, struct use_shard *shard)
+static bool has_free_slot(const struct use_shard *shard, uint64_t tag)
+{
+    for (size_t i = 0; i < BLOCK_SLOTS && shard->slots != NULL; i++)
+        if (block_of(shard, tag)[i].tag == 0)
+            return true;
+    return false;
+}
+
+/* Resizes a shard that lacks room for a tag, or is twice as large as the keys allow. Shards must not all grow at the
+ * same moment. So each at most doubles, and has its own smallest step, from a sixteenth to a quarter. */
+static void fit_shard(const struct use_table *table, struct use_shard *shard, uint64_t tag)
 {
     struct use_shard old = *shard;
-    size_t wanted = 1 + table->key_count / (SHARD_COUNT * BLOCK_KEYS), number = (size_t)(shard - table->shards);
-    size_t tolerated = old.block_count * (SHARD_COUNT + 3 * number) / (16 * SHARD_COUNT);
-    if (wanted <= old.block_count + tolerated && 2 * wanted >= old.block_count)
+    size_t wanted = 1 + MIN(table->key_count / (SHARD_COUNT * BLOCK_KEYS), 2 * old.block_count);
+    size_t step = old.block_count * (SHARD_COUNT + 3 * (size_t)(shard - table->shards)) / (16 * SHARD_COUNT);
+    bool grows = wanted > old.block_count + step && !has_free_slot(shard, tag);
+    if (!grows && 2 * wanted >= old.block_count)
         return;
     *shard = (struct use_shard){memory_new(wanted * BLOCK_SLOTS * sizeof *shard->slots), wanted};
     for (size_t i = 0; i < old.block_count * BLOCK_SLOTS; i++)
@@ -111,7 +120,7 @@ static void age_counts(struct use_table *table, size_t uses)
     for (table->age = MIN(table->age, half_life) + uses * SHARD_COUNT; table->age >= half_life;
          table->age -= half_life) {
         struct use_shard *shard = &table->shards[table->hand++ % SHARD_COUNT];
-        fit_shard(table, shard);
+        fit_shard(table, shard, 0); /* after most keys have gone, each use would otherwise pass a large shard */
         for (size_t i = 0; i < shard->block_count * BLOCK_SLOTS; i++)
             shard->slots[i].count /= 2;
     }
@@ -128,7 +137,7 @@ void use_table_put(struct use_table *table, uint64_t hash, struct use use)
     if (old != NULL) {
         *old = new;
     } else {
-        fit_shard(table, shard_of(table, hash));
+        fit_shard(table, shard_of(table, hash), new.tag);
         add(table, shard_of(table, hash), new);
     }
     age_counts(table, use.is_ghost ? 1 : use.count - MIN(use.count, old_count));

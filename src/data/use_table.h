@@ -8,7 +8,7 @@
  * Errors:    a slot has only a part of its hash. Among ten million keys, one in a thousand shares its slot.
  * Ageing:    counts are halved once per 16 counted uses for each key. An eviction counts as such a use, so that keys
  *            which nobody reads any more go even if clients only write.
- * Memory:    about 12 bytes for each key, and at least 80 KiB. Nobody waits for a pass over the whole table, because
+ * Memory:    up to 13 bytes for each key, plus 80 KiB. Nobody waits for a pass over the whole table, because
  *            it is resized and aged one shard at a time.
  * Threads:   one at a time. */
 #ifndef DATA_USE_TABLE_H
