@@ -26,6 +26,7 @@
  * could otherwise cheaply fill the kernel's buffers and the thread's time. */
 #define EARLY_REQUESTS_MAX 256
 
+#define PEEK_BYTES       64 /* of a request, which hold the name of its command */
 #define URGENT_BYTES_MAX 1024
 
 /* Each node has a range of ids of its own, so that an id never names another client by mistake, as in a REDIRECT to a
@@ -265,6 +266,48 @@ static bool is_urgent(const struct session *session, struct text input)
            (store_op_kills(command->op) || (command->flags & (CMD_ALWAYS_OPEN | CMD_NO_AUTH)) != 0);
 }
 
+/* Returns the command at the beginning of the input, which may lack the rest of the request. NULL: it is not known. */
+static const struct command *peek_command(struct text input)
+{
+    input.size = input.size < PEEK_BYTES ? input.size : PEEK_BYTES;
+    for (int lines = input.bytes[0] == '*' ? 2 : 0; lines > 0; lines--)
+        text_take_until(&input, '\n');
+    struct text line = text_take_until(&input, '\r');
+    return command_find(text_take_until(&line, ' '));
+}
+
+static bool may_grow(const struct command *command)
+{
+    return (command->flags & (CMD_DENYOOM | CMD_BLOCKING)) == CMD_DENYOOM || command->op == STORE_EVAL ||
+           command->op == STORE_EVALSHA || command->op == STORE_FCALL;
+}
+
+/* Returns false if the next request writes to a cache, and must wait for the caches' share (queue/throttle.h). One
+ * that is partly read goes first, or else all writers would fill the room for input. EXEC and the foremost transaction
+ * never wait, because they hold room that other transactions need. */
+static bool may_fill_cache(struct session *session, struct text input)
+{
+    struct sessions *sessions = session->sessions;
+    struct session_list *line = &sessions->cache_writers;
+    bool is_cache = pool_of(&throttle_memory(sessions)->settings, session->database) != POOL_COMMON;
+    const struct command *command = is_cache ? peek_command(input) : NULL;
+    bool grows = command != NULL && may_grow(command);
+    bool has_turn = session->fills_cache || session->has_turn || TAILQ_EMPTY(line);
+    if (!grows || sessions->foremost == session ||
+        (has_turn && sessions->cache_bytes < throttle_cache_share(sessions))) {
+        session->fills_cache = grows || (command != NULL && command->run == run_exec);
+        return true;
+    }
+    pause(session);
+    session->has_turn = false;
+    stand_in(session, line);
+    if (session->fills_cache) {
+        TAILQ_REMOVE(line, session, in_line);
+        TAILQ_INSERT_HEAD(line, session, in_line);
+    }
+    return false;
+}
+
 /* Returns whether one more request may be read now. While the requests of all clients take too many bytes, sessions
  * stand in line. let_go_on() in sessions.c gives them their turn in order. A session leaves the line only when it finds
  * room. */
@@ -278,6 +321,8 @@ static bool may_read(struct session *session, struct text input)
             pause(session);
         return false;
     }
+    if (!may_fill_cache(session, input))
+        return false;
     bool has_turn = session->has_turn || TAILQ_EMPTY(&sessions->waiting);
     bool has_room = has_turn && throttle_counted(sessions) < sessions->settings.flight_bytes_max;
     if ((!has_room && !is_urgent(session, input)) || sessions->startup.holds_requests) {
@@ -286,7 +331,7 @@ static bool may_read(struct session *session, struct text input)
         stand_in(session, &sessions->waiting);
         return false;
     }
-    if (session->line == &sessions->waiting)
+    if (session->line != &sessions->gathering)
         stand_in(session, NULL);
     return true;
 }
@@ -359,6 +404,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
         } else if (!take(session)) {
             break;
         }
+        session->fills_cache &= state == RESP_MORE;
         done += used;
         session->sessions->statistics->input_bytes += used;
     }

@@ -104,6 +104,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     TAILQ_INIT(&sessions->monitors);
     TAILQ_INIT(&sessions->holding);
     TAILQ_INIT(&sessions->waiting);
+    TAILQ_INIT(&sessions->cache_writers);
     TAILQ_INIT(&sessions->gathering);
     TAILQ_INIT(&sessions->unanswered);
     TAILQ_INIT(&sessions->timers);
@@ -131,6 +132,7 @@ static void check_counted(const struct sessions *sessions)
     for (uint64_t number = 0; (flight = slots_next(&sessions->flights, &number)) != NULL;)
         bytes += flight->bytes;
     assert(sessions->counted == bytes);
+    assert(sessions->cache_bytes <= bytes);
     assert(sessions->message_bytes == 0);
     assert(sessions->sleeping_bytes == 0);
     assert(sessions->choked_bytes == 0);
@@ -477,6 +479,7 @@ static void gathered(void *context)
     bool has_much_room = throttle_counted(sessions) < sessions->settings.flight_bytes_max / 2;
     if (sessions->throttled_bytes > 0 || (has_much_room && !sessions->startup.holds_requests))
         let_go_on(sessions);
+    give_turns(&sessions->cache_writers, sessions->cache_bytes, throttle_cache_share(sessions));
     evictor_check(sessions);
     tidier_check(sessions);
     errands_send(sessions);

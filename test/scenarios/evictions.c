@@ -7,8 +7,9 @@
 #include "scenarios/served.h"
 #include "sim/world.h"
 
-#define LIMIT 30000
-#define KEYS  1500 /* of which a few dozen fit */
+#define WRITERS 50
+#define LIMIT   30000
+#define KEYS    1500 /* of which a few dozen fit */
 
 static struct sim *sim;
 static raft_id follower;
@@ -175,6 +176,22 @@ Test(evictions, a_flood_waits_for_the_leaders_victims_so_that_keys_in_use_stay)
     cr_assert_geq(left, 48, "only %d keys in use are left", left);
 }
 
+Test(evictions, a_pipeline_that_waits_for_evictions_keeps_no_reader_waiting)
+{
+    set_policy();
+    int64_t began_us = sim_now_us(sim);
+    send_flood(client, "k");
+    sim_run_us(sim, 100 * MS);
+    int64_t asked_us = sim_now_us(sim);
+    for (int i = 0; i < 200; i++)
+        caller_say(admin, "EXISTS %0400d", i);
+    while (caller_waits(admin) > 0)
+        cr_assert_str_eq(caller_wait(admin), "0");
+    int64_t reads_us = sim_now_us(sim) - asked_us;
+    await_flood(client);
+    cr_assert_lt(20 * reads_us, sim_now_us(sim) - began_us, "the reads have waited for the flood");
+}
+
 /* Fills the memory with keys that are read often, and then reads the oldest ones once more, all at a follower. */
 static void use_oldest_keys_last(void)
 {
@@ -239,6 +256,38 @@ Test(evictions, writes_to_a_full_cache_wait_in_their_order_while_other_databases
         cr_assert_eq(atoi(caller_wait(client)), i);
     }
     cr_assert_lt(5 * others_us, sim_now_us(sim) - began_us, "the writes to database 0 have waited for the cache");
+}
+
+static int64_t time_jobs_and_reads(void)
+{
+    int64_t began_us = sim_now_us(sim);
+    for (int i = 0; i < 5; i++) {
+        cr_assert_str_eq(caller_ask(admin, "SET job 1"), "OK");
+        cr_assert_str_eq(caller_ask(client, "EXISTS absent"), "0");
+    }
+    return sim_now_us(sim) - began_us;
+}
+
+Test(evictions, many_writers_of_a_cache_keep_neither_jobs_nor_its_readers_waiting)
+{
+    struct caller *writers[WRITERS];
+    select_cache(3000);
+    int64_t calm_us = time_jobs_and_reads();
+    for (int i = 0; i < WRITERS; i++)
+        caller_ask(writers[i] = caller_open(sim, follower), "SELECT 1");
+    for (int i = 0; i < WRITERS * 30; i++) {
+        caller_say(writers[i % WRITERS], "SET k%d %0400d", i, i);
+        caller_say(writers[i % WRITERS], "ECHO %d", i);
+    }
+    sim_run_us(sim, 20 * MS);
+    int64_t flooded_us = time_jobs_and_reads();
+    cr_assert_lt(flooded_us, 3 * calm_us, "others have waited behind the writers of a cache");
+    for (int i = 0; i < WRITERS * 30; i++) {
+        cr_assert_str_eq(caller_wait(writers[i % WRITERS]), "OK");
+        cr_assert_eq(atoi(caller_wait(writers[i % WRITERS]) + 1), i);
+    }
+    for (int i = 0; i < WRITERS; i++)
+        caller_close(writers[i]);
 }
 
 Test(evictions, keys_that_were_read_often_stay_in_a_cache_after_a_failover)

@@ -45,6 +45,17 @@ void identity_hold(struct session *session, struct login **held)
 
 /* ---- Exchanges ---- */
 
+/* The requests of a choked session take nothing of the caches' share, because they would keep all other writers out. */
+static void count_for_caches(const struct exchange *exchange, size_t counted)
+{
+    struct session *session = exchange->session;
+    if (!exchange->fills_cache)
+        return;
+    session->queue.cache_bytes += counted - exchange->counted;
+    if (!session->choked)
+        session->sessions->cache_bytes += counted - exchange->counted;
+}
+
 void queue_recount(struct exchange *exchange)
 {
     struct session *session = exchange->session;
@@ -52,6 +63,7 @@ void queue_recount(struct exchange *exchange)
                      exchange->tracked.reads.size + exchange->queued.size;
     session->queue.counted += counted - exchange->counted;
     session->sessions->counted += counted - exchange->counted;
+    count_for_caches(exchange, counted);
     exchange->counted = counted;
     if (session->choked)
         queue_set_choked(session, true);
@@ -112,6 +124,7 @@ struct exchange *queue_put(struct session *session)
                                   .arrival = ++session->sessions->last_arrival,
                                   .silent = session->reply_mode != REPLY_ON,
                                   .bytes = room,
+                                  .fills_cache = session->fills_cache && session->is_acting,
                                   .words = words,
                                   .login = session->login,
                                   .revision = session->login->account->revision,
@@ -139,6 +152,7 @@ static void pop(struct session *session)
     if (session->blocking == exchange) /* it began to block when it was answered already */
         session->blocking = NULL;
     session->queue.exchange_count--;
+    count_for_caches(exchange, 0);
     session->queue.counted -= exchange->counted;
     if (session->choked)
         queue_set_choked(session, true);
@@ -429,8 +443,9 @@ static void abandon_flight(struct exchange *exchange)
         return;
     struct sessions *sessions = exchange->session->sessions;
     struct flight *flight = slots_find(&sessions->flights, exchange->flight);
-    *flight = (struct flight){.bytes = exchange->bytes.size};
+    *flight = (struct flight){.bytes = exchange->bytes.size, .fills_cache = exchange->fills_cache};
     sessions->counted += flight->bytes;
+    sessions->cache_bytes += flight->fills_cache ? flight->bytes : 0;
     queue_note_effect(exchange);
     land(exchange);
 }
@@ -453,6 +468,7 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number)
         return NULL;
     struct exchange *exchange = flight->exchange;
     sessions->counted -= flight->bytes;
+    sessions->cache_bytes -= flight->fills_cache ? flight->bytes : 0;
     slots_remove(&sessions->flights, number);
     if (exchange != NULL)
         land(exchange);
@@ -466,6 +482,8 @@ void queue_set_choked(struct session *session, bool choked)
     size_t bytes = choked ? session->queue.counted : 0;
     session->sessions->choked_bytes += bytes - session->queue.choked_bytes;
     session->queue.choked_bytes = bytes;
+    if (choked != session->choked)
+        session->sessions->cache_bytes += choked ? -session->queue.cache_bytes : session->queue.cache_bytes;
     session->choked = choked;
 }
 

@@ -97,6 +97,7 @@ struct exchange {
     uint64_t flight;              /* IN_FLIGHT: number in sessions->flights */
     struct mailraft_buffer bytes; /* the request as it is sent to the leader; ANSWERED: the answer */
     size_t counted;               /* its share of session->queue.counted and sessions->counted */
+    bool fills_cache;             /* `counted` is also a share of session->queue.cache_bytes */
     size_t growth_bytes;          /* its share of the flight_bytes of ... */
     size_t pool;                  /* ... this pool's throttle */
 
@@ -157,6 +158,7 @@ struct queue_state {
     uint64_t last_number;    /* of the newest exchange */
     size_t exchange_count;
     size_t counted;                   /* bytes of all its exchanges */
+    size_t cache_bytes;               /* the part of `counted` that writes to caches */
     size_t throttled_bytes;           /* `counted` when a throttle last held `unsent`; 0: none holds it */
     size_t kept_bytes, message_bytes; /* the parts of this that are answers and messages */
     size_t choked_bytes;              /* its share of sessions->choked_bytes */
@@ -276,8 +278,9 @@ struct session {
     bool is_dismissed;         /* it is closing because this node wants that, and not the client */
     bool has_hung_up;          /* the client sends no more than has come already, and may be gone */
     bool paused;               /* its connection is not read from */
-    struct session_list *line; /* in which it waits for room: sessions->waiting or ->gathering; or NULL */
+    struct session_list *line; /* in which it waits for room: ->waiting, ->cache_writers or ->gathering; or NULL */
     bool has_turn;             /* it waited for room, and may now read if there still is some */
+    bool fills_cache;          /* the request that is being read writes to a cache, and has had its turn */
 
     int64_t wait_until_us;  /* when the time of WAIT or of a RAFT command is over; or CLOCK_NEVER */
     struct admin admin;     /* the RAFT command that blocks the session; zeros: none */
@@ -301,6 +304,7 @@ struct session {
 struct flight {
     struct exchange *exchange; /* NULL: the client has its answer, or is gone */
     size_t bytes;              /* its share of sessions->counted, once there is no exchange */
+    bool fills_cache;          /* `bytes` is also a share of sessions->cache_bytes */
 };
 
 /* See local_reads.h. */
@@ -473,9 +477,11 @@ struct sessions {
     struct local_reads local_reads;
     struct memory_view memory; /* see throttle_memory() */
     struct throttle throttles[POOL_COUNT];
-    size_t throttled_bytes;   /* of all sessions */
-    int64_t throttle_us;      /* when to look for room again; 0: no throttle holds */
-    struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
+    size_t throttled_bytes;            /* of all sessions */
+    size_t cache_bytes;                /* of all flights, and all sessions that are not choked */
+    struct session_list cache_writers; /* wait until that is below the caches' share (throttle.h) */
+    int64_t throttle_us;               /* when to look for room again; 0: no throttle holds */
+    struct slots flights;              /* of struct flight; a request carries its number, and the reply repeats it */
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
     size_t message_bytes;     /* the part of this that is messages */
     size_t sleeping_bytes;    /* the part that is blocking commands which sleep; the store limits those */

@@ -9,6 +9,8 @@
  *            then go on, with only the slack in flight.
  * Room:      a session that is held is not read from. Its requests do not count against flight_bytes_max, until they
  *            take as much again. Otherwise a flood would keep the node from reading any other client.
+ * Caches:    writes to caches get only a share of flight_bytes_max, and wait for it in a line of their own, before they
+ *            are read. So few of them are ahead of any other request, both here and on the way to the log.
  * Fairness:  once a request waits, the sessions take turns.
  * Threads:   the clients' thread. */
 #ifndef REDIS_THROTTLE_H
@@ -24,6 +26,11 @@ uint64_t throttle_capacity(const struct sessions *sessions); /* store/eviction/m
 bool throttle_admit(struct exchange *exchange);
 void throttle_land(struct exchange *exchange);
 void throttle_release(struct session *session); /* its first held request is sent or answered */
+
+static inline size_t throttle_cache_share(const struct sessions *sessions)
+{
+    return sessions->settings.flight_bytes_max / 8;
+}
 
 /* Returns the bytes that count against flight_bytes_max. */
 size_t throttle_counted(const struct sessions *sessions);
