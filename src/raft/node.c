@@ -249,7 +249,7 @@ static bool start_threads(struct node *node, struct mailraft_error *err)
     node->log_reader = log_reader_start(node->settings.data_dir, node->pile, err);
     if (node->log_reader == NULL)
         return false;
-    node->keeper = keeper_start(node->settings.data_dir, node->pile, err);
+    node->keeper = keeper_start(node->settings.data_dir, node->settings.machine_pin, node->pile, err);
     if (node->keeper == NULL || !start_archivist(node, err))
         return false;
     node->applier = applier_start(&node->settings, node->keeper, node->pile, node->log, err);

@@ -73,6 +73,8 @@ struct node_settings {
                            * nobody watches */
     /* A count that the machine raises while a call advances. NULL: only the end of a call is progress. */
     const _Atomic uint64_t *machine_steps;
+    /* The last applied entry that the history should keep before others (storage/archive_pins.h). May be NULL. */
+    const _Atomic raft_index *machine_pin;
     /* Moves a part of the state if the headroom asks for that. Returns false after the last part. May be NULL. */
     bool (*machine_defragment)(void *context);
     struct headroom *headroom;         /* outlives the node; NULL: the real memory is not measured */

@@ -4,10 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "storage/archive_pins.h"
 #include "storage/snapshot.h"
 
 #define SAMPLES        128 /* about this many blocks of a segment are read to estimate its padding */
@@ -141,8 +143,7 @@ bool archive_read_head(const struct archive *archive, struct archive_file file, 
     return good;
 }
 
-/* Returns the index of the first entry in the segment at this position, or 0 if it is not known. */
-static raft_index first_index_of(const struct archive *archive, size_t position)
+struct frame_head archive_first_head(const struct archive *archive, size_t position)
 {
     char path[DISK_PATH_MAX];
     uint8_t bytes[ALIGNED_HEAD_BYTES] = {0};
@@ -150,22 +151,28 @@ static raft_index first_index_of(const struct archive *archive, size_t position)
     struct frame_head head;
     size_t got;
     if (position >= archive->segments.count)
-        return 0;
+        return (struct frame_head){0};
     struct disk_file *file = archive_open(archive, archive->segments.list[position], path, &ignored);
     bool is_read = file != NULL && disk_read(file, SEGMENT_DATA_OFFSET, bytes, sizeof bytes, &got, &ignored);
     disk_close(file);
-    return is_read && frame_head_decode(bytes, &head) ? head.first : 0;
+    return is_read && frame_head_decode(bytes, &head) ? head : (struct frame_head){0};
 }
 
 bool archive_is_passed(const struct archive *archive, size_t position, raft_index index)
 {
-    raft_index next = first_index_of(archive, position + 1);
+    raft_index next = archive_first_head(archive, position + 1).first;
     return next > 0 && next <= index + 1;
+}
+
+bool archive_lacks_predecessor(const struct archive *archive, size_t position)
+{
+    const struct archive_file *list = archive->segments.list;
+    return position > 0 && list[position].number > list[position - 1].number + 1;
 }
 
 bool archive_has_first_entry(const struct archive *archive)
 {
-    return first_index_of(archive, 0) == 1;
+    return archive_first_head(archive, 0).first == 1;
 }
 
 bool archive_remove(const struct archive *archive, struct archive_file file)
@@ -290,10 +297,10 @@ static uint64_t discount_padding(const struct archive *archive)
     return bytes;
 }
 
-/* Returns the position of the first retired file from this one on, or the count. */
-static size_t next_retired(const struct archive_files *files, size_t position)
+/* Returns the position of the first retired file without a pin from this one on, or the count. */
+static size_t next_unpinned(const struct archive_files *files, size_t position)
 {
-    while (position < files->count && !files->list[position].is_retired)
+    while (position < files->count && (!files->list[position].is_retired || files->list[position].pin != 0))
         position++;
     return position;
 }
@@ -310,49 +317,104 @@ static bool is_older(const struct archive *archive, size_t position, int64_t age
     return is_read && head.written_us < clock_wall_us() - age_us;
 }
 
-static bool fits(const char *data_dir, uint64_t bytes, struct archive_limits limits, uint64_t needed_bytes)
+struct trimming {
+    const struct archive *archive;
+    struct archive_limits limits;
+    uint64_t needed_bytes;
+    uint64_t bytes;    /* of the retired files that are left */
+    bool is_cut_short; /* a file has gone before its time */
+};
+
+static bool fits(const struct trimming *work)
 {
-    uint64_t left = disk_space(data_dir);
-    return bytes <= limits.bytes && left >= needed_bytes && left - needed_bytes >= bytes;
+    uint64_t left = disk_space(work->archive->data_dir);
+    return work->bytes <= work->limits.bytes && left >= work->needed_bytes && left - work->needed_bytes >= work->bytes;
 }
 
-/* Each file is only needed for the moments before a certain snapshot, its successor. Returns whether a file has gone
- * before its time. */
-static bool remove_oldest(const struct archive *archive, struct archive_limits limits, uint64_t needed_bytes)
+/* Returns how large the archive may be after files were removed. */
+static uint64_t room_of(const struct trimming *work)
 {
+    uint64_t space = disk_space(work->archive->data_dir);
+    space += MIN(work->bytes, UINT64_MAX - space);
+    return MIN(work->limits.bytes, (space - MIN(space, work->needed_bytes)) / 2);
+}
+
+/* Removes files that have no pin. Each is only needed for the moments before a certain snapshot, its successor. */
+static void remove_oldest(struct trimming *work)
+{
+    const struct archive *archive = work->archive;
     const struct archive_files *snapshots = &archive->snapshots, *segments = &archive->segments;
-    uint64_t bytes = archive_retired_bytes(archive, snapshots) + archive_retired_bytes(archive, segments);
-    size_t snapshot = next_retired(snapshots, 0), segment = next_retired(segments, 0);
-    bool is_cut_short = false;
-    if (!fits(archive->data_dir, bytes, limits, needed_bytes))
-        bytes -= discount_padding(archive);
+    size_t snapshot = next_unpinned(snapshots, 0), segment = next_unpinned(segments, 0);
     while (snapshot < snapshots->count || segment < segments->count) {
         bool has_base = snapshot < snapshots->count;
         bool is_segment = segment < segments->count &&
                           (!has_base || archive_is_passed(archive, segment, snapshots->list[snapshot].number));
         size_t successor = !has_base ? snapshots->count - 1 : is_segment ? snapshot : snapshot + 1;
-        bool is_wanted = limits.age_us > 0 && !is_older(archive, successor, limits.age_us);
-        if (is_wanted && fits(archive->data_dir, bytes, limits, needed_bytes))
+        bool is_wanted = work->limits.age_us > 0 && !is_older(archive, successor, work->limits.age_us);
+        if (is_wanted && fits(work))
             break;
         struct archive_file file = is_segment ? segments->list[segment++] : snapshots->list[snapshot++];
         if (archive_remove(archive, file))
-            bytes -= file.bytes;
-        is_cut_short = is_cut_short || is_wanted;
-        snapshot = next_retired(snapshots, snapshot);
-        segment = next_retired(segments, segment);
+            work->bytes -= file.bytes;
+        work->is_cut_short |= is_wanted;
+        snapshot = next_unpinned(snapshots, snapshot);
+        segment = next_unpinned(segments, segment);
     }
-    return is_cut_short;
+}
+
+static void remove_pinned(struct trimming *work, const struct archive_files *files, raft_index pin)
+{
+    for (size_t i = 0; i < files->count; i++) {
+        struct archive_file *file = &files->list[i];
+        if (!file->is_retired || file->pin != pin)
+            continue;
+        work->bytes -= archive_remove(work->archive, *file) ? file->bytes : 0;
+        file->pin = 0;
+    }
+}
+
+/* Returns the lowest pin of a retired file, or `lowest` if that is lower. */
+static raft_index lowest_pin(const struct archive_files *files, raft_index lowest)
+{
+    for (size_t i = 0; i < files->count; i++)
+        if (files->list[i].is_retired && files->list[i].pin != 0)
+            lowest = MIN(lowest, files->list[i].pin);
+    return lowest;
+}
+
+/* Returns whether a file has gone before its time. */
+static bool trim(const struct archive *archive, struct archive_limits limits, uint64_t needed_bytes)
+{
+    const struct archive_files *snapshots = &archive->snapshots, *segments = &archive->segments;
+    struct trimming work = {archive, limits, needed_bytes,
+                            .bytes =
+                                archive_retired_bytes(archive, snapshots) + archive_retired_bytes(archive, segments)};
+    uint64_t room = room_of(&work);
+    if (!fits(&work))
+        work.bytes -= discount_padding(archive);
+    if (limits.age_us > 0)
+        archive_mark_pinned(archive, (struct archive_limits){limits.age_us, room});
+    remove_oldest(&work);
+    for (raft_index pin;
+         (pin = lowest_pin(snapshots, lowest_pin(segments, UINT64_MAX))) != UINT64_MAX && !fits(&work);) {
+        archive_unpin(archive->data_dir, pin);
+        remove_pinned(&work, snapshots, pin);
+        remove_pinned(&work, segments, pin);
+        work.is_cut_short = true;
+    }
+    return work.is_cut_short;
 }
 
 void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t needed_bytes)
 {
     struct archive archive;
     struct mailraft_error ignored;
-    if (archive_list(&archive, data_dir, &ignored) && remove_oldest(&archive, limits, needed_bytes))
+    if (archive_list(&archive, data_dir, &ignored) && trim(&archive, limits, needed_bytes))
         archive_note_cut_short(data_dir, true);
     archive_fini(&archive);
     if (limits.age_us > 0)
         return;
+    archive_unpin(data_dir, UINT64_MAX);
     archive_remove_temporary(data_dir);
     archive_note_cut_short(data_dir, false);
 }

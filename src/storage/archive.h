@@ -3,6 +3,7 @@
  *     history/snapshot/    snapshots that a newer one has replaced
  *     history/log/         segments that the log does not need any more
  *     history/cut-short    an empty file: files have gone before their time, for lack of space
+ *     history/pin-...      empty files that name entries to keep (archive_pins.h)
  *
  * Moments:   a snapshot and the log behind it hold every moment since (archive_reader.h). So does the log alone, as
  *            long as it has its first segment. The files in use count as the newest part of the archive.
@@ -10,6 +11,7 @@
  *            The archivist syncs the new name soon after, so that no other thread has to wait for that.
  * Shrinking: the archivist (archivist.h) then takes the padding out of segments, and removes needless snapshots.
  * Trimming:  removes the oldest files. A snapshot goes before the segments behind it, which are useless without it.
+ *            Pinned files go only after all others, so they may leave gaps.
  *            Padding that is about to be taken out does not count against the limits.
  * Room:      the archive takes at most half of the space that the log and the next snapshot leave.
  * Errors:    a file that cannot be removed stays, and is tried again later.
@@ -58,6 +60,7 @@ struct archive_file {
     raft_term term;  /* of a snapshot; 0: it is a segment */
     bool is_retired; /* when it was listed */
     uint64_t bytes;  /* only archive_retired_bytes() fills this in */
+    raft_index pin;  /* the newest that needs it, or 0; only archive_mark_pinned() fills this in */
 };
 
 struct archive_files {
@@ -83,6 +86,12 @@ struct disk_file *archive_open(const struct archive *archive, struct archive_fil
 struct snapshot;
 bool archive_read_head(const struct archive *archive, struct archive_file file, struct snapshot *head,
                        struct mailraft_error *err);
+
+/* Returns the head of the first frame in the segment at this position, or zeros if it is not known. */
+struct frame_head archive_first_head(const struct archive *archive, size_t position);
+
+/* Returns whether segments are missing between the one at this position and the one before it. */
+bool archive_lacks_predecessor(const struct archive *archive, size_t position);
 
 /* Returns whether later segments replace all that the segment at this position has behind the entry `index`. */
 bool archive_is_passed(const struct archive *archive, size_t position, raft_index index);

@@ -146,6 +146,16 @@ static void read_segment(struct reading *reading, struct disk_file *file)
         archive_read_frames(file, &header, read_on, reading, &ignored);
 }
 
+/* Returns whether the next entry was in a segment that is gone. Reading the rest of the log would then be in vain. */
+static bool is_behind_gap(const struct reading *reading, const struct archive *archive, size_t position)
+{
+    if (!archive_lacks_predecessor(archive, position))
+        return false;
+    struct frame_head head = archive_first_head(archive, position);
+    raft_index next = reading->shown.index + reading->pending->count + 1;
+    return head.first > next && head.commit_index >= next;
+}
+
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
                   void *context, struct mailraft_error *err)
 {
@@ -155,6 +165,8 @@ bool archive_read(const struct archive *archive, struct entry_id base, bool (*ea
     while (archive_is_passed(archive, position, base.index))
         position++;
     for (; position < archive->segments.count && good && !reading.has_ended; position++) {
+        if (is_behind_gap(&reading, archive, position))
+            break;
         char path[DISK_PATH_MAX];
         struct disk_file *file = archive_open(archive, archive->segments.list[position], path, err);
         good = file != NULL || err->os_errno == ENOENT;

@@ -238,15 +238,26 @@ static bool is_usable(struct archivist *archivist, const struct archive *archive
     return true;
 }
 
-/* Returns the oldest moment that can be restored, by the wall clock, or 0 if there is none. */
+/* Returns the first entry behind the last segment that is missing, or 0 if none is. */
+static raft_index end_of_gaps(const struct archive *archive)
+{
+    for (size_t i = archive->segments.count; i-- > 0;)
+        if (archive_lacks_predecessor(archive, i))
+            return archive_first_head(archive, i).first;
+    return 0;
+}
+
+/* Returns the oldest moment from which on all can be restored, by the wall clock, or 0 if there is none. */
 static int64_t oldest_moment_us(struct archivist *archivist, const struct archive *archive)
 {
-    int64_t wall_us = first_entry_us(archive);
+    raft_index first = end_of_gaps(archive);
+    int64_t wall_us = first <= 1 ? first_entry_us(archive) : 0;
     for (size_t i = 0; wall_us == 0 && i < archive->snapshots.count; i++) {
         struct archive_file snapshot = archive->snapshots.list[i];
         struct snapshot head = {.index = 0};
         struct mailraft_error ignored;
-        if (is_usable(archivist, archive, snapshot) && archive_read_head(archive, snapshot, &head, &ignored))
+        if (snapshot.number + 1 >= first && is_usable(archivist, archive, snapshot) &&
+            archive_read_head(archive, snapshot, &head, &ignored))
             wall_us = head.time_us + head.wall_offset_us;
         snapshot_fini(&head);
     }

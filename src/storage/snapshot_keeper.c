@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
-#include "storage/archive.h"
+#include "storage/archive_pins.h"
 #include "storage/transcoder.h"
 
 /* A transfer that has not moved for this long is given up, because its file takes space on the disk. */
@@ -29,8 +29,9 @@ struct sent {
 
 struct snapshot_keeper {
     char data_dir[DISK_PATH_MAX];
-    struct pile *pile;    /* its own */
-    struct pile *answers; /* the server's */
+    struct pile *pile;                     /* its own */
+    struct pile *answers;                  /* the server's */
+    const _Atomic raft_index *machine_pin; /* may be NULL */
     struct thread thread;
 
     /* Only its own thread uses the rest. */
@@ -42,6 +43,7 @@ struct snapshot_keeper {
     struct sent sent[PEERS_MAX];      /* to followers, by their position */
     struct sent fetched[FETCHED_MAX]; /* by clients */
     struct snapshot_reader scrubbed;  /* the newest snapshot, while the scrub reads it */
+    raft_index pinned_index;          /* the last entry that has got a pin */
 };
 
 /* ---- Names ---- */
@@ -88,6 +90,14 @@ static void tell_saved(struct snapshot_keeper *keeper, struct snapshot *snapshot
 
 /* ---- This node's snapshots ---- */
 
+static void pin(struct snapshot_keeper *keeper, raft_index index)
+{
+    if (index <= keeper->pinned_index)
+        return;
+    keeper->pinned_index = index;
+    archive_pin(keeper->data_dir, index);
+}
+
 static void end_writing(struct snapshot_keeper *keeper, const struct mailraft_error *failure)
 {
     struct snapshot *written = keeper->written;
@@ -113,6 +123,7 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
         *err = *letter->portion.failure;
         return false;
     }
+    pin(keeper, keeper->written->pin);
     return snapshot_writer_add(&keeper->writer, &letter->portion.bytes, letter->portion.last, err) &&
            (!letter->portion.last ||
             snapshot_publish(keeper->data_dir, path, keeper->written->index, keeper->written->term, err));
@@ -192,6 +203,8 @@ static void publish_received(struct snapshot_keeper *keeper)
     struct part part = keeper->received;
     end_receiving(keeper);
     struct snapshot *snapshot = name_of(&part);
+    if (keeper->machine_pin != NULL)
+        pin(keeper, *keeper->machine_pin);
     bool good = check_received(temporary_path(keeper, RECEIVING, path), &part, snapshot, &err) &&
                 snapshot_publish(keeper->data_dir, path, part.index, part.term, &err);
     snapshot->index = part.index; /* even if the file has named another one */
@@ -538,12 +551,14 @@ static void keeper_free(struct snapshot_keeper *keeper)
     memory_free(keeper);
 }
 
-struct snapshot_keeper *keeper_start(const char *data_dir, struct pile *answers, struct mailraft_error *err)
+struct snapshot_keeper *keeper_start(const char *data_dir, const _Atomic raft_index *machine_pin, struct pile *answers,
+                                     struct mailraft_error *err)
 {
     struct snapshot_keeper *keeper = memory_new(sizeof *keeper);
     snprintf(keeper->data_dir, sizeof keeper->data_dir, "%s", data_dir);
     keeper->pile = pile_new();
     keeper->answers = answers;
+    keeper->machine_pin = machine_pin;
     if (thread_start(&keeper->thread, "keeper", keeper_main, keeper, err))
         return keeper;
     keeper_free(keeper);

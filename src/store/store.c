@@ -104,6 +104,14 @@ static void put_work_error(const struct store_contents *contents, struct mailraf
         reply_put_error(out, "ERR the request goes through too many keys or elements");
 }
 
+/* Returns whether an event is a flush that the history should keep undoable. */
+static bool is_flush(const struct store *store, enum key_event event, size_t database, const struct key *key)
+{
+    if (event == KEYS_CLEARED)
+        return database < DATABASE_COUNT && pool_of(&store->maxmemory, database) == POOL_COMMON;
+    return database == KEYSPACE_SETTINGS && event == KEY_REMOVED && functions_are_in(key);
+}
+
 static void report_change(const struct store *store, enum key_event event, size_t database, const struct key *key)
 {
     uint8_t count[sizeof(uint64_t)];
@@ -150,6 +158,8 @@ static void see_key(void *context, enum key_event event, size_t database, const 
         leases_see(store->leases, store->databases, event, database, key);
     if (event == KEY_CHANGED)
         return;
+    if (is_flush(store, event, database, key) && store->trial.databases == NULL)
+        store->figures.flush_index = databases_moment(store->databases).index;
     waiters_see(store->databases, &store->ready, event, database, key);
     if (event == KEY_ADDED && database < DATABASE_COUNT)
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));

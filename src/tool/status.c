@@ -32,6 +32,9 @@ static void add_member(struct json_object *list, const struct json_object *membe
     keep(row, "memory_bytes", figures, "memory_bytes");
     keep(row, "free_disk_bytes", figures, "free_bytes");
     keep(row, "version", field_at(figures, "setup"), "version");
+    keep(row, "history_us", field_at(figures, "setup"), "history_us");
+    keep(row, "history_wanted_us", field_at(figures, "setup"), "history_wanted_us");
+    keep(row, "history_cut_short", field_at(figures, "setup"), "history_cut_short");
     keep(row, "peer", member, "peer");
     keep(row, "client", member, "client");
     keep(row, "zone", member, "zone");
@@ -143,6 +146,30 @@ static void print_caches(struct tool *tool)
 #undef ROW
 }
 
+static const char *span_text(int64_t span_us, char text[CELL_MAX])
+{
+    int64_t seconds = span_us / 1000000, unit = seconds >= 7200 ? 3600 : seconds >= 120 ? 60 : 1;
+    snprintf(text, CELL_MAX, "%" PRId64 " %s", seconds / unit, unit == 1 ? "s" : unit == 60 ? "min" : "h");
+    return text;
+}
+
+/* A short history is no trouble for the health, because `status --wait` would then stop the upgrade of a busy node. */
+static void print_histories(struct tool *tool)
+{
+    const char *separator = "\n";
+    JSON_FOR_EACH (row, field_at(tool->result, "members")) {
+        char reach[CELL_MAX], wanted[CELL_MAX];
+        if (number_at(row, "history_wanted_us") == 0)
+            continue;
+        tool_say(tool, "%sThe history of node %s reaches back %s of %s.%s", separator, plain_cell(row, "id"),
+                 span_text(number_at(row, "history_us"), reach), span_text(number_at(row, "history_wanted_us"), wanted),
+                 flag_at(row, "history_cut_short")
+                     ? " It lacks space. mailraft undo lists the flushes that it has kept."
+                     : "");
+        separator = "";
+    }
+}
+
 /* ---- The whole ---- */
 
 /* Examines the cluster until all is well, or the time is over. A refused login or certificate ends the wait. */
@@ -177,6 +204,7 @@ static int run_status(struct tool *tool)
         tool_say(tool, "Not seen: %s", json_object_get_string(line));
     print_members(tool);
     print_caches(tool);
+    print_histories(tool);
     const char *health = text_at(result, "health");
     return strcmp(health, "good") == 0 ? TOOL_DONE : strcmp(health, "unknown") == 0 ? TOOL_UNKNOWN : TOOL_ATTENTION;
 }

@@ -547,6 +547,84 @@ Test(archives, a_history_that_lacks_space_says_so_until_it_is_long_enough)
     sim_free(sim);
 }
 
+/* Writes about this many segments of entries. */
+static void flood_cache(struct sim *sim, int segments)
+{
+    struct caller *caller = caller_open(sim, 1);
+    cr_assert_str_eq(caller_ask(caller, "CONFIG SET cache-databases 1=100000"), "OK");
+    caller_ask(caller, "SELECT 1");
+    for (int i = 0; i < segments * SEGMENT / 500; i++) {
+        caller_say(caller, "SET page%d %0400d", i % 10, i);
+        while (i % 50 == 0 && caller_waits(caller) > 0)
+            cr_assert_str_eq(caller_wait(caller), "OK");
+    }
+    caller_close(caller);
+    sim_run_us(sim, SECOND);
+}
+
+/* Returns the index of the flush. */
+static raft_index flush(struct sim *sim, int database)
+{
+    struct caller *caller = caller_open(sim, 1);
+    caller_ask(caller, "SELECT %d", database);
+    caller_ask(caller, "SET job 1");
+    cr_assert_str_eq(caller_ask(caller, "FLUSHDB"), "OK");
+    caller_close(caller);
+    return sim_server(sim, 1)->commit_index;
+}
+
+/* Restarts the node. */
+static bool can_undo(struct sim *sim, raft_index index)
+{
+    sim_kill(sim, 1);
+    bool is_shown = check_archive_shows(sim, 1, index);
+    sim_restart(sim, 1);
+    served_settle(sim);
+    return is_shown;
+}
+
+Test(archives, a_flush_outlasts_a_flood_and_a_crash_for_its_time_unless_it_is_of_a_cache)
+{
+    struct sim *sim = open_cluster(1, 200 * SECOND, (uint64_t)20 * SEGMENT);
+    raft_index flushes[3];
+    for (int database = 0; database < 3; database++) {
+        flushes[database] = flush(sim, database);
+        can_undo(sim, flushes[database]);
+        flood_cache(sim, 40);
+    }
+    cr_assert(can_undo(sim, flushes[0]) && can_undo(sim, flushes[2]), "a flush cannot be undone");
+    cr_assert_not(can_undo(sim, flushes[1]));
+    sim_run_us(sim, 22 * SECOND);
+    struct history_status history = sim_server(sim, 1)->compaction.history;
+    struct archive_survey survey = kill_and_survey(sim, 1);
+    cr_assert(survey.spans == 3 && history.is_cut_short && survey.retired_bytes <= (uint64_t)20 * SEGMENT);
+    int64_t offset_us = history.oldest_us - sim->chosen[survey.resumed - 1].entry->time_us;
+    cr_assert(offset_us >= 0 && offset_us < 10 * MS); /* the restarts have put the wall clock ahead */
+    sim_restart(sim, 1);
+    sim_run_us(sim, 220 * SECOND);
+    cr_assert_not(can_undo(sim, flushes[0]) || can_undo(sim, flushes[2]));
+    sim_free(sim);
+}
+
+Test(archives, the_oldest_flushes_go_if_they_alone_exceed_the_room)
+{
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)7 * SEGMENT);
+    raft_index flushes[10];
+    for (int i = 0; i < 10; i++) {
+        flushes[i] = flush(sim, 0);
+        flood_cache(sim, 15);
+    }
+    sim_run_us(sim, 22 * SECOND);
+    int first = 0;
+    while (first < 10 && !can_undo(sim, flushes[first]))
+        first++;
+    cr_assert(first > 0 && first <= 8, "%d", first);
+    for (int i = first; i < 10; i++)
+        cr_assert(can_undo(sim, flushes[i]), "%d", i);
+    cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)7 * SEGMENT);
+    sim_free(sim);
+}
+
 Test(archives, a_history_that_has_given_way_to_the_log_is_cut_short)
 {
     struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);

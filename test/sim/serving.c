@@ -442,6 +442,7 @@ void serving_begin(struct life *life)
                                               .trial_assume = machine_trial_assume};
     node->machine = &life->serving;
     node->machine_steps = &life->steps;
+    node->machine_pin = service_pin(life->service);
     node->watcher = service_pile(life->service);
 }
 

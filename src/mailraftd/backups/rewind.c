@@ -308,13 +308,35 @@ static bool has_moment(const struct rewinding *work)
            (work->is_reached || index + 1 == work->before_index || (work->before_us != INT64_MAX && is_newest));
 }
 
+/* Fails if the state ends at a gap, and names that. */
+static bool check_gap(const struct rewinding *work)
+{
+    const struct archive_files *snapshots = &work->archive.snapshots;
+    const struct snapshot *last = &work->state.head;
+    for (size_t i = 0; i < snapshots->count && last->index > 0; i++) {
+        char from[REWIND_TIME_MAX], to[REWIND_TIME_MAX];
+        struct snapshot next;
+        bool is_read = archive_read_head(&work->archive, snapshots->list[i], &next, &(struct mailraft_error){0});
+        snapshot_fini(&next);
+        if (is_read && !is_wanted(work, next.index, wall_us_of(&next)))
+            return error_raise(work->err, &SERVER_ERROR,
+                               "The history in %s " REWIND_GAP ", from %s index=%" PRIu64 " to %s index=%" PRIu64
+                               ". Another node may have more",
+                               work->archive.data_dir, rewind_format_time(wall_us_of(last), from), last->index,
+                               rewind_format_time(wall_us_of(&next), to), next.index);
+    }
+    return true;
+}
+
 static bool reach_moment(struct rewinding *work)
 {
     work->is_reached = false;
     if (load_base(work) && !replay(work, apply_wanted))
         return false;
     work->played_index = rewind_index(work);
-    return has_moment(work) ||
+    if (has_moment(work))
+        return true;
+    return check_gap(work) &&
            error_raise(work->err, &SERVER_ERROR,
                        "The history in %s does not hold that moment. Without --before and --backup, the command lists "
                        "where it begins and ends. Another node may have more",

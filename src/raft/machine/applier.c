@@ -38,6 +38,7 @@ struct applier {
     struct shortcut *shortcut;
     _Atomic raft_index *shown_index;   /* settings.applied_index */
     bool (*defragment)(void *context); /* settings.machine_defragment */
+    const _Atomic raft_index *pin;     /* settings.machine_pin */
     struct headroom *headroom;
     struct log *log;
     struct thread thread;
@@ -521,6 +522,7 @@ static void begin_saving(struct applier *applier, struct letter *letter)
     assert(snapshot->index == applier->applied_index);
     snapshot->time_us = applier->time_us;
     snapshot->wall_offset_us = applier->wall_offset_us;
+    snapshot->pin = applier->pin != NULL ? *applier->pin : 0;
     snapshotter_begin(applier->snapshotter, snapshot);
 }
 
@@ -778,6 +780,7 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->snapshotter = snapshotter_new(settings, keeper, applier->pile, &applier->standing, &applier->calls);
     applier->credit = credit_new(settings_queue_bytes(settings, UNHANDLED_BYTES_MAX));
     applier->defragment = settings->machine_defragment;
+    applier->pin = settings->machine_pin;
     applier->headroom = settings->headroom;
     applier->answers = answers;
     applier->watcher = settings->watcher;

@@ -448,10 +448,15 @@ bool functions_exist(const struct databases *databases)
     return keyspace_peek(databases_at(databases, KEYSPACE_SETTINGS), text_from(LIBRARIES)) != NULL;
 }
 
+bool functions_are_in(const struct key *key)
+{
+    return text_equals(key_name(key), text_from(LIBRARIES));
+}
+
 bool functions_show(struct databases *databases, const struct key *key, const struct rdb_sink *sink,
                     struct mailraft_error *err)
 {
-    if (!text_equals(key_name(key), text_from(LIBRARIES)))
+    if (!functions_are_in(key))
         return true;
     struct collection libraries = databases_collection(databases, TYPE_HASH, key);
     bool good = true;

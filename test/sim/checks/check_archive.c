@@ -10,6 +10,8 @@ struct surveying {
     raft_id id;
     raft_index last; /* of the present stretch */
     struct archive_survey survey;
+    raft_index sought;
+    bool has_sought;
 };
 
 static bool check_entry(void *context, struct entry *entry)
@@ -21,6 +23,7 @@ static bool check_entry(void *context, struct entry *entry)
     if (entry->index > the_sim->chosen_count || the_sim->chosen[entry->index - 1].entry->term != entry->term)
         sim_fail("the archive of node %d shows entry %" PRIu64 "@%" PRIu64 ", which is not committed", work->id,
                  entry->index, entry->term);
+    work->has_sought |= entry->index == work->sought;
     return true;
 }
 
@@ -85,6 +88,13 @@ struct archive_survey check_archive(struct sim *sim, raft_id id)
     if (!sim_run_on(sim, id, survey, &work))
         sim_fail("the archive of node %d was not read to its end", id);
     return work.survey;
+}
+
+bool check_archive_shows(struct sim *sim, raft_id id, raft_index index)
+{
+    struct surveying work = {.id = id, .sought = index};
+
+    return sim_run_on(sim, id, survey, &work) && work.has_sought;
 }
 
 static bool is_never_interrupted(void *context)

@@ -15,6 +15,7 @@ struct archive_survey {
 };
 
 struct archive_survey check_archive(struct sim *sim, raft_id id);
+bool check_archive_shows(struct sim *sim, raft_id id, raft_index index); /* this entry, and the state before it */
 
 /* Does the same, then retires and repacks the whole log, and checks that the archive still holds the same moments. The
  * node cannot start afterwards. */

@@ -38,7 +38,7 @@ static void live(void *context)
     scene->server = pile_new();
     scene->client = pile_new();
     cr_assert(disk_make_folder(SIM_DATA_DIR "/snapshot", &err));
-    scene->keeper = keeper_start(SIM_DATA_DIR, scene->server, &err);
+    scene->keeper = keeper_start(SIM_DATA_DIR, NULL, scene->server, &err);
     static struct node_settings settings = {.data_dir = SIM_DATA_DIR};
     settings.machine = scene->machine;
     scene->applier = applier_start(&settings, scene->keeper, scene->server, sim_log(scene->sim, 1), &err);

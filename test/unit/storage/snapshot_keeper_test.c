@@ -31,7 +31,7 @@ static struct snapshot_keeper *start(const char *data_dir)
     char path[DISK_PATH_MAX];
     struct mailraft_error err;
     cr_assert(disk_make_folder(data_dir, &err) && disk_make_folder(snapshot_folder(data_dir, path), &err));
-    return keeper_start(data_dir, scene.server, &err);
+    return keeper_start(data_dir, NULL, scene.server, &err);
 }
 
 static void live(void *context)
