@@ -15,6 +15,7 @@
 #include "config/config_keys.h"
 #include "resp/number.h"
 #include "resp/resp.h"
+#include "store/eviction/budgets.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define BLANKS          " \t\v\f\r\n"
@@ -210,12 +211,30 @@ static bool change_dir(struct redis_conf *conf, const struct given_directive *gi
     return true;
 }
 
+/* A later list of budgets replaces an earlier one. If they added up, a database could begin to lose keys unasked. */
+static void warn_of_lost_budgets(const struct given_directive *earlier, const struct given_directive *later)
+{
+    uint64_t old[DATABASE_COUNT], new[DATABASE_COUNT];
+    if (earlier == NULL || budgets_read(text_from(later->value), new) != NULL)
+        return;
+    bool loses = budgets_read(text_from(earlier->value), old) != NULL;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        loses |= old[i] != 0 && new[i] == 0;
+    if (loses)
+        fprintf(stderr,
+                "mailraftd: warning: %s \"%.200s\" is ignored, because a later cache-databases replaces it. Write all "
+                "budgets in one list, such as \"1=512mb 2=64mb\"\n",
+                earlier->place, earlier->value);
+}
+
 /* words: the directive's values. */
 static bool take(struct redis_conf *conf, const struct directive *directive, const char *place,
                  const struct text *words, size_t count, struct mailraft_error *err)
 {
     struct given_directive *given = given_new(directive, place, words, count);
     bool good = check_form(given, words, count, err);
+    if (good && strcmp(directive->names, "cache-databases") == 0)
+        warn_of_lost_budgets(redis_conf_find(conf, directive->names), given);
     if (good && strcmp(directive->names, "include") == 0) {
         good = include(conf, given, err);
     } else if (good && strcmp(directive->names, "dir") == 0) {

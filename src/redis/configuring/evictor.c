@@ -227,6 +227,9 @@ static void log_change(struct sessions *sessions, const struct maxmemory *settin
     log_info(sessions->log, "Memory settings maxmemory=%" PRIu64 " policy=%s evicts=%s caches=\"%s\"",
              maxmemory_limit(settings, throttle_capacity(sessions)), POLICY_NAMES[settings->policy],
              maxmemory_has_policy(settings) ? "yes" : "no", budgets_text(settings->budgets, budgets));
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        if (logged->budgets[i] != 0 && settings->budgets[i] == 0)
+            log_warn(sessions->log, "A database is no cache any more: the new list of budgets lacks it db=%zu", i);
     *logged = *settings;
 }
 
