@@ -1,6 +1,7 @@
 #include "move/capacity.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -92,14 +93,43 @@ const char *capacity_lack_in(struct text error)
 
 /* ---- Evictions ---- */
 
-struct evictions {
-    int64_t count; /* -1: the server does not say */
-    bool are_due;  /* the data exceed the limit, so more will follow */
-};
+/* Returns a number from a line of INFO such as "budget=9,used=7", or 0. */
+static int64_t number_in(struct text fields, const char *name)
+{
+    while (fields.size > 0) {
+        struct text value = text_take_until(&fields, ',');
+        int64_t number;
+        if (text_equals_string(text_take_until(&value, '='), name) && number_read(value, &number))
+            return number;
+    }
+    return 0;
+}
+
+/* Adds the caches to a count. Returns a bit for each database that is about to evict. excess_bytes: of all. */
+static uint32_t read_caches(struct text info, int64_t excess_bytes, struct evictions *evictions)
+{
+    uint32_t due = 0;
+    int64_t others_bytes = excess_bytes;
+    for (int i = 0; i < DATABASE_COUNT; i++) {
+        char name[sizeof "cache_db15"];
+        snprintf(name, sizeof name, "cache_db%d", i);
+        struct text fields = remote_info_value(info, name);
+        int64_t bytes = text_contains(fields, "to_evict=")
+                            ? number_in(fields, "to_evict")
+                            : number_in(fields, "used") - number_in(fields, "limit"); /* 0.4 */
+        evictions->caches |= (uint32_t)(fields.size > 0) << i;
+        evictions->counts[i] = number_in(fields, "evicted");
+        if (bytes > 0 && excess_bytes > 0) {
+            due |= 1u << i;
+            others_bytes -= bytes;
+        }
+    }
+    return others_bytes > 0 ? due | ~evictions->caches : due;
+}
 
 /* A mailraft node's own count may lag behind, and CONFIG RESETSTAT changes it. So the mover uses the cluster's count,
- * which INFO has only if the leader has answered. */
-static struct evictions ask_evictions(struct remote *target)
+ * which INFO has only if the leader has answered. *due: gets the result of read_caches(). */
+static struct evictions ask_evictions(struct remote *target, uint32_t *due)
 {
     for (int64_t began_us = clock_now_us();; nanosleep(&(struct timespec){.tv_nsec = LEADER_PAUSE_NS}, NULL)) {
         remote_say(target, "INFO");
@@ -108,31 +138,47 @@ static struct evictions ask_evictions(struct remote *target)
             remote_refuse(target, "INFO", answer.text);
         int64_t excess_bytes = remote_info_number(answer.text, "mem_to_evict");
         int64_t count = remote_info_number(answer.text, excess_bytes < 0 ? "evicted_keys" : "cluster_evicted_keys");
+        struct evictions evictions = {.count = count};
+        *due = read_caches(answer.text, excess_bytes, &evictions);
         if (excess_bytes < 0 || count >= 0)
-            return (struct evictions){count, excess_bytes > 0};
+            return evictions;
         if (clock_now_us() - began_us > LEADER_PATIENCE_US) {
             error_raise(target->err, &NETWORK_ERROR, "%s has no leader that could count its evictions", target->name);
             target->failed = true;
-            return (struct evictions){-1, false};
+            return (struct evictions){.count = -1};
         }
     }
 }
 
-int64_t capacity_evictions(struct remote *target)
+struct evictions capacity_evictions(struct remote *target)
 {
-    return ask_evictions(target).count;
+    uint32_t due;
+    return ask_evictions(target, &due);
 }
 
-bool capacity_check_evictions(struct remote *target, int64_t before)
+/* The other databases are checked first, because the advice for a cache would hide their loss. */
+bool capacity_check_evictions(struct remote *target, const struct evictions *before)
 {
-    if (before < 0)
+    if (before->count < 0)
         return !target->failed;
-    struct evictions now = ask_evictions(target);
+    uint32_t due;
+    struct evictions now = ask_evictions(target, &due);
     if (target->failed)
         return false;
-    if (now.count > before)
+    uint32_t caches = before->caches & now.caches, moved = before->caches != 0 ? before->moved : UINT32_MAX;
+    int64_t others = now.count - before->count;
+    for (int i = 0; i < DATABASE_COUNT; i++)
+        others -= (caches >> i & 1) != 0 ? now.counts[i] - before->counts[i] : 0;
+    if ((moved & ~caches) != 0 && others > 0)
         return error_raise(target->err, &SERVER_ERROR, "%s has evicted %" PRId64 " keys meanwhile. " CAPACITY_ADVICE,
-                           target->name, now.count - before);
-    return !now.are_due ||
-           error_raise(target->err, &SERVER_ERROR, "%s is about to evict keys. " CAPACITY_ADVICE, target->name);
+                           target->name, others);
+    if ((moved & ~caches & due) != 0)
+        return error_raise(target->err, &SERVER_ERROR, "%s is about to evict keys. " CAPACITY_ADVICE, target->name);
+    for (int i = 0; i < DATABASE_COUNT; i++)
+        if (((moved & caches) >> i & 1) != 0 && (now.counts[i] > before->counts[i] || (due >> i & 1) != 0))
+            return error_raise(target->err, &SERVER_ERROR,
+                               "%s evicts keys from its cache in database %d. Raise that budget, or choose the other "
+                               "databases with --db. A copy also takes --allow-evictions",
+                               target->name, i);
+    return true;
 }

@@ -4,9 +4,10 @@
 #define MOVE_CAPACITY_H
 
 #include "client/remote.h"
+#include "data/keyspace.h"
 #include "rdb/sink.h"
 
-#define CAPACITY_ADVICE "Raise its maxmemory. Then repeat a copy with --replace, or empty it and follow anew"
+#define CAPACITY_ADVICE "Raise its maxmemory. Then repeat a copy with --keep or --replace, or empty it and follow anew"
 
 /* The size of the requests that a server takes. The caller sets the first field, and leaves the rest zero. */
 struct capacity {
@@ -26,12 +27,19 @@ bool capacity_takes(struct capacity *capacity, size_t bytes);
  * reason, as a clause. Returns NULL for other errors, such as a full memory or a missing right. */
 const char *capacity_lack_in(struct text error);
 
-/* Returns how many keys a server has evicted, or -1 if it does not tell the user. A Redis counts from its start, and a
- * mailraft from the birth of its cluster. If a mailraft stays without a leader, the remote fails with NETWORK_ERROR. */
-int64_t capacity_evictions(struct remote *target);
+/* How many keys a server has evicted. A Redis counts from its start, and a mailraft from the birth of its cluster. */
+struct evictions {
+    int64_t count;                  /* -1: the server does not tell the user */
+    uint32_t caches;                /* a bit for each database with a budget, ... */
+    int64_t counts[DATABASE_COUNT]; /* ... and its part of the count */
+    uint32_t moved;                 /* the caller sets a bit for each database that has got keys since */
+};
 
-/* Raises SERVER_ERROR if that count is above an earlier one, or if a mailraft is about to evict. The remote does not
- * fail by this. Nothing is checked if the earlier count was -1. */
-bool capacity_check_evictions(struct remote *target, int64_t before);
+/* If a mailraft stays without a leader, the remote fails with NETWORK_ERROR. */
+struct evictions capacity_evictions(struct remote *target);
+
+/* Raises SERVER_ERROR if the server has evicted keys since, or if a mailraft is about to. Evictions that cannot hit the
+ * databases in before->moved do not count. The remote does not fail by this. Nothing is checked without a count. */
+bool capacity_check_evictions(struct remote *target, const struct evictions *before);
 
 #endif

@@ -174,14 +174,16 @@ bool copy_verify(const struct plan *plan, struct spool *spool, const struct name
 
 /* Even a cache must not evict a large key while that is built, or the key would arrive without its beginning. Only
  * mailraft protects the usual temporary names. evictions: the target's count before the copy (capacity.h). */
-static bool check_arrival(const struct plan *plan, struct spool *spool, const struct sender *sender, int64_t evictions)
+static bool check_arrival(const struct plan *plan, struct spool *spool, const struct sender *sender,
+                          struct evictions evictions)
 {
     struct remote *target = sender->pipeline->remote;
     if (plan->allows_evictions &&
         (!sender->has_built || (!sender->lacks_names && remote_info(target, "memory", "mem_to_evict:") >= 0)))
         return true;
-    return evictions >= 0 ? capacity_check_evictions(target, evictions)
-                          : copy_verify(plan, spool, &spool->lacking, target);
+    evictions.moved = spool->moved = sender->pipeline->databases;
+    return evictions.count >= 0 ? capacity_check_evictions(target, &evictions)
+                                : copy_verify(plan, spool, &spool->lacking, target);
 }
 
 static bool send_keys(const struct plan *plan, struct spool *spool, struct remote *target, int64_t (*date_of)(int64_t),
@@ -189,7 +191,7 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
 {
     struct pipeline pipeline = {.remote = target, .see_existing = report_existing, .context = "Kept"};
     struct sender sender = {.pipeline = &pipeline, .keeps = plan->conflict == CONFLICT_KEEP, .date_of = date_of};
-    int64_t evictions = capacity_evictions(target);
+    struct evictions evictions = capacity_evictions(target);
     sender_learn_rights(&sender);
     struct evictable evictable;
     if (plan->is_takeover) {

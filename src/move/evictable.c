@@ -8,7 +8,6 @@
 #include "move/capacity.h"
 #include "move/report.h"
 
-#define DATABASES  16
 #define HEAD_BYTES (2 * sizeof(uint64_t))
 #define PAUSE_NS   10000000
 #define PAUSES_MAX 1000 /* because held locks count as evictable, but stay */
@@ -16,7 +15,7 @@
 void evictable_init(struct evictable *evictable, struct remote *target)
 {
     *evictable = (struct evictable){.has_refusals = false};
-    for (int i = 0; i < DATABASES; i++) {
+    for (int i = 0; i < DATABASE_COUNT; i++) {
         remote_say(target, "SELECT %d", i);
         remote_say(target, "INFO memory");
         remote_take(target);
@@ -41,7 +40,7 @@ bool evictable_excuses(struct evictable *evictable, const struct rdb_key *key, b
             return true;
     }
     uint64_t databases = evictable->all_keys | (key->expiry_ms != RDB_STAYS ? evictable->expiring_keys : 0);
-    if (!text_begins(error, "OOM") || key->database >= DATABASES || (databases >> key->database & 1) == 0)
+    if (!text_begins(error, "OOM") || key->database >= DATABASE_COUNT || (databases >> key->database & 1) == 0)
         return false;
     evictable->has_refusals = true;
     if (is_part) {
@@ -68,7 +67,7 @@ static int64_t ask_in(struct remote *target, uint64_t database, const struct tex
 static int64_t count_evicted(struct remote *target, uint64_t sent)
 {
     int64_t count = (int64_t)sent;
-    for (uint64_t i = 0; i < DATABASES; i++)
+    for (uint64_t i = 0; i < DATABASE_COUNT; i++)
         count -= ask_in(target, i, (struct text[]){text_from("DBSIZE")}, 1);
     count -= remote_info(target, "stats", "expired_keys:");
     return count > 0 ? count : 1;
@@ -86,7 +85,7 @@ bool evictable_finish(struct evictable *evictable, struct remote *target, uint64
         nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
     int64_t libraries = remote_info(target, "memory", "number_of_libraries:");
     sent -= libraries > 0 ? (uint64_t)libraries : 0;
-    int64_t count = evictable->has_refusals ? count_evicted(target, sent) : capacity_evictions(target);
+    int64_t count = evictable->has_refusals ? count_evicted(target, sent) : capacity_evictions(target).count;
     report_end_progress();
     if (count > 0 && !target->failed) /* mailraftd reads this line, and logs the count */
         fprintf(stderr, "Warning: evicted %" PRId64 " of %" PRIu64 " keys to make the others fit\n", count, sent);

@@ -69,6 +69,19 @@ static bool is_chosen(const void *plan, uint64_t database, struct text name)
     return choice_takes_name(plan, name);
 }
 
+/* Returns a bit for each database into which a command may put keys. All numbers are the target's. */
+static uint32_t filled_by(int64_t database, const struct text *words, size_t count)
+{
+    if (text_is(words[0], "eval") || text_is(words[0], "evalsha"))
+        return UINT32_MAX;
+    uint32_t filled = 1u << (database & 31);
+    bool names_others = text_is(words[0], "swapdb") || text_is(words[0], "move") || text_is(words[0], "copy");
+    for (size_t i = 1; i < count && names_others; i++)
+        if (number_read(words[i], &database)) /* a key that looks like a number only adds a needless bit */
+            filled |= 1u << (database & 31);
+    return filled;
+}
+
 static void add(const struct plan *plan, struct portion *portion, struct source_command command)
 {
     char digits[2][RDB_DIGITS_MAX];
@@ -76,6 +89,7 @@ static void add(const struct plan *plan, struct portion *portion, struct source_
     int64_t there = (int64_t)choice_target_database(plan, command.database);
     if (plan->databases != 0)
         renumber(plan, words, command.count, digits);
+    portion->filled |= filled_by(there, words, command.count);
     if (text_is(words[0], "flushdb"))
         words[0] = text_from("FLUSHDB"); /* as the script knows it */
     if (text_is(words[0], "swapdb")) {   /* the bookmark must not travel, and the selected database may not exist */

@@ -162,10 +162,12 @@ static bool copy_anew(struct following *following)
     if (!bookmark_is(bookmark, ""))
         portion_add_flush(&following->portion, following->plan->databases);
     snprintf(text, sizeof text, "%s%" PRId64, following->copying, clock_now_us());
-    bookmark->evictions = good ? capacity_evictions(&following->target) : -1;
+    bookmark->evictions = good ? capacity_evictions(&following->target) : (struct evictions){.count = -1};
     good = good && copy_check(following->plan, &spool, following->err) && following_commit(following, text) &&
-           remove_libraries(following) && copy_all(following->plan, &spool, &following->target, holding_date) &&
-           leave_out_all(following, &spool.lacking) && end_copy(following);
+           remove_libraries(following) && copy_all(following->plan, &spool, &following->target, holding_date);
+    if (good)
+        bookmark->evictions.moved = spool.moved;
+    good = good && leave_out_all(following, &spool.lacking) && end_copy(following);
     spool_close(&spool);
     following->has_had_position |= good;
     following->has_copied |= good;
@@ -210,8 +212,10 @@ static bool join(struct following *following)
     following->has_begun |= fits;
     if (!fits && !(may_copy(following) && copy_anew(following)))
         return false;
-    if (bookmark->evictions < 0) /* the bookmark may be that of version 0.3 */
+    if (bookmark->evictions.count < 0) { /* the bookmark may be that of version 0.3 */
         bookmark->evictions = capacity_evictions(&following->target);
+        bookmark->evictions.moved = UINT32_MAX;
+    }
     if (following->target.failed || !exclude_more(following))
         return false;
     for (size_t i = 0; i < following->streams.count; i++)
@@ -265,12 +269,14 @@ static bool open_target(struct following *following)
         if (!bookmark_is(&found, following->bookmark.text)) /* we do not know what another mover has applied */
             following->feeds[i].idle_since = INT64_MAX;
     bool is_gone = bookmark_is(&found, "");
-    int64_t evictions = following->bookmark.count > 0 && !following->has_switched ? following->bookmark.evictions : -1;
+    struct evictions evictions = following->bookmark.evictions;
+    if (following->bookmark.count == 0 || following->has_switched)
+        evictions.count = -1;
     bookmark_fini(&following->bookmark);
     following->bookmark = found;
     following->has_had_position |= found.count > 0;
     if (is_gone)
-        return capacity_check_evictions(&following->target, evictions);
+        return capacity_check_evictions(&following->target, &evictions);
     names_fini(&following->left_out);
     left_out_read(&following->left_out, &following->target);
     return !following->target.failed;

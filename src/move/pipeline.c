@@ -102,6 +102,7 @@ static void prepare(struct pipeline *pipeline, const struct rdb_key *key)
     pipeline->database = key->database;
     if (key->database == RDB_LIBRARIES)
         return;
+    pipeline->databases |= 1u << key->database % 32;
     remote_say(pipeline->remote, "SELECT %" PRIu64, key->database);
     note_question(pipeline, key->name, RDB_STAYS, MEANS_NOTHING);
 }

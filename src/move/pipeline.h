@@ -25,6 +25,7 @@ struct pipeline {
     struct evictable *evictable; /* excuses some errors; may be NULL */
 
     uint64_t existing_count;
+    uint32_t databases; /* a bit for each that has got a command */
 
     bool has_selected;
     uint64_t database;

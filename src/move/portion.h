@@ -19,6 +19,7 @@ struct portion {
     size_t argument_count;
     int64_t database;    /* that the script has selected behind these commands */
     bool has_odd_pieces; /* a piece has too many words, or is unreadable, so a script cannot run it */
+    uint32_t filled;     /* a bit for each database of the target that may get keys; filter.h sets them */
 };
 
 /* A point between two pieces. The beginning is all zeros. */

@@ -15,6 +15,7 @@ struct spool {
     uint64_t lacks;           /* that were named and left out while the spool was made */
     struct names lacking;     /* as in struct choice; complete after copy_check() */
     struct capacity capacity; /* of the target. All readings share it, so that they leave out the same keys */
+    uint32_t moved;           /* a bit for each database of the target that copy_all() has sent keys to */
 
     struct remotes streams; /* their servers must get a sign of life each second while the spool is made or read */
     bool has_shards;        /* it holds several shards of a Cluster */

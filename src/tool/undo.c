@@ -265,7 +265,7 @@ static bool seek_flush(struct undo *undo)
         return error_raise(err, &SERVER_ERROR, "The cluster has no entry %" PRIu64 ". mailraft undo lists the flushes",
                            index);
     return rewind_seek(undo->history, index) ||
-           (error_is(err, &SERVER_ERROR) &&
+           (error_is(err, &SERVER_ERROR) && strstr(err->message, REWIND_GAP) == NULL &&
             error_raise(err, &SERVER_ERROR,
                         "The history in %s does not hold the data before entry %" PRIu64
                         ". mailraft undo shows where it begins. Another node may have more, or else a backup",
@@ -349,7 +349,8 @@ static void show_plan(struct undo *undo)
     tool_say(tool, "All else stays as it is.");
     add_flag(plan, "has_gap", undo->has_gap);
     if (undo->has_gap)
-        tool_say(tool, "This node's history has a gap behind the flush. Keys that were deleted in it come back, too.");
+        tool_say(tool, "Warning: this node's history has a gap behind the flush. Later deletions are unknown, so keys "
+                       "that were deleted in it come back, too.");
 }
 
 static uint64_t changed_count(const struct undo *undo)
@@ -406,10 +407,11 @@ static bool send_keys(struct undo *undo)
     if (!seek_flush(undo) || !ask_cluster(undo)) /* the second call renews a connection that has been idle too long */
         return false;
     const struct key_delivery delivery = {&tool->contact->remote, undo->replaces, note_overtaken, note_sent, undo};
-    int64_t evictions = capacity_evictions(delivery.remote);
+    struct evictions evictions = capacity_evictions(delivery.remote);
+    evictions.moved = undo->keys.databases & ALL_DATABASES;
     if (!lost_keys_send(&undo->keys, undo->history, &delivery))
         return error_prefix(&tool->err, "Not all keys are back. It is safe to repeat the command");
-    if (!capacity_check_evictions(delivery.remote, evictions) && !delivery.remote->failed)
+    if (!capacity_check_evictions(delivery.remote, &evictions) && !delivery.remote->failed)
         tool_warn(tool, "the cluster evicts keys, so some of the restored ones may be gone again");
     return true;
 }

@@ -4,13 +4,14 @@ import re
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import redis
 
-from eviction import (VALUE, await_agreement, configure, error_of, flood, follower, kill, leader, member, metric,
-                      nodes, policy_of, run_nodes)
-from lone import MAILRAFT, WAIT_S, client, main, meaning, refused, start, stop
-from processes import error_text, wait_for
+from eviction import (BOOKMARK, SOURCE_URL, VALUE, await_agreement, configure, error_of, flood, follower, kill, leader,
+                      member, metric, move, nodes, policy_of, run_nodes, start_source, url)
+from lone import MAILRAFT, MOVER, WAIT_S, client, main, meaning, refused, run, start, stop
+from processes import end, error_text, spawn, wait_for
 from slips import tool
 
 LIMIT = 8 << 20
@@ -127,6 +128,18 @@ def budgets_are_taken_from_flags_and_files():
     await_agreement()
     assert all(settled(member(id))["budget"] == BUDGET for id in nodes)
     kill(*nodes)
+
+
+def no_budget_is_dropped_in_silence():
+    Path("redis.conf").write_text("cache-databases 1=1mb\n")
+    Path("twice.conf").write_text("include redis.conf\ncache-databases 2=1mb\n")
+    for words in "twice.conf", "redis.conf --cache-databases 2=1mb", "--cache-databases 1=1mb --cache-databases 2=1mb":
+        assert '"1=1mb" is ignored' in run("--print-config", *words.split()).stderr, words
+    assert "ignored" not in run("--print-config", "redis.conf", "--cache-databases", "2=1mb", "1=3mb").stderr
+    node = start_alone()
+    assert client().config_set("cache-databases", "2=1mb")
+    wait_for("the warning", lambda: "the new list of budgets lacks it db=1" in Path("out").read_text())
+    stop(node)
 
 
 def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
@@ -333,7 +346,7 @@ def info_the_metrics_and_the_tool_show_the_figures_of_a_cache_at_every_node():
     for id in nodes:
         shown = {name: line for name, line in member(id).info().items() if name.startswith("cache_db")}
         assert shown == {"cache_db1": {"budget": BUDGET, "limit": BUDGET, "used": used, "keys": keys, "hits": 3,
-                                       "misses": 2, "evicted": evicted}}, shown
+                                       "misses": 2, "evicted": evicted, "to_evict": 0}}, shown
         assert metrics(id, "budget_bytes", "used_bytes", "keys", "evicted_keys_total") == [BUDGET, used, keys, evicted]
         assert metrics(id, "hits_total", "misses_total") == ([3, 2] if id == leader() else [0, 0])
         shown = tool("status", "--config", f"{id}.json", status=None)["caches"]
@@ -341,6 +354,65 @@ def info_the_metrics_and_the_tool_show_the_figures_of_a_cache_at_every_node():
                           "misses": 2, "evicted_keys": evicted}], shown
     text = subprocess.run([MAILRAFT, "status", "--config", "1.json"], capture_output=True, text=True, timeout=WAIT_S)
     assert re.search(rf"^db1 .* {keys} +3 +2 +60.0% +{evicted}$", text.stdout, re.MULTILINE), text
+    kill(*nodes)
+
+
+# ---- The history and the mover ----
+
+def flushes_are_undone_after_a_flood_has_cut_the_history():
+    sizes = dict.fromkeys(["snapshot_log_bytes", "log_keep_bytes", "log_cache_bytes", "segment_bytes"], "1mb")
+    configure(1, max_memory_bytes=LIMIT, cache_databases="1=1mb", history_ms=86400000, history_bytes="16mb",
+              max_entry_bytes="256kb", **sizes)
+    run_nodes(1)
+    jobs, cache, config = member(1), member(1, db=1), ("--config", "1.json")
+    jobs.function_load("#!lua name=library\nredis.register_function('one', function() return 1 end)")
+    jobs.mset({"missing": "old", "written": "old"})
+    for command in ["EVAL", "redis.call('FLUSHDB')", 0], ["FUNCTION", "FLUSH"]:
+        flood(cache, 8000)
+        jobs.execute_command(*command)
+    flood(cache, 8000)
+    assert jobs.set("written", "new")
+    lost = jobs.info("raft")["raft_commit_index"]
+    flood(cache, 30000)
+    wait_for("the short history", lambda: tool("status", *config, status=None)["members"][0]["history_cut_short"])
+    assert "of 24 h. It lacks space" in subprocess.run([MAILRAFT, "status", *config], capture_output=True,
+                                                       text=True).stdout
+    flushes = [str(flush["index"]) for flush in tool("undo", *config, status=4)["flushes"]]
+    assert all(tool("undo", index, "--yes", "--keep", *config)["plan"]["has_gap"] for index in flushes)
+    assert jobs.mget("missing", "written") == ["old", "new"] and jobs.fcall("one", 0) == 1
+    refusal = run("--history", "data1", "--before", str(lost), "--backup", "before.snap").stderr
+    first, last = re.search(r"has a gap at that moment, from \S+ index=(\d+) to \S+ index=(\d+)", refusal).groups()
+    assert int(first) < lost <= int(last) and not Path("before.snap").exists()
+    kill(*nodes)
+
+
+def a_move_fails_only_for_evictions_in_a_cache_that_gets_its_keys():
+    def follow():
+        mover = spawn(MOVER, "--follow", SOURCE_URL, url(1))
+        wait_for("the first copy", lambda: " " in (member(1).get(BOOKMARK) or ""))
+        return mover
+
+    start_source()
+    start_cluster()
+    member(1).flushall()
+    flood(client(), 3000)
+    end(follow())
+    flood(member(1, db=1))
+    assert "Switched" in move("--switch", SOURCE_URL, url(1))
+    with flooding(2):
+        assert "Copied keys=3000" in move("--replace", SOURCE_URL, url(1))
+
+    member(1).flushall()
+    mover = follow()
+    client().move(key := client().randomkey(), 1)
+    wait_for("the moved key", lambda: member(1, db=1).exists(key))
+    end(mover)
+    flood(member(1, db=1))
+    assert "its cache in database 1" in move("--switch", SOURCE_URL, url(1), status=1)
+    member(1).flushall()
+    flood(client(db=1))
+    refusal = move("--keep", SOURCE_URL, url(1), status=1)
+    assert "its cache in database 1" in refusal and "--replace" not in refusal
     kill(*nodes)
 
 

@@ -29,6 +29,29 @@ static bool take_place(struct text *rest, struct place *place)
            (done.size == 0 || number_read(done, &place->done));
 }
 
+static struct evictions read_evictions(char *text)
+{
+    struct evictions evictions = {.count = strtoll(text, &text, 10)};
+    if (*text == ',')
+        evictions.moved = (uint32_t)strtoul(text + 1, &text, 10);
+    while (*text == ',') {
+        size_t database = strtoul(text + 1, &text, 10) % DATABASE_COUNT;
+        evictions.caches |= 1u << database;
+        evictions.counts[database] = *text == '=' ? strtoll(text + 1, &text, 10) : 0;
+    }
+    return evictions;
+}
+
+static void put_evictions(const struct evictions *evictions, struct mailraft_buffer *out)
+{
+    buffer_print(out, "/%" PRId64, evictions->count);
+    if (evictions->caches != 0)
+        buffer_print(out, ",%" PRIu32, evictions->moved);
+    for (int i = 0; i < DATABASE_COUNT; i++)
+        if ((evictions->caches >> i & 1) != 0)
+            buffer_print(out, ",%d=%" PRId64, i, evictions->counts[i]);
+}
+
 void bookmark_parse(struct bookmark *bookmark, struct text text)
 {
     size_t spaces = 0;
@@ -44,7 +67,7 @@ void bookmark_parse(struct bookmark *bookmark, struct text text)
     char *sums = bookmark->text + strlen(bookmark->text) - rest.size;
     bookmark->layout = bookmark->count > 1 ? strtoull(sums, &sums, 16) : 0;
     bookmark->choice = strtoull(sums, &sums, 16);
-    bookmark->evictions = *sums == '/' ? strtoll(sums + 1, NULL, 10) : -1;
+    bookmark->evictions = *sums == '/' ? read_evictions(sums + 1) : (struct evictions){.count = -1};
 }
 
 void bookmark_set_text(struct bookmark *bookmark, struct text text)
@@ -67,8 +90,8 @@ const char *bookmark_format(const struct bookmark *bookmark, struct mailraft_buf
     if (bookmark->count > 1)
         buffer_print(out, "%" PRIx64 " ", bookmark->layout);
     buffer_print(out, "%" PRIx64, bookmark->choice);
-    if (bookmark->evictions >= 0)
-        buffer_print(out, "/%" PRId64, bookmark->evictions);
+    if (bookmark->evictions.count >= 0)
+        put_evictions(&bookmark->evictions, out);
     mailraft_buffer_put(out, "", 1);
     return (const char *)out->bytes;
 }

@@ -7,11 +7,12 @@
  *     "switching"               all commands are applied, and the expiries are being released (holding.h)
  *
  * A PLACE is "HISTORY OFFSET DATABASE", or "HISTORY OFFSET DATABASE+DONE". Checksums are hexadecimal. Behind CHOICE may
- * follow "/EVICTIONS", and then "~SIGNATURE", which only makes the text differ. */
+ * follow "/EVICTIONS", and then "~SIGNATURE", which only makes the text differ. If the target has caches, EVICTIONS
+ * is "COUNT,MOVED,DATABASE=COUNT,...", as in struct evictions. */
 #ifndef MOVE_LIVE_BOOKMARK_H
 #define MOVE_LIVE_BOOKMARK_H
 
-#include "client/remote.h"
+#include "move/capacity.h"
 
 #define OWN_PREFIX   "mailraft-move:" /* of all keys that the mover keeps for itself */
 #define BOOKMARK_KEY OWN_PREFIX "bookmark"
@@ -30,7 +31,7 @@ struct bookmark {
     struct place *places; /* one for each shard */
     size_t count;         /* 0: the text has no places */
     uint64_t layout, choice;
-    int64_t evictions; /* the target's count before the first copy (capacity.h); -1: not known */
+    struct evictions evictions; /* the target's before the first copy */
 };
 
 /* Reads the bookmark, and leaves database 0 selected. After an error of the remote, the text is empty. */

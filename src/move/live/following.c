@@ -118,7 +118,7 @@ static bool spoil(struct following *following)
 
 bool following_check_evictions(struct following *following)
 {
-    return capacity_check_evictions(&following->target, following->bookmark.evictions) ||
+    return capacity_check_evictions(&following->target, &following->bookmark.evictions) ||
            (!following->target.failed && spoil(following));
 }
 
@@ -170,8 +170,10 @@ static bool take_write(struct following *following, const struct remote *stream,
     if (following->streams.count > 1 && !check_for_cluster(following, stream, words[0]))
         return false;
     const struct plan *plan = following->former != NULL ? following->former : following->plan;
-    if (filter_command(plan, &following->portion, following->database, words, count, following->err))
+    if (filter_command(plan, &following->portion, following->database, words, count, following->err)) {
+        following->bookmark.evictions.moved |= following->portion.filled;
         return true;
+    }
     bool has_key = sieve_find_changed(NULL, &(struct source_command){0, words, count}, &(struct used_key){0}) > 0;
     return following_stop(following, has_key ? FOLLOWING_EXCLUDE_ADVICE : NULL);
 }

@@ -153,7 +153,7 @@ bool switching_without_source(struct following *following)
                                                : "has only a part of the first copy";
     else if (bookmark_is_within_command(bookmark))
         lack = "has only a part of the last command or transaction";
-    else if (!capacity_check_evictions(&following->target, bookmark->evictions))
+    else if (!capacity_check_evictions(&following->target, &bookmark->evictions))
         lack = "has evicted keys";
     if (following->target.failed)
         return false;
@@ -178,7 +178,7 @@ static bool verify(struct following *following)
 {
     const struct plan *plan = following->plan;
     struct spool spool;
-    if (following->bookmark.evictions >= 0 || following->has_verified)
+    if (following->bookmark.evictions.count >= 0 || following->has_verified)
         return true;
     report_line("Looking for each key, because %s does not allow INFO, and may have evicted some",
                 following->target.name);

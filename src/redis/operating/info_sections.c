@@ -220,11 +220,12 @@ static void put_caches(struct info_report *report)
         if (settings->budgets[i] != 0)
             put(report,
                 "cache_db%zu:budget=%" PRIu64 ",limit=%" PRIu64 ",used=%" PRIu64 ",keys=%" PRIu64 ",hits=%" PRIu64
-                ",misses=%" PRIu64 ",evicted=%" PRIu64,
+                ",misses=%" PRIu64 ",evicted=%" PRIu64 ",to_evict=%" PRIu64,
                 i, budget_bytes(settings->budgets[i]),
                 pool_limit(&report->pools, settings, throttle_capacity(report->sessions), i),
                 report->pools.list[i].bytes, report->databases[i].keys, report->lookups[i].hits,
-                report->lookups[i].misses, settings->evicted[i]);
+                report->lookups[i].misses, settings->evicted[i],
+                pool_excess_bytes(&report->pools, settings, throttle_capacity(report->sessions), i));
 }
 
 static void put_memory(struct info_report *report)

@@ -104,15 +104,18 @@ uint64_t pools_evictable_bytes(const struct pools *pools)
     return bytes;
 }
 
+uint64_t pool_excess_bytes(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t pool)
+{
+    if (pools->list[pool].evictable_bytes == 0)
+        return 0;
+    uint64_t excess = minus(pools->list[pool].bytes, pool_limit(pools, settings, capacity, pool));
+    return least(pools->list[pool].evictable_bytes, excess > 0 ? excess : pool_shortage(pools, settings, pool));
+}
+
 uint64_t pools_excess_bytes(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity)
 {
     uint64_t bytes = 0;
-    for (size_t i = 0; i < POOL_COUNT; i++) {
-        const struct pool *pool = &pools->list[i];
-        if (pool->evictable_bytes == 0)
-            continue;
-        uint64_t excess = minus(pool->bytes, pool_limit(pools, settings, capacity, i));
-        bytes += least(pool->evictable_bytes, excess > 0 ? excess : pool_shortage(pools, settings, i));
-    }
+    for (size_t i = 0; i < POOL_COUNT; i++)
+        bytes += pool_excess_bytes(pools, settings, capacity, i);
     return bytes;
 }

@@ -64,6 +64,7 @@ uint64_t pools_kept_bytes(const struct pools *pools, const struct maxmemory *set
 /* Returns the kept bytes, and those of the common pool that cannot be evicted. */
 uint64_t pools_fixed_bytes(const struct pools *pools, const struct maxmemory *settings);
 uint64_t pools_evictable_bytes(const struct pools *pools);
+uint64_t pool_excess_bytes(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t pool);
 uint64_t pools_excess_bytes(const struct pools *pools, const struct maxmemory *settings,
                             uint64_t capacity); /* that are to be evicted */
 
