@@ -24,7 +24,7 @@ struct snapshot_status {
 /* How far back a node can go in time (storage/archivist.h). */
 struct history_status {
     int64_t wanted_us; /* how far it should reach; 0: the node keeps no history, or has not measured it yet */
-    int64_t oldest_us; /* the oldest moment behind all gaps of trimming, by the wall clock; 0: there is none */
+    int64_t oldest_us; /* the oldest moment that no gap follows, by the wall clock; 0: there is none */
     uint64_t bytes;    /* of the retired files */
     bool is_cut_short; /* it reaches less far than wanted, because files had to go for lack of space */
 };

@@ -105,7 +105,8 @@ static int64_t number_in(struct text fields, const char *name)
     return 0;
 }
 
-/* Adds the caches to a count. Returns a bit for each database that is about to evict. excess_bytes: of all. */
+/* Adds the caches to a count. Returns a bit for each database that is about to evict.
+ * excess_bytes: mem_to_evict, which includes the caches. Version 0.4 does not show their parts of it. */
 static uint32_t read_caches(struct text info, int64_t excess_bytes, struct evictions *evictions)
 {
     uint32_t due = 0;
@@ -114,9 +115,8 @@ static uint32_t read_caches(struct text info, int64_t excess_bytes, struct evict
         char name[sizeof "cache_db15"];
         snprintf(name, sizeof name, "cache_db%d", i);
         struct text fields = remote_info_value(info, name);
-        int64_t bytes = text_contains(fields, "to_evict=")
-                            ? number_in(fields, "to_evict")
-                            : number_in(fields, "used") - number_in(fields, "limit"); /* 0.4 */
+        int64_t bytes = text_contains(fields, "to_evict=") ? number_in(fields, "to_evict")
+                                                           : number_in(fields, "used") - number_in(fields, "limit");
         evictions->caches |= (uint32_t)(fields.size > 0) << i;
         evictions->counts[i] = number_in(fields, "evicted");
         if (bytes > 0 && excess_bytes > 0) {

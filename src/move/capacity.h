@@ -35,7 +35,7 @@ struct evictions {
     uint32_t moved;                 /* the caller sets a bit for each database that has got keys since */
 };
 
-/* If a mailraft stays without a leader, the remote fails with NETWORK_ERROR. */
+/* Returns the present counts. If a mailraft stays without a leader, the remote fails with NETWORK_ERROR. */
 struct evictions capacity_evictions(struct remote *target);
 
 /* Raises SERVER_ERROR if the server has evicted keys since, or if a mailraft is about to. Evictions that cannot hit the

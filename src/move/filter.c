@@ -74,6 +74,8 @@ static uint32_t filled_by(int64_t database, const struct text *words, size_t cou
 {
     if (text_is(words[0], "eval") || text_is(words[0], "evalsha"))
         return UINT32_MAX;
+    if (text_is(words[0], "flushdb") || text_is(words[0], "publish") || text_is(words[0], "spublish"))
+        return 0;
     uint32_t filled = 1u << (database & 31);
     bool names_others = text_is(words[0], "swapdb") || text_is(words[0], "move") || text_is(words[0], "copy");
     for (size_t i = 1; i < count && names_others; i++)

@@ -282,26 +282,26 @@ static bool may_grow(const struct command *command)
            command->op == STORE_EVALSHA || command->op == STORE_FCALL;
 }
 
-/* Returns false if the next request writes to a cache, and must wait for the caches' share (queue/throttle.h). One
- * that is partly read goes first, or else all writers would fill the room for input. EXEC and the foremost transaction
- * never wait, because they hold room that other transactions need. */
+/* Returns false if the next request writes to a cache, and must wait for the caches' share (queue/throttle.h). A
+ * request that is partly read goes first, and so does EXEC, because both hold memory that other clients need. */
 static bool may_fill_cache(struct session *session, struct text input)
 {
     struct sessions *sessions = session->sessions;
     struct session_list *line = &sessions->cache_writers;
     bool is_cache = pool_of(&throttle_memory(sessions)->settings, session->database) != POOL_COMMON;
     const struct command *command = is_cache ? peek_command(input) : NULL;
-    bool grows = command != NULL && may_grow(command);
-    bool has_turn = session->fills_cache || session->has_turn || TAILQ_EMPTY(line);
+    bool is_exec = command != NULL && command->run == run_exec;
+    bool grows = command != NULL && (may_grow(command) || is_exec);
+    bool has_turn = session->fills_cache || is_exec || session->has_turn || TAILQ_EMPTY(line);
     if (!grows || sessions->foremost == session ||
         (has_turn && sessions->cache_bytes < throttle_cache_share(sessions))) {
-        session->fills_cache = grows || (command != NULL && command->run == run_exec);
+        session->fills_cache = grows;
         return true;
     }
     pause(session);
     session->has_turn = false;
     stand_in(session, line);
-    if (session->fills_cache) {
+    if (session->fills_cache || is_exec) {
         TAILQ_REMOVE(line, session, in_line);
         TAILQ_INSERT_HEAD(line, session, in_line);
     }

@@ -12,8 +12,9 @@
 #include "storage/archive_pins.h"
 #include "storage/snapshot.h"
 
-#define SAMPLES        128 /* about this many blocks of a segment are read to estimate its padding */
-#define DISCOUNTED_MAX 8   /* segments; so the limits still hold roughly if repacking fails */
+#define SAMPLES               128 /* about this many blocks of a segment are read to estimate its padding */
+#define DISCOUNTED_MAX        8   /* segments; so the limits still hold roughly if repacking fails */
+#define DISCOUNTED_PINNED_MAX 32
 
 /* Returns the folder that has log/ and snapshot/ in it. */
 static const char *root_of(const char *data_dir, bool is_retired, char root[DISK_PATH_MAX])
@@ -229,6 +230,16 @@ uint64_t archive_padding(struct disk_file *segment)
     return estimate < size / 2 ? 0 : estimate < size ? estimate : size;
 }
 
+uint64_t archive_repacked_size(const struct archive *archive, struct archive_file segment)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    struct disk_file *file = archive_open(archive, segment, path, &ignored);
+    uint64_t size = 0, bytes = file != NULL && disk_size(file, &size, &ignored) ? size - archive_padding(file) : 0;
+    disk_close(file);
+    return bytes;
+}
+
 /* ---- The other files ---- */
 
 const char *archive_temporary_path(const char *data_dir, char path[DISK_PATH_MAX])
@@ -271,28 +282,61 @@ void archive_note_cut_short(const char *data_dir, bool is_cut_short)
     disk_sync_folder(root_of(data_dir, true, path), &ignored);
 }
 
+static const char *gap_path(const char *data_dir, char path[DISK_PATH_MAX])
+{
+    snprintf(path, DISK_PATH_MAX, "%s/" ARCHIVE_NAME "/gap", data_dir);
+    return path;
+}
+
+void archive_note_gap(const char *data_dir, raft_index index)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    uint8_t bytes[sizeof index];
+    bytes_put_u64(bytes, index);
+    disk_unlink(gap_path(data_dir, path), &ignored);
+    struct disk_file *file = index > 0 ? disk_open(path, DISK_CREATE, &ignored) : NULL;
+    if (file != NULL && disk_write(file, 0, bytes, sizeof bytes, &ignored))
+        disk_sync(file, &ignored);
+    disk_close(file);
+}
+
+raft_index archive_end_of_gaps(const struct archive *archive)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    uint8_t bytes[sizeof(raft_index)] = {0};
+    size_t got, position = archive->segments.count;
+    struct disk_file *file = disk_open(gap_path(archive->data_dir, path), DISK_READ, &ignored);
+    raft_index noted =
+        file != NULL && disk_read(file, 0, bytes, sizeof bytes, &got, &ignored) ? bytes_get_u64(bytes) : 0;
+    disk_close(file);
+    const struct archive_files *snapshots = &archive->snapshots;
+    if (snapshots->count == 0 || noted > snapshots->list[snapshots->count - 1].number) /* the file is damaged */
+        noted = 0;
+    while (position > 0 && !archive_lacks_predecessor(archive, position - 1))
+        position--;
+    raft_index first = position > 0 ? archive_first_head(archive, position - 1).first : 0;
+    return MAX(noted + 1, first) - 1;
+}
+
 /* ---- Trimming ---- */
 
 /* Lets the newest retired segments count as if they were repacked already. Otherwise the padding of one could push out
- * days of older moments. Returns how many bytes that makes. */
+ * days of older moments. The search ends at the first dense segment, except for pinned ones. Returns how many bytes
+ * that makes. */
 static uint64_t discount_padding(const struct archive *archive)
 {
     uint64_t bytes = 0;
-    for (size_t i = archive->segments.count, left = DISCOUNTED_MAX; i > 0 && left > 0; i--) {
-        char path[DISK_PATH_MAX];
-        struct mailraft_error ignored;
+    for (size_t i = archive->segments.count, left = DISCOUNTED_MAX, pinned = 0; i > 0; i--) {
         struct archive_file *segment = &archive->segments.list[i - 1];
-        if (!segment->is_retired)
+        if (!segment->is_retired || (left == 0 && (segment->pin == 0 || ++pinned > DISCOUNTED_PINNED_MAX)))
             continue;
-        struct disk_file *file = archive_open(archive, *segment, path, &ignored);
-        uint64_t size = 0; /* it may have been repacked since it was measured */
-        uint64_t counted = file != NULL && disk_size(file, &size, &ignored) ? size - archive_padding(file) : 0;
-        disk_close(file);
-        if (counted >= segment->bytes)
-            break;
-        bytes += segment->bytes - counted;
-        segment->bytes = counted;
-        left--;
+        uint64_t counted = archive_repacked_size(archive, *segment),
+                 saved = segment->bytes - MIN(segment->bytes, counted);
+        bytes += saved;
+        segment->bytes -= saved;
+        left = saved > 0 && left > 0 ? left - 1 : 0;
     }
     return bytes;
 }
@@ -389,11 +433,11 @@ static bool trim(const struct archive *archive, struct archive_limits limits, ui
     struct trimming work = {archive, limits, needed_bytes,
                             .bytes =
                                 archive_retired_bytes(archive, snapshots) + archive_retired_bytes(archive, segments)};
-    uint64_t room = room_of(&work);
-    if (!fits(&work))
-        work.bytes -= discount_padding(archive);
+    bool is_short = !fits(&work);
     if (limits.age_us > 0)
-        archive_mark_pinned(archive, (struct archive_limits){limits.age_us, room});
+        archive_mark_pinned(archive, limits.age_us, is_short ? room_of(&work) : UINT64_MAX);
+    if (is_short)
+        work.bytes -= discount_padding(archive);
     remove_oldest(&work);
     for (raft_index pin;
          (pin = lowest_pin(snapshots, lowest_pin(segments, UINT64_MAX))) != UINT64_MAX && !fits(&work);) {
@@ -415,6 +459,7 @@ void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t n
     if (limits.age_us > 0)
         return;
     archive_unpin(data_dir, UINT64_MAX);
+    archive_note_gap(data_dir, 0);
     archive_remove_temporary(data_dir);
     archive_note_cut_short(data_dir, false);
 }
@@ -428,5 +473,5 @@ void archive_give_way(const char *data_dir, uint64_t write_bytes)
 {
     uint64_t needed_bytes = write_bytes + ARCHIVE_MARGIN_BYTES;
     if (disk_space(data_dir) < needed_bytes)
-        archive_trim(data_dir, (struct archive_limits){INT64_MAX, UINT64_MAX}, needed_bytes);
+        archive_trim(data_dir, (struct archive_limits){INT64_MAX, .bytes = UINT64_MAX}, needed_bytes);
 }

@@ -3,6 +3,7 @@
  *     history/snapshot/    snapshots that a newer one has replaced
  *     history/log/         segments that the log does not need any more
  *     history/cut-short    an empty file: files have gone before their time, for lack of space
+ *     history/gap          the index (u64) of the last snapshot that came from the leader
  *     history/pin-...      empty files that name entries to keep (archive_pins.h)
  *
  * Moments:   a snapshot and the log behind it hold every moment since (archive_reader.h). So does the log alone, as
@@ -25,8 +26,9 @@
 #define ARCHIVE_MARGIN_BYTES (1024 * 1024) /* of the disk, which the archive leaves to the node's small files */
 
 struct archive_limits {
-    int64_t age_us; /* files that only hold older moments are removed; 0: there is no archive */
-    uint64_t bytes; /* of all retired files */
+    int64_t age_us;                        /* files that only hold older moments are removed; 0: there is no archive */
+    uint64_t bytes;                        /* of all retired files */
+    const _Atomic raft_index *machine_pin; /* for the file maker; see raft/settings.h */
 };
 
 /* Makes the folders if the limits ask for an archive. Returns whether they exist, and so need trimming. */
@@ -53,6 +55,8 @@ void archive_remove_temporary(const char *data_dir);
 void archive_note_cut_short(const char *data_dir, bool is_cut_short);
 bool archive_was_cut_short(const char *data_dir);
 
+void archive_note_gap(const char *data_dir, raft_index index); /* writes the file gap; 0 removes it */
+
 /* ---- Finding files ---- */
 
 struct archive_file {
@@ -60,7 +64,7 @@ struct archive_file {
     raft_term term;  /* of a snapshot; 0: it is a segment */
     bool is_retired; /* when it was listed */
     uint64_t bytes;  /* only archive_retired_bytes() fills this in */
-    raft_index pin;  /* the newest that needs it, or 0; only archive_mark_pinned() fills this in */
+    raft_index pin;  /* the newest pin that needs the file, or 0; from archive_mark_pinned() */
 };
 
 struct archive_files {
@@ -93,6 +97,9 @@ struct frame_head archive_first_head(const struct archive *archive, size_t posit
 /* Returns whether segments are missing between the one at this position and the one before it. */
 bool archive_lacks_predecessor(const struct archive *archive, size_t position);
 
+/* Returns the last entry that trimming or a snapshot of the leader has left out of the log, or 0. */
+raft_index archive_end_of_gaps(const struct archive *archive);
+
 /* Returns whether later segments replace all that the segment at this position has behind the entry `index`. */
 bool archive_is_passed(const struct archive *archive, size_t position, raft_index index);
 
@@ -112,5 +119,6 @@ uint64_t archive_retired_bytes(const struct archive *archive, const struct archi
 /* Estimates from some of its blocks how many bytes of a segment hold neither entries nor heads. Returns 0 if that is
  * less than half of it, because then repacking is not worth the disk's work. */
 uint64_t archive_padding(struct disk_file *segment);
+uint64_t archive_repacked_size(const struct archive *archive, struct archive_file segment); /* without that padding */
 
 #endif

@@ -32,8 +32,11 @@ static struct pin pin_named(const char *name)
     return *rest == '-' ? (struct pin){index, strtoll(rest + 1, NULL, 10)} : (struct pin){0};
 }
 
-void archive_pin(const char *data_dir, raft_index index)
+void archive_pin(const char *data_dir, raft_index index, raft_index *last)
 {
+    if (index <= *last)
+        return;
+    *last = index;
     char name[64], path[DISK_PATH_MAX];
     struct mailraft_error ignored;
     snprintf(name, sizeof name, PREFIX "%" PRIu64 "-%" PRId64, index, clock_wall_us() / US_PER_S);
@@ -44,7 +47,7 @@ void archive_pin(const char *data_dir, raft_index index)
 }
 
 /* Removes the pins for which `keeps` returns false. */
-static void filter_pins(const char *data_dir, bool (*keeps)(const void *context, struct pin pin), const void *context)
+static void filter_pins(const char *data_dir, bool (*keeps)(void *context, struct pin pin), void *context)
 {
     char path[DISK_PATH_MAX];
     struct mailraft_error ignored;
@@ -59,7 +62,7 @@ static void filter_pins(const char *data_dir, bool (*keeps)(const void *context,
     disk_names_free(&names);
 }
 
-static bool is_later(const void *index, struct pin pin)
+static bool is_later(void *index, struct pin pin)
 {
     return pin.index > *(const raft_index *)index;
 }
@@ -73,8 +76,9 @@ void archive_unpin(const char *data_dir, raft_index index)
 
 struct marking {
     const struct archive *archive;
-    struct archive_limits limits;
-    struct frame_head *heads; /* of each segment's first frame; zeros: it has none */
+    int64_t age_us;
+    uint64_t bytes_max;
+    struct frame_head *heads; /* of each segment's first frame; NULL until the first pin */
 };
 
 /* Returns the newest snapshot before an entry, or NULL. */
@@ -92,9 +96,35 @@ static bool shows_commit(const struct frame_head *head, raft_index index)
     return head->is_aligned ? head->commit_index >= index : head->first > index;
 }
 
-static bool mark_files(const void *context, struct pin pin)
+static struct frame_head *read_heads(const struct archive *archive)
 {
-    const struct marking *work = context;
+    struct frame_head *heads = memory_new((archive->segments.count + 1) * sizeof *heads);
+    for (size_t i = 0; i < archive->segments.count; i++)
+        heads[i] = archive_first_head(archive, i);
+    return heads;
+}
+
+/* Returns whether a snapshot and a run of segments exceed the room, even without padding. Files in use count, too.
+ * Otherwise a pin that can never fit would push out the older ones while its files retire. base: may be NULL. */
+static bool is_too_large(const struct marking *work, const struct archive_file *base, size_t first, size_t end)
+{
+    const struct archive *archive = work->archive;
+    const struct archive_file *segments = archive->segments.list;
+    if (work->bytes_max == UINT64_MAX)
+        return false;
+    uint64_t whole = base != NULL ? archive_size_of(archive, *base) : 0, repacked = whole;
+    for (size_t i = first; i < end; i++)
+        whole += segments[i].is_retired ? segments[i].bytes : archive_size_of(archive, segments[i]);
+    for (size_t i = first; i < end && whole > work->bytes_max; i++)
+        repacked += archive_repacked_size(archive, segments[i]);
+    return repacked > work->bytes_max;
+}
+
+static bool mark_files(void *context, struct pin pin)
+{
+    struct marking *work = context;
+    if (work->heads == NULL)
+        work->heads = read_heads(work->archive);
     const struct archive_files *segments = &work->archive->segments;
     struct archive_file *base = base_of(&work->archive->snapshots, pin.index);
     raft_index next = base != NULL ? base->number + 1 : 1;
@@ -102,13 +132,10 @@ static bool mark_files(const void *context, struct pin pin)
     for (size_t i = 0; i < segments->count && work->heads[i].first <= next; i++)
         first = work->heads[i].first != 0 ? i : first;
     size_t end = first;
-    uint64_t bytes = base != NULL ? base->bytes : 0;
-    for (bool is_shown = false; end < segments->count && !is_shown; end++) {
-        bytes += segments->list[end].bytes;
+    for (bool is_shown = false; end < segments->count && !is_shown; end++)
         is_shown = shows_commit(&work->heads[end], pin.index);
-    }
-    if (pin.made_s < (clock_wall_us() - work->limits.age_us) / US_PER_S || work->heads[first].first > next ||
-        bytes > work->limits.bytes)
+    if (pin.made_s < (clock_wall_us() - work->age_us) / US_PER_S || work->heads[first].first > next ||
+        is_too_large(work, base, first, end))
         return false;
     for (size_t i = first; i < end; i++)
         segments->list[i].pin = MAX(segments->list[i].pin, pin.index);
@@ -117,11 +144,9 @@ static bool mark_files(const void *context, struct pin pin)
     return true;
 }
 
-void archive_mark_pinned(const struct archive *archive, struct archive_limits limits)
+void archive_mark_pinned(const struct archive *archive, int64_t age_us, uint64_t bytes_max)
 {
-    struct marking work = {archive, limits, memory_new((archive->segments.count + 1) * sizeof *work.heads)};
-    for (size_t i = 0; i < archive->segments.count; i++)
-        work.heads[i] = archive_first_head(archive, i);
+    struct marking work = {archive, age_us, bytes_max, .heads = NULL};
     filter_pins(archive->data_dir, mark_files, &work);
     memory_free(work.heads);
 }

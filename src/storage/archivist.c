@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "storage/archive_pins.h"
 #include "storage/archive_reader.h"
 #include "storage/repack.h"
 #include "storage/snapshot.h"
@@ -180,6 +181,7 @@ static void thin_snapshots(struct archivist *archivist, const struct archive *ar
     struct archive rest = *archive;
     if (archive->segments.count == 0)
         return;
+    archive_mark_pinned(archive, archivist->age_us, UINT64_MAX);
     for (size_t base = 0, i = 1; i < archive->snapshots.count && list[i].is_retired; i++) {
         if (list[i].number <= archivist->thinned_index) {
             base = i;
@@ -189,7 +191,8 @@ static void thin_snapshots(struct archivist *archivist, const struct archive *ar
         struct archive log = view_up_to(rest, list[i].number);
         if (log.segments.list[log.segments.count - 1].number > archivist->repacked_number || is_closed(archivist))
             return;
-        if (!is_redundant(archivist, &log, list[base], list[i]) || !archive_remove(archive, list[i]))
+        if (list[i].pin != 0 || !is_redundant(archivist, &log, list[base], list[i]) ||
+            !archive_remove(archive, list[i]))
             base = i;
         archivist->thinned_index = list[i].number;
     }
@@ -238,25 +241,16 @@ static bool is_usable(struct archivist *archivist, const struct archive *archive
     return true;
 }
 
-/* Returns the first entry behind the last segment that is missing, or 0 if none is. */
-static raft_index end_of_gaps(const struct archive *archive)
-{
-    for (size_t i = archive->segments.count; i-- > 0;)
-        if (archive_lacks_predecessor(archive, i))
-            return archive_first_head(archive, i).first;
-    return 0;
-}
-
-/* Returns the oldest moment from which on all can be restored, by the wall clock, or 0 if there is none. */
+/* Returns the oldest moment that no gap follows, by the wall clock, or 0 if there is none. */
 static int64_t oldest_moment_us(struct archivist *archivist, const struct archive *archive)
 {
-    raft_index first = end_of_gaps(archive);
-    int64_t wall_us = first <= 1 ? first_entry_us(archive) : 0;
+    raft_index gap_end = archive_end_of_gaps(archive);
+    int64_t wall_us = gap_end == 0 ? first_entry_us(archive) : 0;
     for (size_t i = 0; wall_us == 0 && i < archive->snapshots.count; i++) {
         struct archive_file snapshot = archive->snapshots.list[i];
         struct snapshot head = {.index = 0};
         struct mailraft_error ignored;
-        if (snapshot.number + 1 >= first && is_usable(archivist, archive, snapshot) &&
+        if (snapshot.number >= gap_end && is_usable(archivist, archive, snapshot) &&
             archive_read_head(archive, snapshot, &head, &ignored))
             wall_us = head.time_us + head.wall_offset_us;
         snapshot_fini(&head);

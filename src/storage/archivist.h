@@ -8,7 +8,7 @@
  *            no moment is lost. But two that stay are at most about the archive's age apart, because otherwise nothing
  *            could ever be trimmed.
  * Reach:     is the oldest moment that can be restored: that of the first entry, or of the oldest whole snapshot. It
- *            follows from the files alone, so it is right after a restart, too. Pinned files before a gap do not count.
+ *            follows from the files alone, so it is right after a restart, too. Moments before a gap do not count.
  * Letters:   a LETTER_HISTORY reports the reach whenever it was measured: at the start, after files were retired or
  *            removed, and every ten seconds. After archivist_close(), the last letter is LETTER_ARCHIVIST_ENDED.
  * Threads:   any thread may call these functions. Only the archivist's own thread touches the disk, and no other thread

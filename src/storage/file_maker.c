@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "storage/snapshot.h"
+#include "storage/archive_pins.h"
 
 #define TRIM_EVERY_US 10000000
 #define SEGMENT_SHARE 16 /* of the free space */
@@ -22,6 +23,7 @@ struct file_maker {
 
     /* Only its own thread uses the rest. */
     bool has_archive;
+    raft_index pinned_index;
     uint64_t needed_bytes; /* of free space, for the last segment that was asked for */
     uint64_t spare_bytes;  /* the next snapshot's part of needed_bytes */
 };
@@ -64,6 +66,8 @@ static bool make_if_room(const struct file_maker *maker, struct segment_header *
 static bool make_segment(struct file_maker *maker, struct segment_header *header, struct mailraft_error *err)
 {
     maker->has_archive = archive_prepare(maker->data_dir, maker->archive);
+    if (maker->has_archive && maker->archive.machine_pin != NULL)
+        archive_pin(maker->data_dir, *maker->archive.machine_pin, &maker->pinned_index);
     if (maker->has_archive)
         archive_trim(maker->data_dir, maker->archive, maker->needed_bytes);
     if (make_if_room(maker, header, err))

@@ -90,14 +90,6 @@ static void tell_saved(struct snapshot_keeper *keeper, struct snapshot *snapshot
 
 /* ---- This node's snapshots ---- */
 
-static void pin(struct snapshot_keeper *keeper, raft_index index)
-{
-    if (index <= keeper->pinned_index)
-        return;
-    keeper->pinned_index = index;
-    archive_pin(keeper->data_dir, index);
-}
-
 static void end_writing(struct snapshot_keeper *keeper, const struct mailraft_error *failure)
 {
     struct snapshot *written = keeper->written;
@@ -123,7 +115,7 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
         *err = *letter->portion.failure;
         return false;
     }
-    pin(keeper, keeper->written->pin);
+    archive_pin(keeper->data_dir, keeper->written->pin, &keeper->pinned_index);
     return snapshot_writer_add(&keeper->writer, &letter->portion.bytes, letter->portion.last, err) &&
            (!letter->portion.last ||
             snapshot_publish(keeper->data_dir, path, keeper->written->index, keeper->written->term, err));
@@ -204,12 +196,14 @@ static void publish_received(struct snapshot_keeper *keeper)
     end_receiving(keeper);
     struct snapshot *snapshot = name_of(&part);
     if (keeper->machine_pin != NULL)
-        pin(keeper, *keeper->machine_pin);
+        archive_pin(keeper->data_dir, *keeper->machine_pin, &keeper->pinned_index);
     bool good = check_received(temporary_path(keeper, RECEIVING, path), &part, snapshot, &err) &&
                 snapshot_publish(keeper->data_dir, path, part.index, part.term, &err);
     snapshot->index = part.index; /* even if the file has named another one */
     snapshot->term = part.term;
-    if (!good)
+    if (good)
+        archive_note_gap(keeper->data_dir, part.index);
+    else
         remove_temporary(keeper, RECEIVING);
     tell_saved(keeper, snapshot, part.file_bytes, true, good ? NULL : &err);
 }

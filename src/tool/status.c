@@ -156,17 +156,19 @@ static const char *span_text(int64_t span_us, char text[CELL_MAX])
 /* A short history is no trouble for the health, because `status --wait` would then stop the upgrade of a busy node. */
 static void print_histories(struct tool *tool)
 {
-    const char *separator = "\n";
+    bool is_first = true;
     JSON_FOR_EACH (row, field_at(tool->result, "members")) {
         char reach[CELL_MAX], wanted[CELL_MAX];
         if (number_at(row, "history_wanted_us") == 0)
             continue;
-        tool_say(tool, "%sThe history of node %s reaches back %s of %s.%s", separator, plain_cell(row, "id"),
+        if (is_first)
+            tool_say(tool, "%s", "");
+        tool_say(tool, "The history of node %s reaches back %s of %s.%s", plain_cell(row, "id"),
                  span_text(number_at(row, "history_us"), reach), span_text(number_at(row, "history_wanted_us"), wanted),
                  flag_at(row, "history_cut_short")
                      ? " It lacks space. mailraft undo lists the flushes that it has kept."
                      : "");
-        separator = "";
+        is_first = false;
     }
 }
 

@@ -349,7 +349,7 @@ static void show_plan(struct undo *undo)
     tool_say(tool, "All else stays as it is.");
     add_flag(plan, "has_gap", undo->has_gap);
     if (undo->has_gap)
-        tool_say(tool, "Warning: this node's history has a gap behind the flush. Later deletions are unknown, so keys "
+        tool_say(tool, "Warning: this node's history has a gap after the flush. Later deletions are unknown, so keys "
                        "that were deleted in it come back, too.");
 }
 

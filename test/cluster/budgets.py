@@ -137,8 +137,8 @@ def no_budget_is_dropped_in_silence():
         assert '"1=1mb" is ignored' in run("--print-config", *words.split()).stderr, words
     assert "ignored" not in run("--print-config", "redis.conf", "--cache-databases", "2=1mb", "1=3mb").stderr
     node = start_alone()
-    assert client().config_set("cache-databases", "2=1mb")
-    wait_for("the warning", lambda: "the new list of budgets lacks it db=1" in Path("out").read_text())
+    assert client().pipeline().config_set("cache-databases", "2=1mb").config_set("cache-databases", "3=1mb").execute()
+    wait_for("the warnings", lambda: all(f"budgets lacks it db={db}" in Path("out").read_text() for db in (1, 2)))
     stop(node)
 
 
@@ -375,8 +375,8 @@ def flushes_are_undone_after_a_flood_has_cut_the_history():
     lost = jobs.info("raft")["raft_commit_index"]
     flood(cache, 30000)
     wait_for("the short history", lambda: tool("status", *config, status=None)["members"][0]["history_cut_short"])
-    assert "of 24 h. It lacks space" in subprocess.run([MAILRAFT, "status", *config], capture_output=True,
-                                                       text=True).stdout
+    status = subprocess.run([MAILRAFT, "status", *config], capture_output=True, text=True).stdout
+    assert re.search(r"\n\nThe history of node 1 reaches back \d+ \w+ of 24 h. It lacks space", status), status
     flushes = [str(flush["index"]) for flush in tool("undo", *config, status=4)["flushes"]]
     assert all(tool("undo", index, "--yes", "--keep", *config)["plan"]["has_gap"] for index in flushes)
     assert jobs.mget("missing", "written") == ["old", "new"] and jobs.fcall("one", 0) == 1

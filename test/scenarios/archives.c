@@ -147,7 +147,8 @@ Test(archives, a_moment_stays_for_its_time_and_goes_soon_after)
 static void trim_to_leave_room(void *context)
 {
     uint64_t spared_bytes = *(const uint64_t *)context;
-    archive_trim(SIM_DATA_DIR, (struct archive_limits){HOUR, UINT64_MAX}, disk_space(SIM_DATA_DIR) - spared_bytes);
+    archive_trim(SIM_DATA_DIR, (struct archive_limits){HOUR, .bytes = UINT64_MAX},
+                 disk_space(SIM_DATA_DIR) - spared_bytes);
 }
 
 Test(archives, the_files_take_no_more_than_they_leave_free)
@@ -393,7 +394,7 @@ Test(archives, damage_in_a_repacked_segment_leaves_a_gap)
 
 static void trim_to_bytes(void *context)
 {
-    archive_trim(SIM_DATA_DIR, (struct archive_limits){HOUR, *(const uint64_t *)context}, 0);
+    archive_trim(SIM_DATA_DIR, (struct archive_limits){HOUR, .bytes = *(const uint64_t *)context}, 0);
 }
 
 Test(archives, padding_that_is_about_to_go_pushes_out_no_moment)
@@ -609,19 +610,51 @@ Test(archives, a_flush_outlasts_a_flood_and_a_crash_for_its_time_unless_it_is_of
 Test(archives, the_oldest_flushes_go_if_they_alone_exceed_the_room)
 {
     struct sim *sim = open_cluster(1, HOUR, (uint64_t)7 * SEGMENT);
-    raft_index flushes[10];
-    for (int i = 0; i < 10; i++) {
+    raft_index flushes[20];
+    for (int i = 0; i < 20; i++) {
         flushes[i] = flush(sim, 0);
         flood_cache(sim, 15);
     }
     sim_run_us(sim, 22 * SECOND);
     int first = 0;
-    while (first < 10 && !can_undo(sim, flushes[first]))
+    while (first < 20 && !can_undo(sim, flushes[first]))
         first++;
-    cr_assert(first > 0 && first <= 8, "%d", first);
-    for (int i = first; i < 10; i++)
+    cr_assert(first > 0 && first <= 17, "%d", first);
+    for (int i = first; i < 20; i++)
         cr_assert(can_undo(sim, flushes[i]), "%d", i);
     cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)7 * SEGMENT);
+    sim_free(sim);
+}
+
+Test(archives, neither_padding_nor_a_later_flush_that_cannot_fit_pushes_out_a_flush)
+{
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)8 * SEGMENT);
+    sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)1000 * SEGMENT;
+    can_undo(sim, 0);
+    write_many(sim, WRITES);
+    raft_index early = flush(sim, 0);
+    flood_cache(sim, 15);
+    raft_index late = flush(sim, 2);
+    sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)2 * SEGMENT;
+    can_undo(sim, 0);
+    flood_cache(sim, 15);
+    sim_run_us(sim, 22 * SECOND);
+    cr_assert(can_undo(sim, early));
+    cr_assert_not(can_undo(sim, late));
+    sim_free(sim);
+}
+
+Test(archives, the_reach_ends_at_a_snapshot_from_the_leader)
+{
+    struct sim *sim = open_cluster(3, HOUR, UINT64_MAX);
+    raft_id follower = sim_leader(sim) % 3 + 1;
+    write_many(sim, 10);
+    sim_kill(sim, follower);
+    write_many(sim, WRITES);
+    sim_restart(sim, follower);
+    sim_run_us(sim, 22 * SECOND);
+    int64_t oldest_us = sim_server(sim, follower)->compaction.history.oldest_us;
+    cr_assert_eq(oldest_us, sim->chosen[kill_and_survey(sim, follower).resumed - 1].entry->time_us);
     sim_free(sim);
 }
 

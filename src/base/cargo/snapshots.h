@@ -18,8 +18,8 @@ struct snapshot {
     int64_t wall_offset_us; /* how far the wall clock was ahead of that */
     int64_t written_us;     /* when it was begun, by the wall clock of the node that wrote it */
     uint64_t file_bytes;    /* the size of its file; 0: it is not written yet */
-    raft_index pin;       /* while this node writes it: the last of its entries to pin (storage/archive_pins.h), or 0 */
-    struct entry *config; /* the newest CONFIG entry up to that one */
+    raft_index pin;         /* an entry to pin before it is published (storage/archive_pins.h); 0: none */
+    struct entry *config;   /* the newest CONFIG entry up to that one */
     struct disk_file *file; /* open, so that it can be read even if a newer one replaces it; NULL: it is not open */
 };
 

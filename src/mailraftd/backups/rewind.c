@@ -129,7 +129,8 @@ static bool load_state(struct rewinding *work, struct archive_file snapshot)
     begin_state(work);
     if (file != NULL && rebuild_load(&work->state, &(struct snapshot_source){.path = path}, file, &err))
         return true;
-    fprintf(stderr, "%s: warning: %s\n", program_invocation_short_name, err.message);
+    if (file != NULL || err.os_errno != ENOENT) /* a busy node trims its history meanwhile */
+        fprintf(stderr, "%s: warning: %s\n", program_invocation_short_name, err.message);
     begin_state(work);
     return false;
 }

@@ -31,7 +31,7 @@ struct bookmark {
     struct place *places; /* one for each shard */
     size_t count;         /* 0: the text has no places */
     uint64_t layout, choice;
-    struct evictions evictions; /* the target's before the first copy */
+    struct evictions evictions; /* the target's counts before the first copy */
 };
 
 /* Reads the bookmark, and leaves database 0 selected. After an error of the remote, the text is empty. */

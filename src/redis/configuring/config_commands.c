@@ -247,8 +247,11 @@ static const char *check_policy(struct sessions *sessions, struct text value)
 
 static const char *check_caches(struct sessions *sessions, struct text value)
 {
-    (void)sessions;
-    return budgets_read(value, (uint64_t[DATABASE_COUNT]){0});
+    uint64_t budgets[DATABASE_COUNT];
+    const char *mistake = budgets_read(value, budgets);
+    if (sessions != NULL) /* the store has taken the list */
+        evictor_note_budgets(sessions, budgets, true);
+    return mistake;
 }
 
 /* Returns false if the cluster's feature level is known to be too low for keyspace notifications. */
@@ -477,8 +480,11 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
                                            sessions->settings.memory_bytes_max, evictor_capacity_max(sessions)},
                                  .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
                                             sessions->settings.first.needs_maxmemory}};
-    if (caches != NULL)
+    if (caches != NULL) {
+        struct maxmemory former = evictor_settings(sessions, NULL);
+        evictor_note_budgets(sessions, former.budgets, false);
         budgets_read(*caches, part->budgets);
+    }
     sessions->settings.first.has_maxmemory &= bytes == NULL; /* otherwise the evictor would undo this command */
     bool may_have_memory = !sessions->status.open || sessions->status.feature_level >= FEATURE_EVICTION;
     bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION &&

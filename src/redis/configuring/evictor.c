@@ -22,12 +22,13 @@ struct evictor {
     enum { STEP_DECLARE, STEP_CHOOSE, STEP_EVICT, STEP_TELL } step; /* that was sent last */
     int64_t busy_us; /* the pause after the last report, if that had to be empty; otherwise 0 */
     bool has_declared;
-    bool was_refused;            /* a declaration was */
-    unsigned vain_steps;         /* since the last one that has achieved something */
-    int64_t resume_us;           /* no step leaves earlier */
-    int64_t uses_us;             /* when the next uses are due */
-    struct mailraft_buffer list; /* for the next step; empty: there is none */
-    struct maxmemory logged;     /* the settings that the state log has named last */
+    bool was_refused;               /* a declaration was */
+    unsigned vain_steps;            /* since the last one that has achieved something */
+    int64_t resume_us;              /* no step leaves earlier */
+    int64_t uses_us;                /* when the next uses are due */
+    struct mailraft_buffer list;    /* for the next step; empty: there is none */
+    struct maxmemory logged;        /* the settings that the state log has named last */
+    bool was_cache[DATABASE_COUNT]; /* for evictor_note_budgets() */
 };
 
 static uint64_t own_declaration(const struct sessions *sessions)
@@ -216,6 +217,16 @@ static void take_answer(struct sessions *sessions, struct text answer)
     evictor->resume_us = evictor->vain_steps > 1 ? clock_now_us() + PAUSE_US : 0;
 }
 
+void evictor_note_budgets(struct sessions *sessions, const uint64_t budgets[DATABASE_COUNT], bool is_new)
+{
+    bool *was_cache = sessions->evictor->was_cache;
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        if (is_new && was_cache[i] && budgets[i] == 0)
+            log_warn(sessions->log, "A database is no cache any more: the new list of budgets lacks it db=%zu", i);
+        was_cache[i] = budgets[i] != 0 || (was_cache[i] && !is_new);
+    }
+}
+
 static void log_change(struct sessions *sessions, const struct maxmemory *settings)
 {
     struct maxmemory *logged = &sessions->evictor->logged;
@@ -227,9 +238,7 @@ static void log_change(struct sessions *sessions, const struct maxmemory *settin
     log_info(sessions->log, "Memory settings maxmemory=%" PRIu64 " policy=%s evicts=%s caches=\"%s\"",
              maxmemory_limit(settings, throttle_capacity(sessions)), POLICY_NAMES[settings->policy],
              maxmemory_has_policy(settings) ? "yes" : "no", budgets_text(settings->budgets, budgets));
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
-        if (logged->budgets[i] != 0 && settings->budgets[i] == 0)
-            log_warn(sessions->log, "A database is no cache any more: the new list of budgets lacks it db=%zu", i);
+    evictor_note_budgets(sessions, settings->budgets, true);
     *logged = *settings;
 }
 

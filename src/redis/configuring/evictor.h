@@ -17,6 +17,9 @@ void evictor_fini(struct sessions *sessions);
 /* Schedules the errand if there is work, and logs changed settings. Call it at the end of each round. */
 void evictor_check(struct sessions *sessions);
 
+/* Remembers which databases are caches. If the list is a new one, warns of those that it lacks. */
+void evictor_note_budgets(struct sessions *sessions, const uint64_t budgets[DATABASE_COUNT], bool is_new);
+
 /* Returns how far CONFIG SET may raise maxmemory beyond the config. 0: not at all. */
 uint64_t evictor_capacity_max(const struct sessions *sessions);
 

@@ -45,11 +45,19 @@ struct transaction {
 
 /* ---- Bounds ---- */
 
+/* Returns how much all transactions may gather before this one waits. Those for caches cannot take the last part. */
+static size_t room_for(const struct session *session)
+{
+    const struct sessions *sessions = session->sessions;
+    bool is_beside_caches = sessions->memory.settings.budget_sum > 0 && !session->fills_cache;
+    return sessions->settings.flight_bytes_max + (is_beside_caches ? sessions->settings.flight_bytes_max / 4 : 0);
+}
+
 bool transaction_has_room(struct session *session, struct text name)
 {
     struct sessions *sessions = session->sessions;
     bool gathers = transaction_takes(session, name) ? session->transaction->refusal == NULL : text_is(name, "watch");
-    if (!gathers || sessions->gathered < sessions->settings.flight_bytes_max || sessions->foremost == session)
+    if (!gathers || sessions->gathered < room_for(session) || sessions->foremost == session)
         return true;
     const struct session *next = TAILQ_FIRST(&sessions->gathering);
     if (sessions->foremost != NULL || (next != NULL && next != session))

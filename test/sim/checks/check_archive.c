@@ -112,7 +112,7 @@ static void repack_all(void *context)
 
     (void)context;
     if (archive_list(&archive, SIM_DATA_DIR, &ignored) && archive.segments.count > 0)
-        archive_prepare(SIM_DATA_DIR, (struct archive_limits){INT64_MAX, UINT64_MAX});
+        archive_prepare(SIM_DATA_DIR, (struct archive_limits){INT64_MAX, .bytes = UINT64_MAX});
     for (size_t i = 0; i < archive.segments.count; i++) {
         struct archive_file segment = archive.segments.list[i];
 

@@ -279,7 +279,7 @@ Test(snapshot_keeper, a_follower_keeps_its_file_however_many_others_get_newer_on
 
 static void give_way(void)
 {
-    struct archive_limits limits = {INT64_MAX, UINT64_MAX};
+    struct archive_limits limits = {INT64_MAX, .bytes = UINT64_MAX};
     struct mailraft_error err;
     cr_assert(disk_make_folder(LEADER "/log", &err) && disk_make_folder(FOLLOWER "/log", &err));
     cr_assert(archive_prepare(LEADER, limits) && archive_prepare(FOLLOWER, limits));
