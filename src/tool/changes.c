@@ -279,9 +279,26 @@ static int refuse_member(struct tool *tool, int64_t id, const struct json_object
                      member != NULL ? "its state is " : "it is no member", text_at(member, "state"));
 }
 
+/* Zone and priority come from each node's own config, so the cluster cannot pass them on. */
+static void warn_of_other_place(struct tool *tool, const struct json_object *old, const struct json_object *new)
+{
+    static const char *const FIELDS[] = {"zone", "priority"};
+    for (size_t i = 0; i < sizeof FIELDS / sizeof *FIELDS && new != NULL; i++) {
+        struct json_object *former = field_at(old, FIELDS[i]);
+        if (former != NULL && !json_object_equal(former, field_at(new, FIELDS[i])))
+            tool_warn(tool,
+                      "node %" PRId64 " had the %s %s, but node %" PRId64
+                      " has not. To keep it, put it into that node's config, and restart the node",
+                      number_at(old, "id"), FIELDS[i], json_object_get_string(former), number_at(new, "id"));
+    }
+}
+
 static int report_result(struct tool *tool, const struct change *change)
 {
     struct json_object *roster = await_result(tool, change);
+    if (change->kind == REPLACE)
+        warn_of_other_place(tool, item_of(field_at(tool->result, "members"), change->leaving_id),
+                            item_of(roster, change->id));
     json_object_object_add(tool->result, "members", roster);
     bool is_seen = roster_leader(roster) != 0, has_failed = is_seen && !is_joined(change, roster);
     if (change->kind == TRANSFER && (change->id != 0 || is_complete(change, roster)))

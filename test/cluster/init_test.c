@@ -118,7 +118,7 @@ Test(init, a_renewal_keeps_the_hosts_and_modes_and_all_other_files)
         "[[ $(comm -13 - <(files) <<<$before | cut -d/ -f3- | sort | xargs) == 'node1/node.pem node2/node.pem' ]]\n"
         "[[ $(hosts c/node2) == IPAddress:192.0.2.2,DNS:localhost,*:1,DNS:redis.example,IPAddress:192.0.2.9 ]]\n"
         "[[ $(stat -c %a c/node?/node.pem | xargs) == '640 600' ]]\n"
-        "openssl x509 -in c/node1/node.pem -checkend $((364 * 86400))\n"
+        "openssl x509 -in c/node1/node.pem -checkend $((3652 * 86400))\n"
         "\"$daemon\" --check c/node1/mailraft.json\n"
         "init localhost --dir other; cp other/ca.key c; refuses 2 'holds no certificate for' --renew --dir c");
 }
@@ -131,6 +131,18 @@ Test(init, a_further_node_gets_the_settings_and_an_unused_id_and_cannot_found_a_
               "has c/node4 history_ms:1000,; has c/node4 birth:never\n"
               "for file in password secret ca.crt; do cmp c/node{1,4}/$file; done\n"
               "\"$daemon\" --check c/node4/mailraft.json | grep 'good id=4 cluster=mailraft members=3'");
+}
+
+Test(init, a_replacement_gets_the_place_of_its_predecessor_and_the_timeouts_of_the_cloud)
+{
+    run_alone("init 192.0.2.{1,2,3} --dir c --cloud --zones a,b,c --priorities 90,,0 | grep 'needs a new CA'\n"
+              "refuses 2 'there is no c/node7' --replace 7 192.0.2.4 --dir c\n"
+              "refuses 2 'one new host' --replace 1 192.0.2.{4,5} --dir c\n"
+              "refuses 2 'only a new cluster' --add 192.0.2.4 --cloud --dir c\n"
+              "init --replace 1 192.0.2.4 --dir c | grep 'mailraft replace 1 4 --config c/node4/'\n"
+              "has c/node4 192.0.2.4:8101,priority:90,zone:a}\n"
+              "has c/node4 'election_timeout_ms:{min:600,max:1200},heartbeat_ms:100'\n"
+              "init --add 192.0.2.5 --dir c 2>&1 | grep 'the new ones get none'");
 }
 
 Test(init, the_advice_is_right_for_a_shell_whatever_the_folder_is_called)

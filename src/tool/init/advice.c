@@ -60,10 +60,12 @@ static void advise_starts(struct advice *advice, int first)
                  "Without the Debian package, copy the folder anywhere, and run mailraftd FOLDER/" SETUP_CONFIG);
 }
 
+/* A replacement uses its own config, because the first node may be the one that goes. */
 static void advise_tool(struct advice *advice, const char *words)
 {
+    const struct layout *layout = &advice->setup->layout;
     tool_advise(advice->tool, "mailraft %s --config %s/" SETUP_NODE "/" SETUP_CONFIG, words, advice->quoted,
-                advice->setup->layout.sites[0].member.id);
+                layout->sites[advice->setup->replaced_id != 0 ? layout->first_new : 0].member.id);
 }
 
 static void advise_joins(struct advice *advice, int first)
@@ -75,6 +77,20 @@ static void advise_joins(struct advice *advice, int first)
         snprintf(words, sizeof words, "add %d", advice->setup->layout.sites[i].member.id);
         advise_tool(advice, words);
     }
+}
+
+static void advise_replacement(struct advice *advice)
+{
+    const struct setup *setup = advice->setup;
+    char words[40];
+    snprintf(words, sizeof words, "replace %d %d", setup->replaced_id,
+             setup->layout.sites[setup->layout.first_new].member.id);
+    advise_starts(advice, setup->layout.first_new);
+    tool_say(advice->tool, "\nLet it take the place of node %d:", setup->replaced_id);
+    advise_tool(advice, words);
+    advise_tool(advice, "status --wait 60");
+    tool_say(advice->tool, "\nWhen that has worked, stop node %d, and delete %s/" SETUP_NODE ".", setup->replaced_id,
+             setup->folder, setup->replaced_id);
 }
 
 static void advise_clients(struct advice *advice)
@@ -180,6 +196,8 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
     struct advice *advice = &(struct advice){.tool = tool, .setup = setup};
     quote(setup->folder, advice->quoted);
     report_nodes(advice, mode);
+    tool_say(tool, "A certificate cannot be revoked. If a key is stolen, the cluster needs a new CA: see security.md "
+                   "in the manual.");
     add_list(tool->result, "next");
     switch (mode) {
     case MODE_FOUND:
@@ -190,7 +208,10 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
         advise_growth(advice, lone);
         break;
     case MODE_ADD:
-        advise_joins(advice, setup->layout.first_new);
+        if (setup->replaced_id != 0)
+            advise_replacement(advice);
+        else
+            advise_joins(advice, setup->layout.first_new);
         return;
     case MODE_RENEW:
         advise_renewal(advice);

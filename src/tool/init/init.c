@@ -9,7 +9,7 @@
 
 #define DEFAULT_FOLDER "mailraft-cluster"
 #define DEFAULT_NAME   "mailraft"
-#define DEFAULT_DAYS   365
+#define DEFAULT_DAYS   3653 /* ten years, because nothing renews a certificate by itself */
 
 struct init {
     struct tool *tool;
@@ -26,14 +26,16 @@ static const struct tool_option OPTIONS[] = {
     {"dir", "FOLDER", "the folder with the authority and the nodes' folders. Default: " DEFAULT_FOLDER},
     {"grow", "DATA_DIR", "the first host runs a lone node with this data, and the others are to join it"},
     {"add", NULL, "make folders for further nodes"},
+    {"replace", "ID", "make a folder for one node, which gets the zone and the priority of this one"},
     {"renew", NULL, "replace the certificates of all nodes"},
     {"name", "NAME", "of a new cluster. Default: " DEFAULT_NAME},
     {"data-dir", "PATH", "where new nodes keep their data. Default: data, beside the config"},
     {"alias", "HOST", "a further name or address for the certificates, such as a load balancer's; may be repeated"},
     {"sentinel", NULL, "the nodes are also Sentinels, at 26379 or PORT + 20000. With --add: as the other nodes"},
+    {"cloud", NULL, "longer timeouts, for virtual machines and network disks. With --add: as the other nodes"},
     {"priorities", "N,...", "for each host, 0 to 100: the fit voter with the highest leads. Default: 50"},
     {"zones", "NAME,...", "for each host, the zone that it is in"},
-    {"days", "N", "how long the certificates are valid. Default: 365"},
+    {"days", "N", "how long the certificates are valid. Default: ten years"},
     {.name = NULL},
 };
 
@@ -45,9 +47,10 @@ static bool refuse(struct tool *tool, const char *reason)
 static bool take_mode(struct init *init)
 {
     struct tool *tool = init->tool;
-    bool grows = tool_flag(tool, "grow"), adds = tool_flag(tool, "add"), renews = tool_flag(tool, "renew");
+    bool grows = tool_flag(tool, "grow"), renews = tool_flag(tool, "renew");
+    bool adds = tool_flag(tool, "add") || tool_flag(tool, "replace");
     if (grows + adds + renews > 1)
-        return refuse(tool, "give only one of --grow, --add and --renew");
+        return refuse(tool, "give only one of --grow, --add, --replace and --renew");
     init->mode = grows ? MODE_GROW : adds ? MODE_ADD : renews ? MODE_RENEW : MODE_FOUND;
     if (renews && (tool->count > 0 || tool_flag(tool, "data-dir")))
         return refuse(tool, "--renew takes neither hosts nor --data-dir");
@@ -56,6 +59,10 @@ static bool take_mode(struct init *init)
     if ((renews || adds) && tool_flag(tool, "sentinel"))
         return refuse(tool,
                       "only a new cluster takes --sentinel; further nodes are Sentinels if the others' configs say so");
+    if ((renews || adds) && tool_flag(tool, "cloud"))
+        return refuse(tool, "only a new cluster takes --cloud; further nodes get the timeouts of the others' configs");
+    if (tool_flag(tool, "replace") && tool->count != 1)
+        return refuse(tool, "--replace needs the id of the old node, and one new host");
     if (!renews && tool->count < 1 + grows)
         return refuse(tool, grows ? "--grow needs the node's own host, and then the new ones" : "missing hosts");
     if (init->mode != MODE_FOUND && tool_flag(tool, "name"))
@@ -169,6 +176,38 @@ static bool take_list(struct init *init, const char *name,
            error_raise(&tool->err, &CONFIG_ERROR, "--%s needs one value for each host, with commas between them", name);
 }
 
+/* Gives the new node the zone and the priority of the one that --replace names. */
+static bool take_predecessor(struct init *init)
+{
+    struct layout *layout = &init->setup.layout;
+    int64_t id = 0;
+    if (!tool_option_number(init->tool, "replace", 1, INT32_MAX, &id))
+        return false;
+    for (int i = 0; i < layout->first_new; i++)
+        if (layout->sites[i].member.id == id) {
+            layout->sites[layout->first_new].member.placement = layout->sites[i].member.placement;
+            init->setup.replaced_id = (raft_id)id;
+        }
+    return init->setup.replaced_id == id ||
+           error_raise(&init->tool->err, &CONFIG_ERROR,
+                       "--replace: there is no %s/" SETUP_NODE "; use --add, with --zones and --priorities",
+                       init->folder, (raft_id)id);
+}
+
+static void warn_if_unplaced(const struct init *init)
+{
+    const struct layout *layout = &init->setup.layout;
+    bool lacks = false;
+    for (int i = 0; i < layout->first_new && init->setup.replaced_id == 0; i++) {
+        const struct placement *other = &layout->sites[i].member.placement;
+        lacks |= (other->zone[0] != '\0' && !tool_flag(init->tool, "zones")) ||
+                 (placement_priority(other) != PRIORITY_USUAL && !tool_flag(init->tool, "priorities"));
+    }
+    if (lacks)
+        tool_warn(init->tool, "other nodes have a zone or a priority, but the new ones get none; see --replace, "
+                              "--zones and --priorities");
+}
+
 static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
 {
     struct tool *tool = init->tool;
@@ -181,11 +220,15 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
         setup->layout.has_sentinels = true;
         add_text(setup->config, "present_as", "replicas"); /* as behind a real Sentinel */
     }
+    if (tool_flag(tool, "cloud")) {
+        json_object_object_add(setup->config, "election_timeout_ms", json_tokener_parse("{'min': 600, 'max': 1200}"));
+        add_number(setup->config, "heartbeat_ms", 100);
+    }
     if (init->mode != MODE_FOUND)
         add_text(json_object_object_get(setup->config, "cluster"), "birth", "never");
     return layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err) && check_data_dirs(init) &&
-           take_list(init, "priorities", set_priority) && take_list(init, "zones", set_zone) &&
-           setup_write(setup, &tool->err);
+           take_predecessor(init) && take_list(init, "priorities", set_priority) &&
+           take_list(init, "zones", set_zone) && setup_write(setup, &tool->err);
 }
 
 static bool work(struct init *init)
@@ -214,6 +257,8 @@ static int run_init(struct tool *tool)
     struct init *init = memory_new(sizeof *init);
     init->tool = tool;
     bool good = take_options(init) && work(init);
+    if (good && init->mode == MODE_ADD)
+        warn_if_unplaced(init);
     if (good)
         advice_print(tool, init->mode, &init->setup, &init->lone);
     setup_fini(&init->setup);

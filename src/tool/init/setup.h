@@ -35,6 +35,7 @@ struct setup {                                  /* begins as zeros, apart from t
 
     struct layout layout;
     raft_id last_id;                  /* the highest that was ever given out */
+    raft_id replaced_id;              /* the node whose place the new one takes; 0: none */
     struct json_object *config;       /* what the configs of new nodes have in common */
     struct json_object *first_config; /* settings in which the first node differs; NULL: none */
     struct authority *authority;
