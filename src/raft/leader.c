@@ -168,8 +168,7 @@ static void append_time(struct server *server)
 static int64_t next_deadline_us(const struct server *server)
 {
     int64_t due_us = heartbeat_quorum_us(server) + server->settings.election_timeout_max_us;
-    if (server->unsaved_since_us != CLOCK_NEVER)
-        due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
+    due_us = clock_earlier(due_us, server_disk_due_us(server));
     due_us = clock_earlier(due_us, replication_next_us(server));
     due_us = clock_earlier(due_us, trials_next_us(server));
     due_us = clock_earlier(due_us, replicas_next_us(server));

@@ -291,8 +291,10 @@ uint64_t server_read_entries(struct server *server, const struct run *place, siz
 /* Returns the highest entry that is known to be committed, in this life or from the log's frames. */
 raft_index server_known_commit(const struct server *server);
 
-/* Returns whether our disk has owed an answer for longer than disk_stall_us. */
-bool server_disk_hangs(const struct server *server);
+/* Returns when our disk will have owed an answer for disk_stall_us. A leader that is the only voter waits for a slow
+ * disk without a limit, because nobody could take its place. */
+int64_t server_disk_due_us(const struct server *server);
+bool server_disk_hangs(const struct server *server); /* that time has come */
 
 /* Returns whether the state machine is in a call that has made no progress for machine_stall_us. */
 bool server_machine_hangs(const struct server *server);
