@@ -322,6 +322,7 @@ static void acknowledged(struct server *server, int position)
     int64_t sent_us = progress->moved_us;
     bool news = progress_acknowledged(progress, answer->match_index, server->now_us);
     note_pace(server, &server->peers[position]);
+    install_note_acknowledged(server, position);
     if (news) {
         install_note_entries(server, position);
         note_need(server, &server->peers[position], sent_us);

@@ -190,6 +190,14 @@ static void go_on(struct server *server, int position)
     read_part(server, position);
 }
 
+static void end_sending(struct server *server, struct peer *peer)
+{
+    if (peer->install.sending)
+        log_info(server->log, "Node %d has the snapshot index=%" PRIu64, peer->id, server->message->match_index);
+    peer->install.sending = false;
+    peer->install.moved_us = server->now_us;
+}
+
 bool install_answered(struct server *server, int position)
 {
     struct peer *peer = &server->peers[position];
@@ -198,10 +206,7 @@ bool install_answered(struct server *server, int position)
         go_on(server, position);
         return false;
     }
-    if (peer->install.sending)
-        log_info(server->log, "Node %d has the snapshot index=%" PRIu64, peer->id, match_index);
-    peer->install.sending = false;
-    peer->install.moved_us = server->now_us;
+    end_sending(server, peer);
     return true;
 }
 
@@ -211,6 +216,15 @@ void install_note_entries(struct server *server, int position)
     peer->install.moved_us = server->now_us;
     if (peer->progress.match_index == raft_log_last_index(&server->raft_log))
         peer->install.holds_log = false;
+}
+
+void install_note_acknowledged(struct server *server, int position)
+{
+    struct peer *peer = &server->peers[position];
+    raft_index needed = peer->install.part.index > 0 ? peer->install.part.index : server->commit_index;
+    if (peer->install.sending && !peer->parted && !server->message->wants_snapshot &&
+        server->message->match_index >= needed)
+        end_sending(server, peer);
 }
 
 raft_index install_held_index(const struct server *server, int position)
