@@ -10,8 +10,7 @@
 #
 # Begin a rolling update only while all pods are ready: Kubernetes stops the last pod first, whatever the others do.
 #
-# A pod that has lost its volume stays unready. To take it back, set "option" to --rejoin-empty, apply this file, and
-# delete that pod. When it is ready, set "option" back.
+# A pod that has lost its volume comes back by itself, as long as the others have a leader.
 ---
 # Source: mailraft/templates/nodes.yaml
 apiVersion: policy/v1
@@ -141,7 +140,7 @@ metadata:
     app.kubernetes.io/version: 0.5.0
     helm.sh/chart: mailraft-0.5.0
   annotations:
-    checksum/pod: e9acbb82d05244eb
+    checksum/pod: ab359faa53d6ac99
 spec:
   replicas: 3 # another number also needs another config, and RAFT ADD or RAFT REMOVE
   ordinals: {start: 1}
@@ -174,6 +173,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: OPTION
               valueFrom: {configMapKeyRef: {name: mailraft, key: option}}
+            - {name: MAILRAFT_AUTO_REJOIN, value: "yes"}
           livenessProbe: {httpGet: {path: /livez, port: 8101}, timeoutSeconds: 5}
           # A rolling update goes on when this pod's vote counts, and it has caught up.
           readinessProbe: {httpGet: {path: /healthz, port: 8101}, periodSeconds: 2}

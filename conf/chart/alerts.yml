@@ -172,6 +172,12 @@ groups:
         annotations:
           summary: "The history of {{ $labels.instance }} lacks space, and holds only {{ $value | humanizeDuration }}."
 
+      - alert: MailraftFolderReplaced
+        expr: increase(mailraft_folders_replaced_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A member has lost its data folder. The log of {{ $labels.instance }} names it."
+
       - alert: MailraftWrongData
         expr: increase(mailraft_digest_mismatches_total[1h]) > 0
         labels: {severity: critical}

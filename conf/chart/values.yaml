@@ -66,6 +66,7 @@ survivor:
   id: 0 # the only pod whose volume is left: the release then stops all pods, and prints a plan to go on from that one
   confirmed: false # carries the plan out
 
-rejoinEmpty: false # lets pods that start with an empty volume back in
+autoRejoin: true # a pod that starts with an empty volume comes back by itself
+rejoinEmpty: false # lets such a pod back in if autoRejoin is off
 resizeTo: 0 # confirms a new number of replicas
 allowOutage: false # allows a rolling update that would take the majority away

@@ -22,6 +22,7 @@ static const struct trouble {
     {"damaged", "has damage in its log or snapshot", false},
     {"disk-full", "has a full disk", false},
     {"lost-folder", "has lost its data folder, so its vote does not count", true},
+    {"rejoining", "has a new data folder, and is being taken back", true},
     {"wrong-data", "has wrong data", false},
     {"other-cluster", "belongs to another cluster of the same name", true},
 };

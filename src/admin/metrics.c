@@ -92,6 +92,8 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_last_index", status->last_index, "The last entry of this node's log.");
     put(out, "mailraft_commit_index", status->commit_index, "The last entry that is known to be committed.");
     put(out, "mailraft_applied_index", status->applied_index, "The last entry that this node has applied.");
+    put(out, "mailraft_folders_replaced_total", status->vitals.replaced_folders,
+        "Lost data folders of members that this node has replaced as the leader.");
     put(out, "mailraft_digest_mismatches_total", status->vitals.digest_mismatches,
         "How often this node's data was wrong, or no majority held the same data.");
     put_seconds(

@@ -60,6 +60,7 @@ struct vitals {
     enum mailraft_room room;
     uint64_t log_bytes;         /* of the entries in the log's files */
     uint64_t digest_mismatches; /* since the start */
+    uint64_t replaced_folders;  /* likewise, as the leader */
     uint64_t damage_found;      /* in the files, since the start */
     bool is_damaged;            /* some of it is not healed yet */
     bool scrubs;                /* the scrub is switched on */

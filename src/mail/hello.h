@@ -39,7 +39,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint64_t connection;        /* its number: the caller counts those to this acceptor on this channel, from 1 */
     struct data_id data_id;     /* of the sender's data folder */
     uint64_t members_checksum;  /* of the ids of all members in the sender's config */
-    bool rejoin_empty;          /* the sender was started with --rejoin-empty */
+    bool rejoin_empty;          /* the sender asks the leader to list its new data folder */
     uint32_t feature_highest;   /* the highest feature level that the sender's program understands */
     uint32_t feature_allowed;   /* the highest level that the sender lets the cluster use; at most feature_highest */
     uint32_t feature_level;     /* the level in force, as the sender's log says; 0: it does not know */
@@ -63,7 +63,7 @@ struct speaker {
     char cluster_name[CLUSTER_NAME_MAX];
     uint64_t incarnation;
     struct data_id data_id;
-    bool rejoin_empty;
+    _Atomic bool rejoin_empty; /* mailbox_end_rejoin() clears it */
     struct member addresses;
     uint64_t members_checksum;
 
@@ -75,7 +75,7 @@ struct speaker {
     struct secret *secret; /* borrowed; NULL: none */
     struct members listed; /* the members in the config */
 
-    /* Only these change while the mailbox runs. */
+    /* These change, too, while the mailbox runs. */
     struct mutex mutex; /* guards the others */
     struct cluster_uuid cluster_uuid;
     uint32_t feature_level; /* in force */

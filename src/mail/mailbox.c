@@ -202,6 +202,11 @@ void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level)
     speaker_set_feature_level(&mailbox->shared.self, level);
 }
 
+void mailbox_end_rejoin(struct mailbox *mailbox)
+{
+    mailbox->shared.self.rejoin_empty = false;
+}
+
 void mailbox_set_stance(struct mailbox *mailbox, enum stance stance)
 {
     speaker_set_stance(&mailbox->shared.self, stance);

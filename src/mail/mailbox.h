@@ -60,7 +60,7 @@ struct mailbox_settings {
     struct address listen;                     /* where to bind; the port is not 0 */
     struct data_id data_id;                    /* of this node's data folder */
     struct cluster_uuid cluster_uuid;          /* zeros: not known yet */
-    bool rejoin_empty;                         /* this node was started with --rejoin-empty; every hello says so */
+    bool rejoin_empty;                         /* as in struct hello, until mailbox_end_rejoin() */
     uint32_t feature_highest, feature_allowed; /* as in struct hello */
     uint32_t format_allowed;                   /* as in struct hello */
     uint64_t memory_bytes_max;                 /* as in struct hello */
@@ -126,6 +126,8 @@ void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid);
 
 /* Tells the feature level in force, which later hellos name. Members that do not know it are refused from then on. */
 void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level);
+
+void mailbox_end_rejoin(struct mailbox *mailbox); /* later hellos do not ask to rejoin */
 
 /* Sets the stance of later hellos. Other clusters with our name learn it, and we theirs, by a LETTER_NAMESAKE. */
 void mailbox_set_stance(struct mailbox *mailbox, enum stance stance);

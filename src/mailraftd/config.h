@@ -23,8 +23,8 @@
 enum named_size { NAMED_OUTPUT = 1, NAMED_TRACKING = 2, NAMED_LOG_CACHE = 4, NAMED_ENTRY = 8, NAMED_REQUEST = 16 };
 
 struct config {
-    const char *path;          /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */
-    struct node_settings node; /* without about, machine, pid, reach, rejoin_empty, warnings and watcher: main.c's */
+    const char *path;                /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */
+    struct node_settings node;       /* without about, machine, pid, reach, rejoining, warnings and watcher: main.c's */
     struct service_settings service; /* without clients.interrupted and sessions.pid, which are main.c's, too */
     struct address listen_admin;     /* port 0: none */
     char listen_unix[DISK_PATH_MAX]; /* service.clients gets a copy if it is short enough */

@@ -431,6 +431,23 @@ static int print_file(const struct program_options *options, struct config *conf
     return print_config(object);
 }
 
+/* The variable serves the chart, whose image may be of a version that would refuse the flag. */
+static bool set_rejoining(struct node_settings *node, const struct program_options *options, struct mailraft_error *err)
+{
+    const char *variable = getenv("MAILRAFT_AUTO_REJOIN");
+    struct text value = text_from(variable != NULL ? variable : "");
+    if (value.size > 0 && !text_is(value, "yes") && !text_is(value, "no"))
+        return error_raise(err, &CONFIG_ERROR, "MAILRAFT_AUTO_REJOIN \"%.40s\" is not right; write yes or no",
+                           variable);
+    node->rejoin_empty = options->rejoin_empty;
+    node->auto_rejoin = options->auto_rejoin || text_is(value, "yes");
+    return !node->auto_rejoin || node->birth != BIRTH_MAJORITY ||
+           error_raise(err, &CONFIG_ERROR,
+                       "%s does not go with \"birth\": \"majority\", because nodes with empty folders could found a "
+                       "second cluster",
+                       options->auto_rejoin ? "--auto-rejoin" : "MAILRAFT_AUTO_REJOIN");
+}
+
 int main(int count, char **arguments)
 {
     static struct config config; /* static, because it is too large for a small stack */
@@ -458,7 +475,7 @@ int main(int count, char **arguments)
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
     if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
-        !credentials_open(&config, &err))
+        !set_rejoining(&config.node, &options, &err) || !credentials_open(&config, &err))
         return die_of(&err);
     if (options.backup.target != NULL)
         return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);
@@ -467,7 +484,6 @@ int main(int count, char **arguments)
     if (options.check)
         return check_budgets(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
                                                                                 : die_of(&err);
-    config.node.rejoin_empty = options.rejoin_empty;
     config_place(&config, &options.placement);
     if (options.restore != NULL || options.force_new_cluster) {
         complete_config(&config);

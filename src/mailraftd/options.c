@@ -10,7 +10,7 @@
 const char OPTIONS_USAGE[] =
     "usage: mailraftd [REDIS.conf] [-] [--DIRECTIVE VALUE...]...\n"
     "                                                run a lone node in place of redis-server, with the same flags\n"
-    "       mailraftd [--id N] [--zone NAME] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
+    "       mailraftd [--id N] [--zone NAME] [--rejoin-empty | --auto-rejoin] [--reach ID=ADDRESS]... CONFIG.json\n"
     "                                                run a member of a cluster\n"
     "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
     "       mailraftd --print-config ...             print the JSON that a config or flags mean, without secrets\n"
@@ -30,8 +30,8 @@ const char OPTIONS_USAGE[] =
     "\n"
     "  --id N              be member N, even if the config names another. So all members can share one file\n"
     "  --zone NAME         be in this zone, even if the config names another. An empty name changes nothing\n"
-    "  --rejoin-empty      let this member rejoin its cluster although its data_dir was lost. It has forgotten its\n"
-    "                      promises, so the leader first removes the lost folder from the cluster\n"
+    "  --rejoin-empty      let this member rejoin its cluster although its data_dir was lost.\n"
+    "  --auto-rejoin       the same, but it may stay on, even for a new cluster\n"
     "  --reach ID=ADDRESS  connect to member ID at this address, such as that of a tunnel or relay, and not at its\n"
     "                      peer address\n"
     "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
@@ -99,6 +99,7 @@ enum {
     OPTION_CHECK,
     OPTION_PRINT_CONFIG,
     OPTION_REJOIN_EMPTY,
+    OPTION_AUTO_REJOIN,
     OPTION_REACH,
     OPTION_VERIFY,
     OPTION_RESTORE,
@@ -188,6 +189,9 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     case OPTION_REJOIN_EMPTY:
         options->rejoin_empty = true;
         return true;
+    case OPTION_AUTO_REJOIN:
+        options->auto_rejoin = true;
+        return true;
     case OPTION_REACH:
         return parse_redirection(optarg, options, err);
     case OPTION_VERIFY:
@@ -249,6 +253,7 @@ static const struct option LONG[] = {{"print-config", no_argument, NULL, OPTION_
                                      {"zone", required_argument, NULL, OPTION_ZONE},
                                      {"check", no_argument, NULL, OPTION_CHECK},
                                      {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
+                                     {"auto-rejoin", no_argument, NULL, OPTION_AUTO_REJOIN},
                                      {"reach", required_argument, NULL, OPTION_REACH},
                                      {"verify", required_argument, NULL, OPTION_VERIFY},
                                      {"restore", required_argument, NULL, OPTION_RESTORE},
@@ -333,8 +338,8 @@ static bool choose_config(struct program_options *options, const struct leftover
 {
     const char *path = options->path = leftovers->words[0];
     bool needs_json = options->id != 0 || options->placement.zone[0] != '\0' || options->rejoin_empty ||
-                      options->redirection_count > 0 || options->restore != NULL || options->force_new_cluster ||
-                      options->backup.target != NULL;
+                      options->auto_rejoin || options->redirection_count > 0 || options->restore != NULL ||
+                      options->force_new_cluster || options->backup.target != NULL;
     if (path == NULL && (needs_json || (options->check && leftovers->flag_count == 0)))
         return error_raise(err, &CONFIG_ERROR, "missing config file; see mailraftd --help");
     options->is_lone = path == NULL || (!needs_json && redis_conf_recognizes(path));

@@ -11,7 +11,7 @@ extern const char OPTIONS_USAGE[]; /* what --help prints */
 struct program_options {
     raft_id id;                 /* 0: the config's counts */
     struct placement placement; /* --zone */
-    bool check, rejoin_empty, force_new_cluster, yes, help, version, print_config;
+    bool check, rejoin_empty, auto_rejoin, force_new_cluster, yes, help, version, print_config;
     bool leaves_out;                /* --leave-out */
     bool is_lone;                   /* there is no JSON config, and `directives` take its place */
     struct redis_conf directives;   /* of the redis.conf and the flags */

@@ -106,6 +106,7 @@ void commit_advance(struct server *server, raft_index index)
     server->commit_index = index;
     note_format(server);
     membership_save_uuid(server);
+    membership_end_rejoin(server);
     if (!was_settled && server_is_settled(server)) {
         membership_settled(server);
         joining_propose(server);
@@ -136,6 +137,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
     if (snapshot->index > server->commit_index)
         server->commit_index = snapshot->index;
     note_format(server);
+    membership_end_rejoin(server);
     server->handed_index = snapshot->index;
     server->applied_index = 0;
     server->handing.read_number = 0;

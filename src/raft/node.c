@@ -185,7 +185,7 @@ static bool open_mailbox(struct node *node, const struct storage_opened *opened,
     settings->listen = node->settings.listen;
     settings->data_id = opened->data_id;
     settings->cluster_uuid = certain_uuid(opened);
-    settings->rejoin_empty = node->settings.rejoin_empty;
+    settings->rejoin_empty = membership_asks_to_rejoin(&node->settings, opened);
     settings->feature_highest = node->settings.feature_highest;
     settings->feature_allowed = node->settings.feature_allowed;
     settings->memory_bytes_max = settings_unguarded_bytes(&node->settings);

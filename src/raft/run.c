@@ -58,6 +58,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     server->applier = tools->applier;
     server->mailbox = tools->mailbox;
     server->data_id = opened->data_id;
+    server->membership.asks_to_rejoin = membership_asks_to_rejoin(settings, opened);
     server->current_term = opened->ballot.term;
     server->voted_for = opened->ballot.voted_for;
     server->cluster_uuid = opened->cluster_uuid;

@@ -66,6 +66,7 @@ struct node_settings {
     bool is_lone;        /* no peer can reach this node, so the folder of a larger cluster's member is refused */
     bool is_embedded;    /* the node runs in a user's program, with that program's state machine */
     bool rejoin_empty;   /* the cluster may take this node back although its data folder is new */
+    bool auto_rejoin;    /* likewise, but the node may also take part in the cluster's birth */
     bool awaits_threads; /* node_run() leaves no thread behind, however long the disk or the machine hangs */
 
     const struct mailraft_machine *machine; /* borrowed; NULL: none, and proposals are refused */

@@ -330,6 +330,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'mailraft_folders_replaced_total{job="mailraft",instance="a"}', values: 0 1 1}
+      - {series: 'mailraft_folders_replaced_total{job="mailraft",instance="good"}', values: 1 1 0}
+    alert_rule_test:
+      - alertname: MailraftFolderReplaced
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "A member has lost its data folder. The log of a names it."}
+
+  - interval: 1m
+    input_series:
       - {series: 'mailraft_damage_found_total{job="mailraft",instance="a"}', values: 0 1 1}
       - {series: 'mailraft_damage_found_total{job="mailraft",instance="started"}', values: 1 1 1}
       - {series: 'process_start_time_seconds{job="mailraft",instance="started"}', values: 0 0 0}

@@ -245,5 +245,48 @@ def a_flushed_lock_is_noticed_long_before_its_renewal():
     stop(node)
 
 
+# ---- Lost and replaced machines ----
+
+def the_first_node_is_replaced_in_its_place_or_with_a_warning():
+    run_nodes(*init("127.0.0.1", "127.0.0.2", "127.0.0.3", "--zones", "a,b,c", "--priorities", "40,,0"))
+    tool("status", "--wait", "100", *config(1))
+    kill(1)
+    run_nodes(*init("--replace", "1", "127.0.0.4"))
+    assert "had the" not in str(tool("replace", "1", "4", *config(4)))
+    new = tool("status", "--wait", "100", *config(4))["members"][-1]
+    assert (new["id"], new["zone"], new["priority"]) == (4, "a", 40)
+    run_nodes(*init("--add", "127.0.0.5"))
+    said = str(tool("replace", "3", "5", *config(5)))
+    assert "had the zone c" in said and "had the priority 0" in said, said
+    kill(*nodes)
+
+
+def an_emptied_node_comes_back_by_the_variable_and_its_retired_folder_is_refused():
+    def mount(away, back=None):
+        data.rename(away)
+        if back:
+            Path(back).rename(data)
+        run_nodes(3)
+
+    os.environ["MAILRAFT_AUTO_REJOIN"], data = "yes", Path("my cluster/node3/data")
+    with cluster(3):
+        kill(3)
+        mount("retired")
+        tool("status", "--wait", "100", *config(3))
+        logs = "".join(Path(f"log{id}").read_text() for id in nodes)
+        assert "until it is taken back" in logs and "--rejoin-empty" not in logs
+        kill(3)
+        mount("present", "retired")
+        assert nodes[3].wait(WAIT_S) != 0 and "do not use this one again" in Path("log3").read_text()
+        mount("retired", "present")
+        tool("status", "--wait", "100", *config(3))
+    path = Path(config(3)[1])
+    path.write_text(path.read_text().replace('"cluster": {', '"cluster": {"birth": "majority", '))
+    for value, words in ("yes", "could found a second cluster"), ("1", "write yes or no"):
+        os.environ["MAILRAFT_AUTO_REJOIN"] = value
+        done = subprocess.run([MAILRAFTD, path], capture_output=True, text=True, timeout=WAIT_S)
+        assert done.returncode == 2 and words in done.stderr, done
+
+
 if __name__ == "__main__":
     main(globals())

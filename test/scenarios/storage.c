@@ -148,6 +148,24 @@ Test(storage, slow_disks_do_no_harm_if_timeouts_are_longer, .timeout = 120)
 
 /* ---- Disks that hang ---- */
 
+Test(storage, the_only_voter_waits_for_its_slow_disk, .timeout = 120)
+{
+    struct sim *sim = served_cluster(1, 1);
+    struct caller *writer = caller_open(sim, 1), *reader = caller_open(sim, 1);
+    raft_term term = sim_server(sim, 1)->current_term;
+    cr_assert_str_eq(caller_ask(writer, "INCR a"), "1");
+    sim_disk_hang(sim, 1, true);
+    caller_say(writer, "INCR a");
+    sim_run_us(sim, 1800 * MS);
+    cr_assert_str_eq(caller_ask(reader, "EXISTS a"), "1");
+    sim_disk_hang(sim, 1, false);
+    cr_assert_str_eq(caller_wait(writer), "2");
+    cr_assert_eq(sim_server(sim, 1)->current_term, term);
+    caller_close(writer);
+    caller_close(reader);
+    sim_free(sim);
+}
+
 /* The leader's disk hangs without an error. The leader could still send heartbeats, so nobody else would stand. It must
  * step down by itself. The new leader's clients must be served, and its own clients must get correct answers
  * (hashicorp/raft 503, 612, 683). */
@@ -455,4 +473,45 @@ Test(storage, a_node_with_rejoin_empty_counts_again_only_when_the_leader_has_lis
 {
     for (uint64_t seed = 1; seed <= 5; seed++)
         lose_folder(seed, true);
+}
+
+Test(storage, two_empty_nodes_of_three_never_serve_even_with_auto_rejoin, .timeout = 120)
+{
+    for (int survivor_runs = 0; survivor_runs < 2; survivor_runs++) {
+        struct sim *sim = served_cluster(1, 3);
+        raft_id survivor = sim_leader(sim);
+        count_up(sim, survivor, 1, 3);
+        size_t committed = sim->chosen_count;
+        if (!survivor_runs)
+            sim_kill(sim, survivor);
+        for (raft_id id = survivor % 3 + 1; id != survivor; id = id % 3 + 1) {
+            sim_kill(sim, id);
+            sim_disk_empty(sim, id);
+            sim_machine(sim, id)->settings.birth = BIRTH_ALL;
+            sim_machine(sim, id)->settings.auto_rejoin = true;
+            sim_restart(sim, id);
+        }
+        sim_run_us(sim, 30 * SECOND);
+        cr_assert(sim_leader(sim) == NO_ONE && sim->chosen_count == committed);
+        sim_free(sim);
+    }
+}
+
+Test(storage, a_node_that_was_taken_back_asks_no_more, .timeout = 120)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id emptied = sim_leader(sim) % 3 + 1, other = emptied % 3 + 1;
+    sim_kill(sim, emptied);
+    sim_disk_empty(sim, emptied);
+    sim_machine(sim, emptied)->settings.auto_rejoin = true;
+    sim_restart(sim, emptied);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(sim_server(sim, sim_leader(sim))->membership.replaced_folders, 1);
+    sim_kill(sim, other);
+    sim_restart(sim, other);
+    sim_run_us(sim, 3 * SECOND);
+    const struct server *server = sim_server(sim, other);
+    const struct peer *peer = &server->peers[server_find(server, emptied)];
+    cr_assert(peer->connected[CHANNEL_URGENT] && !peer->hello.rejoin_empty);
+    sim_free(sim);
 }

@@ -340,6 +340,8 @@ static void check_gave_up(struct machine *machine)
 {
     machine->refused =
         machine->disk.decayed && (error_is(&machine->ended_err, &DAMAGED_ERROR) || machine->ended_err.os_errno == EIO);
+    if (machine->has_retired_folder && strstr(machine->ended_err.message, "do not use this one again") != NULL)
+        return;
     if (machine->ghost.spoiled && strstr(machine->ended_err.message, "Our data is wrong") != NULL)
         return;
     if (machine->disk.has_rotted && strstr(machine->ended_err.message, "has gone bad since it was checked") != NULL)

@@ -925,6 +925,11 @@ void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level)
     mailbox->feature_level = level;
 }
 
+void mailbox_end_rejoin(struct mailbox *mailbox)
+{
+    mailbox->settings.rejoin_empty = false;
+}
+
 void mailbox_stop(struct mailbox *mailbox)
 {
     struct life *life = mailbox->life;

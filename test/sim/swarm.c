@@ -7,6 +7,7 @@
 #include "sim/faults/damage.h"
 #include "sim/faults/deposal.h"
 #include "sim/faults/dilemma.h"
+#include "sim/faults/lost_folder.h"
 #include "sim/faults/narrows.h"
 #include "sim/faults/operators.h"
 #include "sim/faults/rot.h"
@@ -744,6 +745,42 @@ static void check_hand_over(struct swarm *swarm, int rush_calls)
     check_leader_comes(swarm);
 }
 
+/* Returns whether the leader reports each member as "ok". *context: gets the state of one that is not. */
+static bool all_are_ok(struct sim *sim, void *context)
+{
+    const struct server *server = sim_leader(sim) != NO_ONE ? sim_server(sim, sim_leader(sim)) : NULL;
+    const char **state = context;
+
+    *state = server != NULL ? "ok" : "unknown";
+    for (int i = 0; server != NULL && i < server->peer_count && strcmp(*state, "ok") == 0; i++)
+        if (server->peers[i].place >= 0)
+            *state = route_state_of(server, i);
+    return strcmp(*state, "ok") == 0;
+}
+
+static void check_all_are_ok(struct swarm *swarm)
+{
+    const char *state;
+
+    if (!sim_run_until(swarm->sim, SEEKING_US + 20 * swarm->timeout_us, all_are_ok, &state))
+        sim_fail("without a fault, the leader keeps reporting a member as %s", state);
+}
+
+static void check_lost_folder(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    const struct machine *machine = sim_machine(sim, draw_node(swarm));
+
+    if (!machine->settings.auto_rejoin || !ids_have(sim->lineup.voters, machine->id) ||
+        !damage_can_be_borne(sim, machine))
+        return;
+    event_cancel(sim, &swarm->next_proposal);
+    lost_folder_check(sim, machine->id, SEEKING_US + 40 * swarm->timeout_us);
+    check_all_count(swarm);
+    check_leader_comes(swarm);
+    check_all_are_ok(swarm);
+}
+
 static void check_liveness(struct swarm *swarm)
 {
     if (swarm->sim->operators != NULL)
@@ -766,6 +803,7 @@ static void check_liveness(struct swarm *swarm)
         ask_deposed_leader(swarm);
     check_agreement(swarm);
     check_all_count(swarm);
+    check_all_are_ok(swarm); /* before a new leader forgets what this one believes */
     check_serves(swarm);
     check_hand_over(swarm, 0);
     check_agreement(swarm);
@@ -883,6 +921,8 @@ static void check_after_faults(struct swarm *swarm)
         restorer_check(swarm->restorer, swarm->left_out);
     if (swarm->broadcast != NULL)
         broadcast_check_calm(swarm->broadcast, 20 * swarm->timeout_us);
+    check_all_are_ok(swarm);
+    check_lost_folder(swarm);
     check_all_end(swarm);
     for (int i = 0; i < swarm->count; i++)
         check_repacked_archive(swarm->sim, swarm->sim->machines[i]->id);

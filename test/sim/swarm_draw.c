@@ -166,6 +166,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->birth = birth_all ? BIRTH_ALL : BIRTH_MAJORITY;
         if (id > swarm->founders)
             settings->birth = id % 2 == 0 ? BIRTH_NEVER : BIRTH_ALL;
+        settings->auto_rejoin = birth_all && swarm->sim->seed % 3 != 0;
         settings->disk_stall_us = swarm_draw_times(swarm, 1, 4);
         settings->election_timeout_min_us = timeouts->min_us;
         settings->election_timeout_max_us = timeouts->max_us;

@@ -331,7 +331,8 @@ struct machine {
     struct log *log;
     bool end_now; /* the life ends when the running thread waits */
     bool ended_well;
-    bool refused; /* the last life refused to use a decayed disk */
+    bool refused;            /* the last life refused to use a decayed disk */
+    bool has_retired_folder; /* so its node must end (lost_folder.h) */
     struct mailraft_error ended_err;
     struct ghost ghost;
 

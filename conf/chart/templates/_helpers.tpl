@@ -124,6 +124,11 @@ spec:
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
         - name: OPTION
           valueFrom: {configMapKeyRef: {name: {{ $name }}, key: option}}
+        {{- /* --reuse-values leaves autoRejoin unset. An older image ignores a variable, but would refuse a flag. */}}
+        {{- $bornByMajority := eq (dig "cluster" "birth" "" (.Values.settings | default dict)) "majority" }}
+        {{- if and (ne (toString .Values.autoRejoin) "false") (not $bornByMajority) }}
+        - {name: MAILRAFT_AUTO_REJOIN, value: "yes"}
+        {{- end }}
       livenessProbe: {httpGet: {path: /livez, port: 8101}, timeoutSeconds: 5}
       # A rolling update goes on when this pod's vote counts, and it has caught up.
       readinessProbe: {httpGet: {path: /healthz, port: 8101}, periodSeconds: 2}

@@ -26,7 +26,7 @@ enum stance {
 struct introduction {
     struct data_id data_id;
     struct cluster_uuid cluster_uuid; /* zeros: none yet */
-    bool rejoin_empty;                /* started with --rejoin-empty: others may accept its new data folder */
+    bool rejoin_empty;                /* it asks the leader to list its new data folder */
     uint32_t feature_allowed;         /* the highest feature level that it lets the cluster use (configuration.h) */
     uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
     uint64_t guarded_bytes_max;       /* replaces memory_bytes_max from FORMAT_SIZES on, unless it is 0 */

@@ -150,8 +150,10 @@ static struct data_id due_data_id(struct server *server, int position)
         return present; /* perhaps ours: we may have missed the birth, and have been elected by the others */
     if (position == server->self)
         return listed;
+    if (server->peers[position].hello.rejoin_empty)
+        return NONE;
     warn_empty_folder(server, position);
-    return server->peers[position].hello.rejoin_empty ? NONE : listed;
+    return listed;
 }
 
 /* There is one change at a time (dissertation, section 4.1), and none before an entry of our own term is committed
@@ -173,6 +175,18 @@ static void log_change(const struct server *server, int position, const struct d
         log_info(server->log, "Taking the data folder of node %d in data_id=%s", id, id_format(due->bytes, text));
 }
 
+static void note_replaced(struct server *server, int position, const struct data_id *listed)
+{
+    const struct peer *peer = &server->peers[position];
+    char theirs[ID_TEXT_MAX], known[ID_TEXT_MAX];
+    server->membership.replaced_folders++;
+    log_warn(server->log,
+             "Node %d came back with an empty folder: its votes and acknowledgements do not count until it is taken "
+             "back data_id=%s known=%s rejoin_empty=%d",
+             peer->id, id_format(peer->hello.data_id.bytes, theirs), id_format(listed->bytes, known),
+             peer->hello.rejoin_empty);
+}
+
 /* The next functions put a change into `next`, which is a copy of the present configuration. They return false if none
  * is due. */
 
@@ -183,6 +197,8 @@ static bool change_folder(struct server *server, struct configuration *next)
         struct data_id due = due_data_id(server, position);
         if (data_id_equal(&next->data_ids[i], &due))
             continue;
+        if (!data_id_is_none(&next->data_ids[i]))
+            note_replaced(server, position, &next->data_ids[i]);
         next->data_ids[i] = due;
         log_change(server, position, &due);
         return true;

@@ -10,7 +10,7 @@
  * Memory:    when a member starts with another memory limit, a CONFIG entry notes it. The state machine goes by the
  *            smallest limit of all members, because each of them holds the whole state.
  * Lease:     a CONFIG entry notes the longest lease that all members allow (lease.h).
- * Return:    a member that comes back with an empty data folder, and with --rejoin-empty, is taken back in two steps.
+ * Return:    a member that comes back with an empty data folder, and asks to rejoin, is taken back in two steps.
  *            One CONFIG entry removes its old data id. When that entry is committed, the next one adds the new data
  *            id. A learner has promised nothing, so its new folder is listed in one step.
  *            A listed folder makes way only for one whose process has answered the leader in this term. A hello is not

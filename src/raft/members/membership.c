@@ -38,6 +38,28 @@ bool membership_is_outsider(const struct server *server)
     return !lists_us(server) && (is_told || is_connected_to_born(server));
 }
 
+bool membership_asks_to_rejoin(const struct node_settings *settings, const struct storage_opened *opened)
+{
+    struct mailraft_error ignored;
+    struct configuration *each = memory_new(sizeof *each);
+    bool asks = settings->rejoin_empty || settings->auto_rejoin;
+    for (size_t i = 0; i < opened->config_count && asks; i++) {
+        int place =
+            configuration_decode(opened->configs[i], each, &ignored) ? members_find(&each->members, settings->id) : -1;
+        asks = place < 0 || !data_id_equal(&each->data_ids[place], &opened->data_id);
+    }
+    memory_free(each);
+    return asks;
+}
+
+void membership_end_rejoin(struct server *server)
+{
+    if (!server->membership.asks_to_rejoin || !server_is_settled(server) || !quorum_is_listed(server, server->self))
+        return;
+    server->membership.asks_to_rejoin = false;
+    mailbox_end_rejoin(server->mailbox);
+}
+
 bool membership_is_born(const struct server *server)
 {
     return server->commit_index > 0 || !cluster_uuid_is_none(&server->cluster_uuid);
@@ -220,12 +242,12 @@ static void warn_new(const struct server *server, const char *ours)
     log_warn(server->log,
              "Our data folder is not known to the cluster: it follows, but votes for nobody until the leader lists it "
              "data_id=%s rejoin_empty=%d",
-             ours, server->settings.rejoin_empty);
+             ours, server->membership.asks_to_rejoin);
 }
 
 static void warn_lost(const struct server *server, const char *ours, const char *known)
 {
-    if (server->settings.rejoin_empty)
+    if (server->membership.asks_to_rejoin)
         log_warn(server->log,
                  "We came back with an empty folder: it votes for nobody until the leader has listed it data_id=%s "
                  "known=%s",

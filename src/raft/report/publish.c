@@ -34,6 +34,7 @@ static struct vitals vitals_of(const struct server *server)
                            .room = server->room.own,
                            .log_bytes = compaction_bytes_after(server, 0),
                            .digest_mismatches = server->digests.mismatches,
+                           .replaced_folders = server->membership.replaced_folders,
                            .damage_found = server->healing.found,
                            .is_damaged = healing_is_due(server),
                            .scrubs = server->settings.scrub_interval_us > 0,

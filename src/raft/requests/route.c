@@ -50,22 +50,27 @@ bool route_is_same(const struct route *left, const struct route *right)
            left->connection == right->connection && left->has_tags == right->has_tags;
 }
 
-/* Returns the word for a member's state that the list of members shows. */
-static const char *state_of(const struct server *server, int position, bool connected)
+static bool is_connected(const struct server *server, int position)
+{
+    return position == server->self || (server->peers[position].connected[CHANNEL_URGENT] &&
+                                        (server->role != LEADER || server_is_answered(server, position)));
+}
+
+const char *route_state_of(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     if (server->role != LEADER || namesakes_include(server, position))
         return fitness_state(server, position);
     if (links_are_stuck(server, position))
         return "stuck";
-    if (!connected)
+    if (!is_connected(server, position))
         return "down";
     if (position == server->self ? healing_is_due(server) : peer->is_damaged)
         return "damaged";
     if (position == server->self)
         return server->room.own == MAILRAFT_ROOM_ENOUGH ? "ok" : "disk-full";
     if (!quorum_is_listed(server, position))
-        return "lost-folder";
+        return peer->hello.rejoin_empty ? "rejoining" : "lost-folder";
     if (peer->install.sending || peer->loading)
         return "snapshot";
     if (peer->parted)
@@ -80,11 +85,10 @@ static void describe_member(const struct server *server, int position, struct me
     const struct peer *peer = &server->peers[position];
     bool we_lead = server->role == LEADER;
     member->id = peer->id;
-    member->connected = position == server->self ||
-                        (peer->connected[CHANNEL_URGENT] && (!we_lead || server_is_answered(server, position)));
+    member->connected = is_connected(server, position);
     member->learner = !quorum_is_voter(server, position);
     member->placement = peers_said(server, position)->placement;
-    member->state = state_of(server, position, member->connected);
+    member->state = route_state_of(server, position);
     member->stuck_to = peer->links.stuck_to;
     member->stuck_from = peer->links.stuck_from;
     member->is_lossy = peer->loss.is_lossy;

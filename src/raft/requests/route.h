@@ -67,4 +67,7 @@ bool route_leads_on(const struct server *server);
 void route_refuse(const struct server *server, const struct proposer *proposer);
 void route_refuse_all(const struct server *server, struct letter_list *requests); /* and frees the letters */
 
+/* Returns the word for a member's state that the list of members shows. */
+const char *route_state_of(const struct server *server, int position);
+
 #endif

@@ -110,6 +110,10 @@ static void check_change(const struct machine *leader, const struct server *serv
                  next->index);
     if (ids_count(former.voters ^ next->voters) > 1)
         sim_fail("CONFIG %" PRIu64 " of leader %d changes more than one voter", next->index, leader->id);
+    for (raft_id id = 1; id <= MEMBERS_MAX; id++)
+        if (ids_have(former.voters, id) && !data_id_is_none(&former.data_ids[id]) &&
+            !data_id_is_none(&next->data_ids[id]) && !data_id_equal(&former.data_ids[id], &next->data_ids[id]))
+            sim_fail("CONFIG %" PRIu64 " replaces the folder of voter %d in one step", next->index, id);
     if (promoted == 0)
         return;
     const struct machine *voter = sim_machine(the_sim, __builtin_ctz(promoted));

@@ -291,8 +291,8 @@ static void kill_or_cut(struct sim *sim, const struct machine *machine)
 /* Removed founders with empty folders could found a second cluster, unless they know that there is one. */
 static bool empty_folder(struct sim *sim, struct machine *machine)
 {
-    bool rejoin_empty =
-        sim_flip_coin() || (sim->operators != NULL && machine->settings.members.count < sim->machine_count);
+    bool rejoin_empty = (sim_flip_coin() && !machine->settings.auto_rejoin) ||
+                        (sim->operators != NULL && machine->settings.members.count < sim->machine_count);
 
     if (machine->life == NULL || !damage_can_be_borne(sim, machine))
         return false;
@@ -605,10 +605,11 @@ void faults_end(struct faults *faults)
     sim_heal(faults->sim);
 }
 
-/* Returns whether the machine has lost its folder, and its node was not started with --rejoin-empty. */
+/* Returns whether the machine has lost its folder, and its node does not ask to rejoin. */
 static bool must_rejoin(const struct machine *machine)
 {
-    return machine->disk.decayed || (machine->ghost.emptied && !machine->settings.rejoin_empty);
+    return machine->disk.decayed ||
+           (machine->ghost.emptied && !machine->settings.rejoin_empty && !machine->settings.auto_rejoin);
 }
 
 void faults_mend(struct faults *faults, struct machine *machine)
@@ -622,7 +623,8 @@ void faults_mend(struct faults *faults, struct machine *machine)
         sim_kill(sim, machine->id); /* it is about to end, or must start with an empty folder */
     if (machine->disk.decayed)
         begin_anew(sim, machine);
-    machine->settings.rejoin_empty = machine->ghost.emptied;
+    if (!machine->settings.auto_rejoin)
+        machine->settings.rejoin_empty = machine->ghost.emptied;
     sim_disk_hang(sim, machine->id, false);
     sim_resume(sim, machine->id);
     if (machine->life == NULL)
