@@ -32,6 +32,7 @@ static const struct {
     const char *flag, *words;
 } ALARMS[] = {
     {"snapshot_failed", "could not write its last snapshot"},
+    {"disk_hangs", "has waited for its disk for longer than disk_stall_ms"},
     {"reload_failed", "could not load its changed config, certificates or passwords"},
     {"has_placeholder", "has a password or secret that looks like a placeholder"},
     {"lacks_memory", "is short of memory, so the data cannot grow"},

@@ -166,6 +166,7 @@ static void put_figures(const void *context, const struct status *status, struct
     if (free_bytes != UINT64_MAX)
         add_number(figures, "free_bytes", free_bytes);
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
+    add_flag(figures, "disk_hangs", status->vitals.disk_hangs);
     add_flag(figures, "lacks_memory", status->vitals.lacks_memory);
     add_flag(figures, "reload_failed", facts.board->reload_failed);
     add_flag(figures, "has_placeholder", facts.board->has_placeholder);

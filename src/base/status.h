@@ -55,12 +55,13 @@ struct member_status {
 struct vitals {
     int64_t trusted_until_us; /* when the leader, or our own majority, counts as lost if it stays silent */
     int64_t disk_owes_us;     /* how long we have waited for the disk; 0: we do not wait, or it is full */
+    bool disk_hangs;          /* that is longer than disk_stall_us */
     bool machine_hangs;
     bool lacks_memory; /* the headroom is nearly used up (raft/repair/growth.h) */
     enum mailraft_room room;
     uint64_t log_bytes;         /* of the entries in the log's files */
     uint64_t digest_mismatches; /* since the start */
-    uint64_t replaced_folders;  /* likewise, as the leader */
+    uint64_t replaced_folders;  /* lost folders of other members that this process has taken out */
     uint64_t damage_found;      /* in the files, since the start */
     bool is_damaged;            /* some of it is not healed yet */
     bool scrubs;                /* the scrub is switched on */

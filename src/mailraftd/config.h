@@ -24,7 +24,7 @@ enum named_size { NAMED_OUTPUT = 1, NAMED_TRACKING = 2, NAMED_LOG_CACHE = 4, NAM
 
 struct config {
     const char *path;                /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */
-    struct node_settings node;       /* without about, machine, pid, reach, rejoining, warnings and watcher: main.c's */
+    struct node_settings node;       /* main.c adds about, machine, pid, reach, warnings, watcher, and the flags */
     struct service_settings service; /* without clients.interrupted and sessions.pid, which are main.c's, too */
     struct address listen_admin;     /* port 0: none */
     char listen_unix[DISK_PATH_MAX]; /* service.clients gets a copy if it is short enough */

@@ -431,7 +431,8 @@ static int print_file(const struct program_options *options, struct config *conf
     return print_config(object);
 }
 
-/* The variable serves the chart, whose image may be of a version that would refuse the flag. */
+/* Sets whether the node may rejoin with an empty folder. The chart uses the variable, because an older image would
+ * refuse the flag. */
 static bool set_rejoining(struct node_settings *node, const struct program_options *options, struct mailraft_error *err)
 {
     const char *variable = getenv("MAILRAFT_AUTO_REJOIN");

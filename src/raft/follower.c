@@ -108,10 +108,11 @@ static void handle_message(struct server *server)
             timer_restart(server); /* only a granted vote delays our own candidacy */
         break;
     case REQUEST_APPEND_ENTRIES:
-        answer_append(server);
+        if (!membership_is_replaced(server))
+            answer_append(server);
         break;
     case REQUEST_INSTALL_SNAPSHOT: /* heartbeats have said who leads */
-        if (server->message->server_id == server->leader_id)
+        if (server->message->server_id == server->leader_id && !membership_is_replaced(server))
             install_take(server);
         break;
     case TIMEOUT_NOW:

@@ -102,6 +102,12 @@ static void handle_message(struct server *server)
 
 /* ---- Deadlines ---- */
 
+/* The only voter goes on leading with a slow disk, because nobody could take its place. */
+static bool waits_for_disk(const struct server *server)
+{
+    return server->room.own == MAILRAFT_ROOM_ENOUGH && quorum_voters(server) == 1;
+}
+
 /* Steps down if no majority has answered for the maximum election timeout, because others may have elected a leader. */
 static bool check_quorum(struct server *server)
 {
@@ -121,6 +127,12 @@ static bool check_disk(struct server *server)
 {
     if (!server_disk_hangs(server))
         return true;
+    if (waits_for_disk(server)) {
+        if (server_may_warn(server, &server->warnings.disk_us))
+            log_warn(server->log, "Writes wait, because the disk does not answer waited_ms=%" PRId64,
+                     (server->now_us - server->unsaved_since_us) / 1000);
+        return true;
+    }
     server_transition(server, FOLLOWER, "the disk has not answered for %" PRId64 " ms",
                       (server->now_us - server->unsaved_since_us) / 1000);
     proposals_release_impatient(server);
@@ -168,7 +180,8 @@ static void append_time(struct server *server)
 static int64_t next_deadline_us(const struct server *server)
 {
     int64_t due_us = heartbeat_quorum_us(server) + server->settings.election_timeout_max_us;
-    due_us = clock_earlier(due_us, server_disk_due_us(server));
+    if (server->unsaved_since_us != CLOCK_NEVER && !waits_for_disk(server))
+        due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
     due_us = clock_earlier(due_us, replication_next_us(server));
     due_us = clock_earlier(due_us, trials_next_us(server));
     due_us = clock_earlier(due_us, replicas_next_us(server));

@@ -42,6 +42,7 @@ static void send_batch(struct server *server, int position, struct batch *entrie
                               .prev_term = raft_log_term_at(&server->raft_log, prev_index),
                               .commit_index = server->commit_index,
                               .entry_count = (uint32_t)entries->count,
+                              .data_id = quorum_data_id(server, position),
                               .time_epoch = server->downtime.epoch,
                               .time_us = cluster_time_now(&server->time, server->now_us)};
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);

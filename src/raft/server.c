@@ -97,17 +97,10 @@ raft_index server_known_commit(const struct server *server)
     return stored > server->commit_index ? stored : server->commit_index;
 }
 
-int64_t server_disk_due_us(const struct server *server)
-{
-    if (server->unsaved_since_us == CLOCK_NEVER ||
-        (server->role == LEADER && server->room.own == MAILRAFT_ROOM_ENOUGH && quorum_voters(server) == 1))
-        return CLOCK_NEVER;
-    return server->unsaved_since_us + server->settings.disk_stall_us;
-}
-
 bool server_disk_hangs(const struct server *server)
 {
-    return server->now_us >= server_disk_due_us(server);
+    return server->unsaved_since_us != CLOCK_NEVER &&
+           server->now_us - server->unsaved_since_us >= server->settings.disk_stall_us;
 }
 
 void server_watch_machine(struct server *server)

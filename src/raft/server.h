@@ -123,6 +123,7 @@ struct warnings {
     int64_t stranger_us; /* mail of a node that is no member */
     int64_t leap_us;     /* a term that is out of reach */
     int64_t nonsense_us; /* what no correct member says */
+    int64_t disk_us;     /* the only voter waits for its disk */
 };
 
 /* How far this node has come in stopping. The phase only moves down this list. */
@@ -291,10 +292,8 @@ uint64_t server_read_entries(struct server *server, const struct run *place, siz
 /* Returns the highest entry that is known to be committed, in this life or from the log's frames. */
 raft_index server_known_commit(const struct server *server);
 
-/* Returns when our disk will have owed an answer for disk_stall_us. A leader that is the only voter waits for a slow
- * disk without a limit, because nobody could take its place. */
-int64_t server_disk_due_us(const struct server *server);
-bool server_disk_hangs(const struct server *server); /* that time has come */
+/* Returns whether our disk has owed an answer for longer than disk_stall_us. */
+bool server_disk_hangs(const struct server *server);
 
 /* Returns whether the state machine is in a call that has made no progress for machine_stall_us. */
 bool server_machine_hangs(const struct server *server);
@@ -362,8 +361,8 @@ void server_finish(struct server *server, int64_t least_us);
 /* Stops the server because it must not go on. The first reason counts. */
 void server_fail(struct server *server, const struct mailraft_error *err);
 
-/* Returns whether a warning about another member's messages may be logged now: one of each kind a second, so that
- * nobody can fill our log from outside. due_us: the field of `server` for this kind. */
+/* Returns whether a warning may be logged now: one of each kind a second, so that nobody
+ * can fill our log from outside. due_us: the field of `server` for this kind. */
 bool server_may_warn(const struct server *server, int64_t *due_us);
 
 #endif

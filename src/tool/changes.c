@@ -288,7 +288,7 @@ static void warn_of_other_place(struct tool *tool, const struct json_object *old
         if (former != NULL && !json_object_equal(former, field_at(new, FIELDS[i])))
             tool_warn(tool,
                       "node %" PRId64 " had the %s %s, but node %" PRId64
-                      " has not. To keep it, put it into that node's config, and restart the node",
+                      " does not have it. To keep it, put it into that node's config, and restart the node",
                       number_at(old, "id"), FIELDS[i], json_object_get_string(former), number_at(new, "id"));
     }
 }
@@ -328,7 +328,8 @@ static int carry_out(struct tool *tool, struct change change)
         return tool_failed(tool);
     json_object_object_add(tool->result, "members", roster);
     if (change.kind == REPLACE && change.id != change.leaving_id &&
-        has(item_of(roster, change.id), "state", "lost-folder"))
+        (has(item_of(roster, change.id), "state", "lost-folder") ||
+         has(item_of(roster, change.id), "state", "rejoining")))
         return refuse_member(tool, change.id, roster); /* before the old member is removed */
     change.timeout_us = timeout_s * 1000000;
     change.deadline_us = clock_now_us() + change.timeout_us;

@@ -157,6 +157,22 @@ Test(snapshots, a_follower_whose_last_answer_is_lost_gets_the_next_one_at_once)
     }
 }
 
+Test(snapshots, a_transfer_whose_last_answer_is_lost_ends_when_entries_are_acknowledged)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id leader = sim_leader(sim), behind = leave_behind(sim, leader), ids[] = {leader, behind};
+    const struct server *server = sim_server(sim, leader);
+    sim_restart(sim, behind);
+    cr_assert(sim_run_until(sim, 5 * SECOND, is_complete, ids));
+    sim_cut(sim, behind, leader);
+    cr_assert(sim_run_until(sim, 5 * SECOND, is_taken, ids));
+    sim_break_connection(sim, behind, leader);
+    sim_heal(sim);
+    sim_run_us(sim, 5 * SECOND);
+    cr_assert_str_eq(route_state_of(server, server_find(server, behind)), "ok");
+    hands_close(sim);
+}
+
 /* The follower ignores parts while it cannot answer. The leader waits longer after each of them. */
 Test(snapshots, a_follower_that_answers_again_gets_its_part_at_once)
 {

@@ -150,7 +150,7 @@ Test(storage, slow_disks_do_no_harm_if_timeouts_are_longer, .timeout = 120)
 
 Test(storage, the_only_voter_waits_for_its_slow_disk, .timeout = 120)
 {
-    struct sim *sim = served_cluster(1, 1);
+    struct sim *sim = served_cluster_patient(1, 1, 5 * SECOND);
     struct caller *writer = caller_open(sim, 1), *reader = caller_open(sim, 1);
     raft_term term = sim_server(sim, 1)->current_term;
     cr_assert_str_eq(caller_ask(writer, "INCR a"), "1");
@@ -158,6 +158,7 @@ Test(storage, the_only_voter_waits_for_its_slow_disk, .timeout = 120)
     caller_say(writer, "INCR a");
     sim_run_us(sim, 1800 * MS);
     cr_assert_str_eq(caller_ask(reader, "EXISTS a"), "1");
+    cr_assert_eq(sim_log_count(sim, 1, "Writes wait, because the disk"), 1);
     sim_disk_hang(sim, 1, false);
     cr_assert_str_eq(caller_wait(writer), "2");
     cr_assert_eq(sim_server(sim, 1)->current_term, term);
@@ -495,6 +496,22 @@ Test(storage, two_empty_nodes_of_three_never_serve_even_with_auto_rejoin, .timeo
         cr_assert(sim_leader(sim) == NO_ONE && sim->chosen_count == committed);
         sim_free(sim);
     }
+}
+
+Test(storage, a_leader_without_a_majority_takes_no_folder_out, .timeout = 120)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim), emptied = leader % 3 + 1, other = emptied % 3 + 1;
+    raft_index index = sim_server(sim, leader)->configuration.index;
+    sim_kill(sim, emptied);
+    sim_kill(sim, other);
+    sim_disk_empty(sim, emptied);
+    sim_machine(sim, emptied)->settings.auto_rejoin = true;
+    sim_restart(sim, emptied);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_gt(raft_log_last_index(&sim_server(sim, emptied)->raft_log), 0, "the leader has reached it in time");
+    cr_assert_eq(sim_server(sim, leader)->configuration.index, index);
+    sim_free(sim);
 }
 
 Test(storage, a_node_that_was_taken_back_asks_no_more, .timeout = 120)

@@ -343,6 +343,8 @@ static void machine_trial_end(void *context, struct mailraft_buffer *effects)
     store->trial_end(store->context, effects);
     if (the_sim->twin != NULL && effects->size == 0)
         twin_note_no_effects(the_sim->twin, seen_by_trial(life), life->assumed_us);
+    else if (the_sim->twin != NULL)
+        twin_note_effects(the_sim->twin, seen_by_trial(life));
     leave(life);
 }
 

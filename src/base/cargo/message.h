@@ -127,9 +127,11 @@ struct message {
      * follower's process in request_incarnation. */
     raft_index last_log_index;
     raft_term last_log_term;
-    bool transfer;          /* the leader has told the sender to stand, so a living leader is no reason to refuse */
-    bool has_all;           /* every committed entry is certainly in the sender's log (raft/repair/healing.h) */
-    bool has_whole_term;    /* the sender has led last_log_term, and no node has a later entry of that term */
+    bool transfer;       /* the leader has told the sender to stand, so a living leader is no reason to refuse */
+    bool has_all;        /* every committed entry is certainly in the sender's log (raft/repair/healing.h) */
+    bool has_whole_term; /* the sender has led last_log_term, and no node has a later entry of that term */
+
+    /* Requests for votes, and those that carry entries or a part of a snapshot. */
     struct data_id data_id; /* the receiver's, as the sender's newest CONFIG entry lists it; zeros: it lists none */
 
     /* RESPONSE_PRE_VOTE, RESPONSE_VOTE. */

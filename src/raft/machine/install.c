@@ -149,7 +149,8 @@ void install_read(struct server *server)
                               .prev_index = part->index,
                               .prev_term = part->term,
                               .part_offset = part->offset,
-                              .file_bytes = part->file_bytes};
+                              .file_bytes = part->file_bytes,
+                              .data_id = quorum_data_id(server, (int)(peer - server->peers))};
     struct mailraft_buffer none = {.bytes = NULL};
     server_forward(server, peer->id, &request, &none, &part->bytes);
 }

@@ -60,7 +60,7 @@ bool install_answered(struct server *server, int position);
 
 void install_note_entries(struct server *server, int position); /* the follower has acknowledged further entries */
 
-/* Ends a transfer if the present acknowledgement of entries shows that it is needless. Its own answer may be lost. */
+/* Ends a transfer if the follower acknowledges the snapshot's last entry. The answer to the last part may be lost. */
 void install_note_acknowledged(struct server *server, int position);
 
 /* Returns the entry behind which our log should stay for this follower, or 0. Any role may ask. */

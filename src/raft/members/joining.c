@@ -150,9 +150,12 @@ static struct data_id due_data_id(struct server *server, int position)
         return present; /* perhaps ours: we may have missed the birth, and have been elected by the others */
     if (position == server->self)
         return listed;
-    if (server->peers[position].hello.rejoin_empty)
+    if (!server->peers[position].hello.rejoin_empty)
+        warn_empty_folder(server, position);
+    else if (heartbeat_quorum_us(server) >= server->peers[position].first_answer_us)
         return NONE;
-    warn_empty_folder(server, position);
+    else
+        server->membership.awaits_majority = true;
     return listed;
 }
 
@@ -267,6 +270,7 @@ void joining_propose(struct server *server)
         return;
     struct configuration *next = memory_new(sizeof *next);
     *next = server->configuration;
+    server->membership.awaits_majority = false;
     if (change_folder(server, next) || promote(server, next) || dismiss(server, next) || raise_level(server, next) ||
         change_lease(server, next) || update_members(server, next))
         joining_append(server, next);
@@ -278,6 +282,9 @@ void joining_answered(struct server *server)
     struct peer *peer = &server->peers[server_find(server, server->message->server_id)];
     bool is_first = !peer->has_answered;
     peer->has_answered = true;
-    if (is_first || server->configuration.joining_id != 0 || server->configuration.leaving_id != 0)
+    if (is_first)
+        peer->first_answer_us = server->now_us;
+    if (is_first || server->membership.awaits_majority || server->configuration.joining_id != 0 ||
+        server->configuration.leaving_id != 0)
         joining_propose(server);
 }

@@ -13,6 +13,8 @@
  * Return:    a member that comes back with an empty data folder, and asks to rejoin, is taken back in two steps.
  *            One CONFIG entry removes its old data id. When that entry is committed, the next one adds the new data
  *            id. A learner has promised nothing, so its new folder is listed in one step.
+ *            The first step waits until a majority has answered since the return. An entry that cannot be committed
+ *            would only keep the old folder from voting, if that turns up again.
  *            A listed folder makes way only for one whose process has answered the leader in this term. A hello is not
  *            enough, because it may be from a folder that was lost before an earlier leader listed the present one.
  * Addresses: when a member's hello names other addresses, a CONFIG entry notes them.

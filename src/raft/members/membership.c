@@ -170,11 +170,17 @@ void membership_settled(struct server *server)
         membership_tell_others(server);
 }
 
+bool membership_is_replaced(const struct server *server)
+{
+    const struct data_id *listed = &server->message->data_id;
+    return server->membership.voter_index > 0 && membership_is_born(server) && !data_id_is_none(listed) &&
+           !data_id_equal(listed, &server->data_id);
+}
+
 static void end_if_replaced(struct server *server)
 {
     struct mailraft_error err;
-    if (server->membership.voter_index == 0 || server->membership.voter_index >= server->message->prev_index ||
-        !membership_is_born(server) || data_id_equal(&server->message->data_id, &server->data_id))
+    if (!membership_is_replaced(server) || server->membership.voter_index >= server->message->prev_index)
         return;
     error_raise(
         &err, &LOCKED_ERROR,

@@ -30,7 +30,7 @@ enum outsider_kind { OUTSIDER_NOT, OUTSIDER_NEW, OUTSIDER_LOST };
 
 /* Whether this node belongs to the cluster. */
 struct membership {
-    bool asks_to_rejoin;       /* our hello says so, until a committed entry lists our folder */
+    bool asks_to_rejoin;       /* our hellos ask the leader to list our folder */
     bool uuid_asked;           /* the scribe is writing server->cluster_uuid down */
     raft_index voter_index;    /* the newest known CONFIG entry that lists our folder as a voter's; 0: none */
     bool was_voter;            /* the CONFIG entry before the newest one lists our folder as a voter's */
@@ -41,6 +41,7 @@ struct membership {
     enum outsider_kind outsider_logged; /* what we have logged about our data folder */
     peer_set founders_missing;          /* those for whom we last waited (membership_obstacle) */
     int64_t sweep_us;                   /* when to look again for peers that can be forgotten (roster.h) */
+    bool awaits_majority;               /* we lead, and take a lost folder out as soon as a majority answers */
     uint64_t replaced_folders;          /* of other members, while this process has led */
 };
 
@@ -57,9 +58,13 @@ bool membership_is_outsider(const struct server *server);
  * listed before never asks, because it would displace its successor. */
 bool membership_asks_to_rejoin(const struct node_settings *settings, const struct storage_opened *opened);
 
-/* Stops asking once our folder is listed, because this process may be cut off and replaced. To be called when the
- * commit index has grown. */
+/* Stops asking once a committed entry lists our folder. Otherwise this process would displace a successor that was
+ * listed during a partition. To be called when the commit index has grown. */
 void membership_end_rejoin(struct server *server);
+
+/* Returns whether our folder has been a voter's, and the present message lists another folder for us. We must not store
+ * what that message carries, because a newer snapshot would make us forget that we were listed. */
+bool membership_is_replaced(const struct server *server);
 
 /* Returns why this node must not stand for election; NULL: it may. If it waits for members to found the cluster with,
  * logs which, whenever others are missing than at the last call. */

@@ -58,7 +58,8 @@ static bool has_lost_folder(const struct server *server, int position)
         return have_lost_folder(server) && cluster_uuid_is_none(&peer->hello.cluster_uuid);
     struct data_id listed = quorum_data_id(server, position);
     bool is_ahead = peer->fitness_incarnation == peer->incarnation && peer->is_ahead;
-    return membership_is_born(server) && !data_id_is_none(&listed) && !quorum_is_listed(server, position) && !is_ahead;
+    return membership_is_born(server) && (!data_id_is_none(&listed) || peer->hello.rejoin_empty) &&
+           !quorum_is_listed(server, position) && !is_ahead;
 }
 
 /* A candidate asks each voter in each round, so it notices a voter that is connected but does not answer. */

@@ -29,6 +29,7 @@ static struct vitals vitals_of(const struct server *server)
     bool disk_owes = asked_us != CLOCK_NEVER && server->room.own == MAILRAFT_ROOM_ENOUGH;
     return (struct vitals){.trusted_until_us = heard_us + server->settings.election_timeout_max_us,
                            .disk_owes_us = disk_owes ? server->now_us - asked_us : 0,
+                           .disk_hangs = disk_owes && server_disk_hangs(server),
                            .machine_hangs = server_machine_hangs(server),
                            .lacks_memory = growth_is_short(server, growth_report(server).bytes),
                            .room = server->room.own,

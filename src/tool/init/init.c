@@ -26,7 +26,7 @@ static const struct tool_option OPTIONS[] = {
     {"dir", "FOLDER", "the folder with the authority and the nodes' folders. Default: " DEFAULT_FOLDER},
     {"grow", "DATA_DIR", "the first host runs a lone node with this data, and the others are to join it"},
     {"add", NULL, "make folders for further nodes"},
-    {"replace", "ID", "make a folder for one node, which gets the zone and the priority of this one"},
+    {"replace", "ID", "make a folder for one node, with the zone and the priority of node ID"},
     {"renew", NULL, "replace the certificates of all nodes"},
     {"name", "NAME", "of a new cluster. Default: " DEFAULT_NAME},
     {"data-dir", "PATH", "where new nodes keep their data. Default: data, beside the config"},
@@ -197,15 +197,16 @@ static bool take_predecessor(struct init *init)
 static void warn_if_unplaced(const struct init *init)
 {
     const struct layout *layout = &init->setup.layout;
-    bool lacks = false;
+    bool has_zone = false, has_priority = false;
     for (int i = 0; i < layout->first_new && init->setup.replaced_id == 0; i++) {
         const struct placement *other = &layout->sites[i].member.placement;
-        lacks |= (other->zone[0] != '\0' && !tool_flag(init->tool, "zones")) ||
-                 (placement_priority(other) != PRIORITY_USUAL && !tool_flag(init->tool, "priorities"));
+        has_zone |= other->zone[0] != '\0';
+        has_priority |= placement_priority(other) != PRIORITY_USUAL;
     }
-    if (lacks)
-        tool_warn(init->tool, "other nodes have a zone or a priority, but the new ones get none; see --replace, "
-                              "--zones and --priorities");
+    if (has_zone && !tool_flag(init->tool, "zones"))
+        tool_warn(init->tool, "other nodes have a zone, but the new ones get none; see --replace and --zones");
+    if (has_priority && !tool_flag(init->tool, "priorities"))
+        tool_warn(init->tool, "other nodes have a priority, but the new ones get none; see --replace and --priorities");
 }
 
 static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)

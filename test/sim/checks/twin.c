@@ -35,8 +35,9 @@ struct act {
     uint32_t feature_level; /* only for an entry */
     uint64_t limit;         /* for the memory */
     bool is_query;
-    bool is_refused; /* by a trial, so it never gets a place */
-    uint64_t hash;   /* of the request; 0: the twin does not follow it, and the next three are empty */
+    bool has_effects; /* its trial has ended with effects, so only their entry gives it a place */
+    bool is_refused;  /* by a trial, so it never gets a place */
+    uint64_t hash;    /* of the request; 0: the twin does not follow it, and the next three are empty */
     char *request, *answer;
     size_t request_size;
     char *evicted; /* the reports of an entry that has evicted keys; otherwise NULL */
@@ -146,6 +147,8 @@ static uint64_t place_trial(struct twin *twin, struct moment seen, raft_index in
 
         if (act->index != 0 || act->is_refused || act->seen.index != seen.index || act->seen.time_us != seen.time_us)
             continue;
+        if (act->has_effects && stage == BEHIND_ENTRY) /* two trials see the same moment if the time stands still */
+            continue;
         act->index = index;
         act->stage = stage;
         act->assumed_us = assumed_us;
@@ -247,6 +250,15 @@ void twin_note_unloggable(struct twin *twin, struct text command)
     reply_put_error(&error, OUTCOMES_UNLOGGABLE);
     add_act(twin, (struct act){.is_refused = true}, command, &error);
     buffer_fini(&error);
+}
+
+void twin_note_effects(struct twin *twin, struct moment seen)
+{
+    for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index + 1 >= seen.index; i--) {
+        struct act *act = &twin->acts[i - 1];
+
+        act->has_effects |= act->index == 0 && act->seen.index == seen.index && act->seen.time_us == seen.time_us;
+    }
 }
 
 void twin_note_no_effects(struct twin *twin, struct moment seen, int64_t assumed_us)

@@ -57,6 +57,7 @@ void twin_note_unloggable(struct twin *twin, struct text command);
 void twin_note_refused(struct twin *twin, struct text command, const struct mailraft_buffer *answer);
 /* Notes that a trial has ended without effects. assumed_us: the time of the entry that it has assumed; 0: none. */
 void twin_note_no_effects(struct twin *twin, struct moment seen, int64_t assumed_us);
+void twin_note_effects(struct twin *twin, struct moment seen); /* the trial has ended with effects */
 
 /* ---- What clients get ---- */
 

@@ -41,6 +41,18 @@ static bool has_ended(struct sim *sim, void *context)
     return machine->life == NULL;
 }
 
+/* Entries and snapshots reach the node, but its refusal does not. */
+static void run_without_urgent_mail(struct sim *sim, struct machine *machine, int64_t us)
+{
+    for (int i = 0; i < sim->machine_count; i++)
+        if (sim->machines[i] != machine)
+            sim_narrow(sim, sim->machines[i]->id, machine->id, CHANNEL_URGENT, 0);
+    sim_restart(sim, machine->id);
+    if (!sim_run_until(sim, us, has_ended, machine))
+        sim_kill(sim, machine->id);
+    sim_heal(sim);
+}
+
 void lost_folder_check(struct sim *sim, raft_id id, int64_t within_us)
 {
     struct machine *machine = sim_machine(sim, id);
@@ -56,6 +68,7 @@ void lost_folder_check(struct sim *sim, raft_id id, int64_t within_us)
     sim_trace(sim, "the retired folder of %d is back", id);
     swap_folders(sim, machine, &other);
     machine->has_retired_folder = true;
+    run_without_urgent_mail(sim, machine, within_us / 10);
     sim_restart(sim, id);
     bool is_refused = sim_run_until(sim, within_us, has_ended, machine);
 

@@ -169,6 +169,12 @@ Test(joining, lists_the_leader_if_it_missed_the_birth)
 
 /* ---- Members that come back with an empty folder ---- */
 
+static void answer_next_round(struct sim *sim, raft_id peer)
+{
+    sim_run_us(sim, stage_server(sim)->settings.heartbeat_us);
+    peer_answers_round(sim, peer, stage_server(sim)->heartbeats.round);
+}
+
 Test(joining, warns_once_if_a_folder_came_back_empty)
 {
     struct sim *sim = stage_open(3);
@@ -190,6 +196,8 @@ Test(joining, takes_the_old_folder_out_before_it_takes_the_new_one_in)
     peer_comes_back_empty(sim, 3, true);
     cr_assert_eq(last_index(sim), 1, "only the process before has answered");
     stage_acknowledge(sim, 3, 1, 0);
+    cr_assert_eq(last_index(sim), 1, "no majority has answered since");
+    answer_next_round(sim, 2);
     cr_assert_eq(last_index(sim), 2);
     expect_listed(sim, 3, false);
     stage_acknowledge(sim, 3, 1, 2);
@@ -239,6 +247,7 @@ Test(joining, does_not_count_for_a_new_folder_what_the_old_one_acknowledged)
     cr_assert_eq(stage_server(sim)->commit_index, 2);
     peer_comes_back_empty(sim, 3, true);
     stage_acknowledge(sim, 3, 1, 0);
+    answer_next_round(sim, 2);
     stage_acknowledge(sim, 2, 1, 3);
     stage_acknowledge(sim, 2, 1, 4);
     cr_assert_eq(stage_server(sim)->commit_index, 4);
