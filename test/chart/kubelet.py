@@ -91,7 +91,8 @@ class Pod:
 
     def launch(self):
         """Starts the container, and leaves a script that runs its arguments in there."""
-        variables = {each['name']: self.value_of(each['valueFrom']) for each in self.container.get('env', [])}
+        variables = {each['name']: each['value'] if 'value' in each else self.value_of(each['valueFrom'])
+                     for each in self.container.get('env', [])}
         words = [re.sub(r'\$\$|\$\((\w+)\)', lambda found: variables.get(found[1], found[0]) if found[1] else '$', word)
                  for word in self.container.get('command', image.ENTRYPOINT) + self.container.get('args', [])]
         mounts = [(self.volumes[each['name']], each['mountPath'], each.get('readOnly', False))
