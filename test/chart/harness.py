@@ -9,8 +9,9 @@ from control_plane import TOP, WAIT_S
 
 SOURCE = Path.cwd()
 HOME = TOP / 'home'
-# The API server cannot reach the played kubelet, so `kubectl exec` runs the script that the kubelet has left.
+# The API server cannot reach the played kubelet, so `kubectl exec` and `logs` use the files that it has left.
 KUBECTL = f'''kubectl() {{
+    [ "$1" != logs ] || {{ cat {TOP}/"${{2#job/}}"[-.]*log; return; }}
     [ "$1" = exec ] || {{ command kubectl "$@"; return; }}
     [ "$2" != -it ] || shift
     sh {TOP}/exec/"$2" "${{@:4}}"
