@@ -41,8 +41,8 @@ PIC      := -fPIC -fno-semantic-interposition
 
 # These two need Lua, which is only in the programs that run scripts.
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
-SIM_LIBS := -ljson-c -lxxhash -lsodium $(LUA_LIBS) -llzf -lmd -lm
-LIBS     := -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd -lz $(SIM_LIBS)
+SIM_LIBS := -ljson-c -lssl -lcrypto -lxxhash -lsodium $(LUA_LIBS) -llzf -lmd -lm
+LIBS     := -lprotobuf-c -lhttp_parser -lsystemd -lz $(SIM_LIBS)
 # Only mailraftd has an allocator of its own (src/mailraftd/allocator.h).
 MALLOC_LIBS := $(if $(SANITIZE),,-ljemalloc)
 RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium

@@ -86,6 +86,13 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.job }} does not answer the leader."
 
+      - alert: MailraftToleranceLow
+        expr: min by (job) (mailraft_failure_tolerance < mailraft_failure_tolerance_wanted)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only {{ $value }} more voters of {{ $labels.job }} may fail. mailraft status says why."
+
       - alert: MailraftMemberBehind
         expr: max by (job, member) (mailraft_member_state{state!~"ok|down"})
         for: 10m

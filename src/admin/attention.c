@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "admin/json_fields.h"
 
@@ -200,6 +201,98 @@ static void add_stuck_links(const struct review *review, struct json_object *mem
                 json_object_get_string(channel), number_at(link, "from"), number_at(link, "to"));
 }
 
+static struct json_object *refused_by(struct json_object *member)
+{
+    return field_at(field_at(figures_of(member), "setup"), "refused");
+}
+
+/* Different passwords stop no member, and must not block the restarts that change them. The doctor reports those. */
+static void add_refusals(const struct review *review, struct json_object *member)
+{
+    int64_t id = number_at(member, "id");
+    JSON_FOR_EACH (other, refused_by(member)) {
+        int64_t other_id = number_at(other, "id");
+        if (flag_at(other, "secret"))
+            say(review->troubles,
+                "Nodes %" PRId64 " and %" PRId64 " share no cluster.secret, so they could not connect again.",
+                MIN(id, other_id), MAX(id, other_id));
+        if (flag_at(other, "certificate"))
+            say(review->troubles,
+                "Node %" PRId64 " would refuse the certificate of node %" PRId64 " at the next connection.", id,
+                other_id);
+    }
+}
+
+/* ---- The failure tolerance ---- */
+
+/* Returns whether one member's side of a broken link is of no interest, or is among the troubles already. */
+static bool is_explained(const struct review *review, int64_t id, int64_t other_id)
+{
+    struct json_object *member = item_of(review->members, id), *refused = item_of(refused_by(member), other_id);
+    JSON_FOR_EACH (link, field_at(figures_of(member), "stuck"))
+        if (number_at(link, "from") == other_id || number_at(link, "to") == other_id)
+            return true;
+    return !flag_at(member, "voter") || attention_is_lost(text_at(field_at(member, "view"), "state")) ||
+           (!flag_at(member, "answers") && other_id == review->home_id) || flag_at(refused, "secret") ||
+           flag_at(refused, "certificate");
+}
+
+static void add_broken_links(const struct review *review)
+{
+    struct json_object *views = field_at(figures_of(review->leader), "views");
+    JSON_FOR_EACH (view, views)
+        for (size_t place = 0; place < MEMBERS_MAX; place++) {
+            int64_t id = number_at(view, "id"), other_id = number_at(item_at(views, place), "id");
+            if (id < other_id && ((uint64_t)number_at(view, "broken_links") >> place & 1U) != 0 &&
+                !is_explained(review, id, other_id) && !is_explained(review, other_id, id))
+                say(review->troubles, "The link between nodes %" PRId64 " and %" PRId64 " does not work.", id,
+                    other_id);
+        }
+}
+
+static void list_expected(const struct review *review, struct json_object *list)
+{
+    JSON_FOR_EACH (node, field_at(figures_of(review->leader), "expected")) {
+        int64_t id = number_at(node, "id");
+        if (flag_at(node, "waits"))
+            say(list, "Node %" PRId64 " waits to be added: run `mailraft add %" PRId64 "`.", id, id);
+        else
+            say(list,
+                "Node %" PRId64 " is in the config, but is no member: start and add it, or take it out of the config.",
+                id);
+    }
+}
+
+/* A node that waits beside three voters is no trouble, because operators start nodes long before they add them. */
+static void add_tolerance(const struct review *review, int voters)
+{
+    struct json_object *figures = figures_of(review->leader);
+    json_object_object_add(review->survey, "failure_tolerance",
+                           json_object_get(field_at(figures, "failure_tolerance")));
+    add_broken_links(review);
+    if (voters < 3)
+        list_expected(review, review->troubles);
+    if (json_object_array_length(review->troubles) == 0 &&
+        number_at(figures, "failure_tolerance") < number_at(figures, "failure_tolerance_wanted"))
+        say(review->troubles, "The cluster survives fewer failures than its voters allow.");
+}
+
+static void tell_tolerance(const struct review *review, int voters)
+{
+    struct json_object *lines = field_at(field_at(review->survey, "summary"), "lines");
+    int64_t failures = number_at(review->survey, "failure_tolerance");
+    if (field_at(review->survey, "failure_tolerance") == NULL)
+        say(lines, "How many voters may fail is unknown.");
+    else if (json_object_array_length(review->members) == 1)
+        say(lines, "It has the only copy of the data.");
+    else if (failures == 0)
+        say(lines, "The failure of one more voter can stop the cluster.");
+    else
+        say(lines, "%" PRId64 " more voter%s may fail.", failures, failures == 1 ? "" : "s");
+    if (voters >= 3)
+        list_expected(review, lines);
+}
+
 /* ---- The summary ---- */
 
 struct tally {
@@ -295,7 +388,9 @@ static void sum_up(const struct review *review, const struct tally *tally)
         list_troubles(review, lines);
     }
     say(lines, "Node %" PRId64 " leads term %" PRId64 ". %s%s.", id, term, tally->text,
-        tally->up == tally->majority ? ", so one more failure would stop the cluster" : "");
+        tally->up == tally->majority && field_at(review->survey, "failure_tolerance") == NULL
+            ? ", so one more failure would stop the cluster"
+            : "");
 }
 
 void attention_add(struct json_object *survey)
@@ -311,15 +406,19 @@ void attention_add(struct json_object *survey)
         add_failures(&review, member);
         add_state(&review, member);
         add_alarms(&review, member);
+        add_refusals(&review, member);
     }
     JSON_FOR_EACH (member, review.members)
         add_stuck_links(&review, member);
     const struct tally tally = count_voters(&review);
+    add_tolerance(&review, tally.voters);
     if (review.leader != NULL) {
         add_number(survey, "leader", (uint64_t)number_at(review.leader, "id"));
         sum_up(&review, &tally);
     } else {
         sum_up_without_leader(&review, &tally);
     }
+    if (review.leader == NULL || (field_at(survey, "failure_tolerance") != NULL && tally.up >= tally.majority))
+        tell_tolerance(&review, tally.voters);
     json_object_put(review.troubles);
 }

@@ -187,6 +187,9 @@ int page_status(const struct facts *facts, struct mailraft_buffer *body)
     json_object_object_add(object, "leader_id",
                            health_has_leader(facts) ? json_object_new_int(status->leader_id) : NULL);
     add_health(object, facts);
+    bool knows_tolerance = status->vitals.tolerance.is_known && health_has_leader(facts);
+    json_object_object_add(object, "failure_tolerance",
+                           knows_tolerance ? json_object_new_uint64(status->vitals.tolerance.failures) : NULL);
     add_number(object, "last_index", status->last_index);
     add_number(object, "commit_index", status->commit_index);
     add_number(object, "applied_index", status->applied_index);

@@ -92,6 +92,12 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_last_index", status->last_index, "The last entry of this node's log.");
     put(out, "mailraft_commit_index", status->commit_index, "The last entry that is known to be committed.");
     put(out, "mailraft_applied_index", status->applied_index, "The last entry that this node has applied.");
+    if (status->vitals.tolerance.is_known && health_has_leader(facts)) {
+        put(out, "mailraft_failure_tolerance", status->vitals.tolerance.failures,
+            "How many more voters may fail. Missing while that is unknown.");
+        put(out, "mailraft_failure_tolerance_wanted", status->vitals.tolerance.wanted,
+            "How many could fail if all were well, and all expected nodes were added.");
+    }
     put(out, "mailraft_folders_replaced_total", status->vitals.replaced_folders,
         "Lost data folders of members that this node has replaced as the leader.");
     put(out, "mailraft_digest_mismatches_total", status->vitals.digest_mismatches,

@@ -20,6 +20,7 @@ struct setup {
     uint32_t feature_allowed, feature_highest;
     struct guard peers, clients;
     bool unlocks_default_user;
+    char settings[6000]; /* those that must be the same on all members, as a JSON object */
 };
 
 #endif

@@ -92,6 +92,35 @@ static void add_stuck_links(struct json_object *figures, const struct status *st
     }
 }
 
+/* Adds a leader's failure tolerance, and what lowers it. */
+static void add_tolerance(struct json_object *figures, const struct status *status)
+{
+    const struct vitals *vitals = &status->vitals;
+    add_number(figures, "failure_tolerance", vitals->tolerance.failures);
+    add_number(figures, "failure_tolerance_wanted", vitals->tolerance.wanted);
+    struct json_object *views = field_at(figures, "views"), *expected = add_list(figures, "expected");
+    for (int i = 0; i < status->member_count; i++)
+        add_number(item_at(views, (size_t)i), "broken_links", vitals->broken_links[i]);
+    for (int i = 0; i < vitals->expected_count; i++) {
+        struct json_object *node = add_item(expected);
+        add_number(node, "id", (uint64_t)vitals->expected[i].id);
+        add_flag(node, "waits", vitals->expected[i].waits);
+    }
+}
+
+static void add_refused(struct json_object *list, const struct status *status)
+{
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
+        if (each->refused == 0)
+            continue;
+        struct json_object *member = add_item(list);
+        add_number(member, "id", (uint64_t)each->id);
+        add_flag(member, "password", (each->refused & CREDENTIAL_PASSWORD) != 0);
+        add_flag(member, "secret", (each->refused & CREDENTIAL_SECRET) != 0);
+        add_flag(member, "certificate", (each->refused & CREDENTIAL_CERTIFICATE) != 0);
+    }
+}
+
 /* Returns a time that one duration in a hundred has exceeded. A bucket's lower end never overstates it. */
 static uint64_t slow_us(const struct histogram *times)
 {
@@ -139,6 +168,8 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_guard(add_object(object, "clients"), &setup->clients, facts->board->passwords > 0);
     add_flag(object, "has_password", facts->board->passwords > 0);
     add_flag(object, "unlocks_default_user", setup->unlocks_default_user);
+    add_refused(add_list(object, "refused"), facts->status);
+    json_object_object_add(object, "settings", json_tokener_parse(setup->settings));
     if (facts->certificate_expiry_s != NULL)
         json_object_object_add(object, "certificate_left_s",
                                json_object_new_int64(*facts->certificate_expiry_s - clock_wall_us() / 1000000));
@@ -172,6 +203,8 @@ static void put_figures(const void *context, const struct status *status, struct
     add_flag(figures, "has_placeholder", facts.board->has_placeholder);
     add_command_times(figures, facts.stats);
     add_views(figures, status);
+    if (health_leads(&facts))
+        add_tolerance(figures, status);
     add_stuck_links(figures, status, facts.id);
     add_setup(add_object(figures, "setup"), &facts);
     put_json(figures, text);

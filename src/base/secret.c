@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/random.h"
 #include "base/thread.h"
 
 struct secret_hashes {
@@ -15,6 +16,7 @@ struct secret_hashes {
 struct secret {
     struct mutex mutex; /* guards the hashes */
     struct secret_hashes hashes;
+    _Atomic uint32_t loads;
 };
 
 _Static_assert(crypto_auth_KEYBYTES == crypto_hash_sha256_BYTES, "the hash is the key of proofs");
@@ -52,6 +54,12 @@ void secret_set_all(struct secret *secret, const char *const *texts, int count)
     mutex_lock(&secret->mutex);
     secret->hashes = hashes;
     mutex_unlock(&secret->mutex);
+    secret->loads++;
+}
+
+uint32_t secret_loads(const struct secret *secret)
+{
+    return secret != NULL ? secret->loads : 0;
 }
 
 void secret_set(struct secret *secret, const char *text)
@@ -97,4 +105,51 @@ bool secret_verify(struct secret *secret, const void *message, size_t size, cons
             return true;
         }
     return false;
+}
+
+/* ---- Comparing with another node ---- */
+
+_Static_assert(crypto_core_ristretto255_BYTES == SECRET_POINT_BYTES, "a point fits");
+_Static_assert(crypto_core_ristretto255_SCALARBYTES == sizeof(struct secret_key), "a key fits");
+
+/* Multiplies each point by the key. Invalid points are left out. */
+static struct secret_points blind(const struct secret_points *points, const struct secret_key *key)
+{
+    struct secret_points blinded = {.count = 0};
+    for (int i = 0; i < points->count && i < SECRET_VALUES_MAX; i++)
+        if (crypto_scalarmult_ristretto255(blinded.list[blinded.count], key->bytes, points->list[i]) == 0)
+            blinded.count++;
+    return blinded;
+}
+
+struct secret_points secret_ask(struct secret *secret, struct secret_key *key)
+{
+    uint8_t wide[crypto_core_ristretto255_HASHBYTES];
+    random_bytes(wide, sizeof wide);
+    crypto_core_ristretto255_scalar_reduce(key->bytes, wide);
+    struct secret_hashes hashes = secret != NULL ? hashes_of(secret) : (struct secret_hashes){.count = 0};
+    struct secret_points points = {.count = (uint8_t)hashes.count};
+    for (int i = 0; i < hashes.count; i++) {
+        crypto_hash_sha512(wide, hashes.list[i], sizeof hashes.list[i]);
+        crypto_core_ristretto255_from_hash(points.list[i], wide);
+    }
+    return blind(&points, key);
+}
+
+struct secret_answer secret_answer(struct secret *secret, const struct secret_points *question)
+{
+    struct secret_key key;
+    struct secret_answer answer = {.own = secret_ask(secret, &key)};
+    answer.asked = blind(question, &key);
+    return answer;
+}
+
+bool secret_agrees(const struct secret_key *key, const struct secret_answer *answer)
+{
+    struct secret_points theirs = blind(&answer->own, key);
+    for (int i = 0; i < theirs.count; i++)
+        for (int j = 0; j < answer->asked.count && j < SECRET_VALUES_MAX; j++)
+            if (crypto_verify_32(theirs.list[i], answer->asked.list[j]) == 0)
+                return true;
+    return answer->own.count == 0 && answer->asked.count == 0;
 }

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #define SECRET_PROOF_BYTES 32
+#define SECRET_POINT_BYTES 32
 #define SECRET_VALUES_MAX  4
 
 struct secret;
@@ -23,6 +24,7 @@ void secret_set_all(struct secret *secret, const char *const *texts, int count);
 void secret_set(struct secret *secret, const char *text); /* to this one value */
 int secret_count(struct secret *secret);                  /* of its values; 0 for NULL */
 bool secret_is_set(struct secret *secret);                /* false for NULL */
+uint32_t secret_loads(const struct secret *secret);       /* how often it was set; 0 for NULL */
 
 bool secret_matches(struct secret *secret, const void *guess, size_t size);
 
@@ -34,5 +36,31 @@ void secret_prove(struct secret *secret, int value, const void *message, size_t 
 /* Returns whether a proof was made with one of the values. If so, sets *value to its number. */
 bool secret_verify(struct secret *secret, const void *message, size_t size, const uint8_t proof[SECRET_PROOF_BYTES],
                    int *value);
+
+/* ---- Comparing with another node ----
+ *
+ * This is the private set intersection of Huberman, Franklin and Hogg (1999), on ristretto255 (RFC 9496). Each side
+ * hashes its values to points, and multiplies them by a new random key. Equal values give equal points once both keys
+ * are applied. Unlike a hash, a recorded exchange cannot be used to test guesses. The asker learns only which of its
+ * own values the other side has, and how many that side has. A secret may be NULL here. */
+
+struct secret_key {
+    uint8_t bytes[32];
+};
+
+struct secret_points { /* travels as it is, so any bytes are allowed */
+    uint8_t count, list[SECRET_VALUES_MAX][SECRET_POINT_BYTES];
+};
+
+struct secret_answer {
+    struct secret_points asked, own;
+};
+
+struct secret_points secret_ask(struct secret *secret,
+                                struct secret_key *key); /* draws the key, which the asker keeps */
+struct secret_answer secret_answer(struct secret *secret, const struct secret_points *question);
+
+/* Returns whether both sides have a value in common, or neither has any. */
+bool secret_agrees(const struct secret_key *key, const struct secret_answer *answer);
 
 #endif

@@ -34,6 +34,8 @@ static inline int64_t history_reach_us(const struct history_status *history, int
     return history->oldest_us > 0 && history->oldest_us < wall_us ? wall_us - history->oldest_us : 0;
 }
 
+enum credential { CREDENTIAL_PASSWORD = 1, CREDENTIAL_SECRET = 2, CREDENTIAL_CERTIFICATE = 4 };
+
 /* How a member is, as far as this node knows. */
 struct member_status {
     raft_id id;
@@ -49,6 +51,14 @@ struct member_status {
 
     channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/repair/links.h) */
     bool is_lossy;                    /* the link from this node to the member (raft/repair/loss.h) */
+    unsigned refused;                 /* its credentials that this node would refuse (raft/report/credential_check.h) */
+};
+
+/* How many more voters may fail (raft/report/tolerance.h). */
+struct tolerance {
+    bool is_known; /* otherwise the numbers mean nothing */
+    uint32_t failures;
+    uint32_t wanted; /* as the number of voters allows, but at least 1 if further nodes are expected */
 };
 
 /* Facts about a server for health checks and metrics. */
@@ -74,6 +84,16 @@ struct vitals {
     struct cluster_uuid cluster_uuid; /* zeros: not known yet */
     bool namesake_serves;             /* another cluster with our name serves clients (raft/members/namesakes.h) ... */
     bool yields_to_namesake;          /* ... and whether such a cluster makes this node unready */
+
+    struct tolerance tolerance;
+
+    /* Only a leader knows these. */
+    member_set broken_links[MEMBERS_MAX]; /* for each member, those with which it has no working link */
+    int expected_count;
+    struct expected_node { /* is no member, but is probably meant to be one */
+        raft_id id;
+        bool waits; /* it is connected. Otherwise only our config lists it */
+    } expected[MEMBERS_MAX];
 };
 
 /* How a server is, and whether its clients can reach the leader. */
@@ -99,6 +119,7 @@ struct status {
     struct history_status history;
     struct vitals vitals; /* but for the uuid and log_bytes, only in a status on the board (board.h) */
     bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
+    bool stops;           /* it was told to stop */
     bool holds_back; /* it does not begin to lead, because another cluster has its name (raft/members/namesakes.h) */
     raft_id joining_id, leaving_id; /* the change that is under way (raft/members/configuration.h) */
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */

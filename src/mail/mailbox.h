@@ -103,7 +103,7 @@ void mailbox_send(struct mailbox *mailbox, raft_id to, enum channel channel, con
 
 /* Sends a FORWARD or FORWARDED over the clients channel, with a copy of its body: valid requests or replies
  * (requests.h) of at most BODY_BYTES_MAX. large: the bytes of the last one if it is large; otherwise empty. Also sends
- * a REQUEST_INSTALL_SNAPSHOT or RESPONSE_DIARY, with an empty body and its bytes in `large`. The call moves them out of
+ * a message whose type has CARGO_LARGE, with an empty body and its bytes in `large`. The call moves them out of
  * `large` for the writer to send, so their size does not slow it down. The message is dropped only if there is no
  * connection, or when it ends. So the caller must limit how much waits, with mailbox_waiting_bytes(). */
 void mailbox_forward(struct mailbox *mailbox, raft_id to, const struct message *message,

@@ -254,6 +254,8 @@ static uint64_t large_bytes_max(const Mailraft__RaftMessage *packet, const struc
         return FIGURES_BYTES_MAX + DIARY_BYTES_MAX;
     if (type == RESPONSE_DIARY)
         return packet->about_clients ? CLIENT_LIST_BYTES_MAX : DIARY_BYTES_MAX;
+    if (type == REQUEST_CREDENTIAL_CHECK || type == RESPONSE_CREDENTIAL_CHECK)
+        return CREDENTIAL_CHECK_BYTES_MAX;
     return type == REQUEST_INSTALL_SNAPSHOT ? SNAPSHOT_PART_BYTES : 0;
 }
 

@@ -26,7 +26,7 @@
 
 #include "config/node_keys.def"
 
-static const char *const PRESENTATIONS[] = {
+const char *const CONFIG_PRESENTATIONS[] = {
     [PRESENT_STANDALONE] = "standalone", [PRESENT_REPLICAS] = "replicas", [PRESENT_CLUSTER] = "cluster", NULL};
 
 static const struct config_key TLS[] = {
@@ -86,7 +86,7 @@ static const struct config_key TOP[] = {
     {"max_memory_policy", KEY_CHOICE, TO(service.sessions.first.policy), .choices = POLICY_NAMES},
     {"cache_databases", KEY_TEXT, TO(cache_databases), 0, CONFIG_BUDGETS_MAX},
     {"take_over", KEY_OBJECT, .inner = TAKE_OVER},
-    {"present_as", KEY_CHOICE, TO(service.sessions.present_as), .choices = PRESENTATIONS},
+    {"present_as", KEY_CHOICE, TO(service.sessions.present_as), .choices = CONFIG_PRESENTATIONS},
     {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
     {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
     {"debug_commands", KEY_FLAG, TO(service.sessions.debug_commands)},
@@ -283,6 +283,7 @@ static void complete(struct config *config)
         sessions->request_bytes_max = node->entry_bytes_max / 2;
     sessions->script_timeouts = script_timeouts_of(sessions, node);
     sessions->id = node->id;
+    sessions->has_config_file = config->path != NULL;
     sessions->first.is_set = true;
     sessions->first.is_alone = node->members.count == 1;
     sessions->first.needs_maxmemory = sessions->first.is_alone && node->memory_bytes_max == 0;

@@ -19,6 +19,8 @@
 #define CONFIG_BUDGETS_MAX     600  /* bytes of the text of cache_databases */
 #define CONFIG_COMMANDS_MAX    4000 /* bytes of the text of disabled_commands */
 
+extern const char *const CONFIG_PRESENTATIONS[]; /* the values of present_as */
+
 /* The sizes whose defaults follow the machine (sizing.h). */
 enum named_size { NAMED_OUTPUT = 1, NAMED_TRACKING = 2, NAMED_LOG_CACHE = 4, NAMED_ENTRY = 8, NAMED_REQUEST = 16 };
 

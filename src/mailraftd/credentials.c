@@ -120,7 +120,7 @@ void credentials_draw(struct config_secret *secret)
 bool credentials_open(struct config *config, struct mailraft_error *err)
 {
     struct credentials *credentials = config->credentials = memory_new(sizeof *credentials);
-    config->service.sessions.password = secret_new();
+    config->node.password = config->service.sessions.password = secret_new();
     config->node.secret = secret_new();
     if (config->tls_files.certificate[0] != '\0') {
         config->node.port.tls = config->service.clients.port.tls = tls_new();

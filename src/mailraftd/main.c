@@ -415,6 +415,7 @@ static int serve_alone(const struct program_options *options, struct config *con
         return credentials_check(config, &err) ? check(config, options->path != NULL ? options->path : "flags")
                                                : die_of(&err);
     config->leaves_out = options->leaves_out;
+    config->service.sessions.has_config_file = options->path != NULL && strcmp(options->path, "-") != 0;
     return start_alone(&lone, config);
 }
 

@@ -43,6 +43,7 @@ struct tls {
     BIO_METHOD *method;           /* send_some() and receive_some() */
     OSSL_LIB_CTX *empty_library;  /* has no algorithms, for check_message() */
     OSSL_PROVIDER *null_provider; /* keeps OpenSSL from loading its default provider into that */
+    _Atomic uint32_t loads;
     _Atomic int64_t expiry_s;
     char expiring[TLS_SUBJECT_MAX]; /* the subject of the certificate that expires then */
     struct mutex mutex;             /* guards the pointer below */
@@ -297,17 +298,27 @@ static bool names(X509 *certificate, const char *host)
            (host[length - 1] == '.' && names_domain(certificate, host, length - 1)); /* certificates omit a final dot */
 }
 
+/* Verifies a peer's certificate by the context's authorities, and returns X509_V_OK or the error. */
+static int verify_peer(const SSL_CTX *context, X509 *certificate, STACK_OF(X509) * chain, unsigned long flags)
+{
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    int verdict = X509_V_ERR_OUT_OF_MEM;
+    if (check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), certificate, chain) &&
+        X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER)) {
+        X509_STORE_CTX_set_flags(check, flags);
+        verdict = X509_verify_cert(check) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(check);
+    }
+    X509_STORE_CTX_free(check);
+    return verdict;
+}
+
 static bool check_as_peer(SSL_CTX *context, const char *path, const char *host, struct mailraft_error *err)
 {
     X509 *certificate = SSL_CTX_get0_certificate(context);
-    X509_STORE_CTX *check = X509_STORE_CTX_new();
     STACK_OF(X509) *chain = NULL;
     SSL_CTX_get0_chain_certs(context, &chain);
-    bool is_valid = check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), certificate, chain) &&
-                    X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER) && X509_verify_cert(check) == 1;
-    int verdict = check != NULL ? X509_STORE_CTX_get_error(check) : X509_V_ERR_OUT_OF_MEM;
-    X509_STORE_CTX_free(check);
-    if (!is_valid)
+    int verdict = verify_peer(context, certificate, chain, 0);
+    if (verdict != X509_V_OK)
         return error_raise(err, &CONFIG_ERROR, "tls.cert_file: peers would refuse %s: %s", path,
                            X509_verify_cert_error_string(verdict));
     return names(certificate, host) ||
@@ -383,6 +394,7 @@ bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_er
     tls->context = context;
     mutex_unlock(&tls->mutex);
     SSL_CTX_free(old); /* each of its connections holds a reference */
+    tls->loads++;
     return true;
 }
 
@@ -394,6 +406,58 @@ const _Atomic int64_t *tls_expiry_s(const struct tls *tls)
 const char *tls_expiring(const struct tls *tls)
 {
     return tls->expiring;
+}
+
+uint32_t tls_loads(const struct tls *tls)
+{
+    return tls != NULL ? tls->loads : 0;
+}
+
+/* Returns the context in force, for SSL_CTX_free(). */
+static SSL_CTX *hold_context(struct tls *tls)
+{
+    mutex_lock(&tls->mutex);
+    SSL_CTX *context = tls->context;
+    SSL_CTX_up_ref(context);
+    mutex_unlock(&tls->mutex);
+    return context;
+}
+
+static void put_certificate(const X509 *certificate, struct mailraft_buffer *out)
+{
+    uint8_t *bytes = NULL;
+    int size = i2d_X509(certificate, &bytes);
+    if (size > 0)
+        mailraft_buffer_put(out, bytes, (size_t)size);
+    OPENSSL_free(bytes);
+}
+
+void tls_put_chain(struct tls *tls, struct mailraft_buffer *out)
+{
+    SSL_CTX *context = hold_context(tls);
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(context, &chain);
+    put_certificate(SSL_CTX_get0_certificate(context), out);
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        put_certificate(sk_X509_value(chain, i), out);
+    SSL_CTX_free(context);
+}
+
+bool tls_trusts_chain(struct tls *tls, const uint8_t *bytes, size_t size)
+{
+    SSL_CTX *context = hold_context(tls);
+    STACK_OF(X509) *chain = sk_X509_new_reserve(NULL, CERTIFICATES_MAX);
+    const uint8_t *end = bytes + size;
+    X509 *next;
+    while (chain != NULL && sk_X509_num(chain) < CERTIFICATES_MAX &&
+           (next = d2i_X509(NULL, &bytes, end - bytes)) != NULL)
+        sk_X509_push(chain, next);
+    bool is_trusted = sk_X509_num(chain) > 0 && bytes == end &&
+                      verify_peer(context, sk_X509_value(chain, 0), chain, X509_V_FLAG_NO_CHECK_TIME) == X509_V_OK;
+    sk_X509_pop_free(chain, X509_free);
+    SSL_CTX_free(context);
+    ERR_clear_error();
+    return is_trusted;
 }
 
 /* ---- Connections ---- */

@@ -12,6 +12,7 @@
 #include <sys/uio.h>
 
 #include "base/disk.h"
+#include "mailraft/buffer.h"
 
 #define TLS_FIRST_BYTE    0x16 /* of every handshake */
 #define TLS_BINDING_BYTES 32
@@ -45,6 +46,14 @@ const _Atomic int64_t *tls_expiry_s(const struct tls *tls);
 
 /* Returns the subject of that certificate. Only for the thread that calls tls_load(). */
 const char *tls_expiring(const struct tls *tls);
+
+uint32_t tls_loads(const struct tls *tls); /* how often tls_load() has succeeded; 0 for NULL */
+
+/* Appends the certificates that we show to others, in DER. */
+void tls_put_chain(struct tls *tls, struct mailraft_buffer *out);
+
+/* Returns whether our authorities accept such a chain of a peer. Dates are ignored, so the result lasts. */
+bool tls_trusts_chain(struct tls *tls, const uint8_t *bytes, size_t size);
 
 /* ---- Connections ---- */
 

@@ -136,6 +136,8 @@ static const struct handler {
     [REQUEST_ENTRIES] = {rescue_take, UP_TO_OUR_TERM}, /* an entry is the same in every term */
     [RESPONSE_ENTRIES] = {rescue_take, UP_TO_OUR_TERM},
     [LINK_PROBE] = {links_take, WITHOUT_TERM}, /* says nothing about terms and leaders */
+    [REQUEST_CREDENTIAL_CHECK] = {credential_check_answer, WITHOUT_TERM},
+    [RESPONSE_CREDENTIAL_CHECK] = {credential_check_take, WITHOUT_TERM},
 };
 
 /* Returns whether a rule lets the present message pass without sort_by_term(). */

@@ -12,6 +12,10 @@ static void begin_incarnation(struct server *server, struct peer *peer, uint64_t
     peer->incarnation = incarnation;
     peer->has_answered = false;
     peer->keeps_up_us = 0;
+    peer->has_been_member = peer->place >= 0;
+    peer->probed_us = 0;
+    peer->unreached = 0;
+    peer->credentials = (struct credential_check){.refused = 0};
     peer->aspirant.fit_term = 0;
     peer->digest = (struct digest){.index = 0};
     peer->install = (struct install){.sending = false}; /* it has lost the parts that had arrived */

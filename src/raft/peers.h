@@ -5,12 +5,14 @@
 
 #include "base/headroom.h"
 #include "base/letter.h"
+#include "raft/report/credential_check.h"
 #include "raft/report/fitness.h"
 #include "raft/machine/install.h"
 #include "raft/repair/links.h"
 #include "raft/repair/loss.h"
 #include "raft/preference.h"
 #include "raft/progress.h"
+#include "raft/quorum.h"
 
 struct server;
 
@@ -38,6 +40,12 @@ struct peer {
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;
     struct aspirant aspirant;
+
+    /* About its present process, for operators (tolerance.h). */
+    bool has_been_member;
+    int64_t probed_us;  /* when its last probe arrived; 0: none has */
+    peer_set unreached; /* the members that it does not reach */
+    struct credential_check credentials;
 
     int64_t namesake_until_us; /* until then, a node with its id is known to be in another cluster (namesakes.h) */
 

@@ -250,7 +250,7 @@ static void rejected(struct server *server, int position)
     if (answer->rejected_index >= progress->next_index || answer->rejected_index == 0)
         return;      /* a later answer has already said more */
     if (heartbeat) { /* a heartbeat names an entry that the follower had acknowledged */
-        if (!answer->is_damaged)
+        if (!answer->is_damaged && progress->match_index > 0) /* 0: the heartbeat was meant for its lost folder */
             complain(server, "has lost entries that it had acknowledged");
         progress_begin(progress, 0, server->now_us);
     } else if (answer->rejected_index <= progress->match_index) {

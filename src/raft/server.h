@@ -66,6 +66,7 @@
 #include "raft/report/evidence.h"
 #include "raft/report/fitness.h"
 #include "raft/report/publish.h"
+#include "raft/report/tolerance.h"
 #include "raft/requests/backlog.h"
 #include "raft/requests/barriers.h"
 #include "raft/requests/cluster_time.h"
@@ -267,6 +268,7 @@ struct server {
     struct evidence evidence;
     struct lost_folders lost_folders; /* fitness.h */
     struct catchup catchup;
+    struct heard_tolerance tolerance;
     struct publishing publishing;
 };
 

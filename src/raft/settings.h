@@ -29,6 +29,7 @@ struct node_settings {
     const struct address *reach;
     struct tls_port port;         /* for peers */
     struct secret *secret;        /* that peers must know; borrowed; NULL: none */
+    struct secret *password;      /* of clients, only to compare it with the other members'; borrowed; NULL: none */
     char data_dir[DISK_PATH_MAX]; /* absolute */
 
     int64_t election_timeout_min_us;

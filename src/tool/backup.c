@@ -51,6 +51,17 @@ static bool may_repeat(const struct backup_attempts *attempts)
            (error_is(err, &NETWORK_ERROR) || error_is(err, &SERVER_ERROR) || error_is(err, &DAMAGED_ERROR));
 }
 
+/* The error itself says that no backup was made, but the next attempt may make one. */
+static void warn_of_attempt(struct backup_attempts *attempts)
+{
+    char name[ADDRESS_TEXT_MAX];
+    if (attempts->result.refusal[0] != '\0')
+        tool_warn(attempts->tool, "%s says: %s", transport_name(&attempts->settings.client, name),
+                  attempts->result.refusal);
+    else
+        tool_warn(attempts->tool, "%s", attempts->tool->err.message);
+}
+
 /* A node without a leader does not count as answering. So stale data are asked for without contact_connect(). The error
  * is that of the first node which was reached. */
 static bool try_each_node(struct backup_attempts *attempts)
@@ -67,7 +78,7 @@ static bool try_each_node(struct backup_attempts *attempts)
         if (first.class == NULL || error_is(&first, &CONNECT_ERROR))
             first = tool->err;
         if (tool->contact->address_count > 1)
-            tool_warn(tool, "%s", tool->err.message);
+            warn_of_attempt(attempts);
         contact_move_on(tool);
     }
     if (first.class != NULL)

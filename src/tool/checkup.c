@@ -250,6 +250,50 @@ static void check_certificate(struct checkup *checkup, int64_t id, const struct 
              left_s / DAY_S + 1, left_s < DAY_S ? "" : "s");
 }
 
+/* ---- Agreement between the members ---- */
+
+static void check_credentials(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    static const char COPY[] = "Give all nodes the same value: the manual's page on TLS and passwords shows how.";
+    if (field_at(setup, "refused") == NULL && item_at(members_of(checkup), 1) != NULL)
+        miss(checkup, id);
+    JSON_FOR_EACH (other, field_at(setup, "refused")) {
+        int64_t other_id = number_at(other, "id");
+        struct json_object *back = item_of(field_at(setup_of(item_of(members_of(checkup), other_id)), "refused"), id);
+        bool is_first = id < other_id || back == NULL; /* both ends report the same pair */
+        if (flag_at(other, "password") && is_first)
+            find(checkup, id, COPY, "Node %" PRId64 " has another requirepass, so some clients are refused.", other_id);
+        if (flag_at(other, "secret") && is_first)
+            find(checkup, id, COPY, "Node %" PRId64 " has another cluster.secret, so a new connection would fail.",
+                 other_id);
+        if (flag_at(other, "certificate"))
+            find(checkup, id, "Put the authority of that certificate into tls.ca_file.",
+                 "The certificate of node %" PRId64 " would be refused.", other_id);
+    }
+}
+
+/* A member leaves a setting out if it has no say in it, or if its version does not know it. */
+static void check_settings(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    const struct json_object *settings = field_at(setup, "settings");
+    if (!json_object_is_type(settings, json_type_object)) {
+        if (item_at(members_of(checkup), 1) != NULL)
+            miss(checkup, id);
+        return;
+    }
+    for (struct lh_entry *each = lh_table_head(json_object_get_object(settings)); each != NULL; each = each->next) {
+        const char *name = lh_entry_k(each);
+        bool differs = false;
+        JSON_FOR_EACH (member, members_of(checkup)) {
+            struct json_object *theirs = field_at(field_at(setup_of(member), "settings"), name);
+            differs |= theirs != NULL && !json_object_equal(theirs, lh_entry_v(each));
+        }
+        if (differs)
+            find(checkup, id, "Give all nodes the same value, and restart one at a time.",
+                 "%s differs between the members. Here it is %s.", name, json_object_to_json_string(lh_entry_v(each)));
+    }
+}
+
 /* ---- Memory and history ---- */
 
 static void check_data_size(struct checkup *checkup)
@@ -346,6 +390,8 @@ const struct check_rule CHECK_RULES[] = {
     {"timeouts", "The timeouts are longer than a round trip and a slow sync.", check_round_trip, check_timeouts},
     {"ports", "Peers and clients on other machines need TLS and a login, or reach no port.", NULL, check_ports},
     {"certificates", "No certificate expires within 30 days.", NULL, check_certificate},
+    {"credentials", "The members accept each other's password, secret and certificate.", NULL, check_credentials},
+    {"settings", "The members agree in the settings that must be the same.", NULL, check_settings},
     {"memory", "The data fits into its limit, and the limit into each node's memory.", check_data_size, check_memory},
     {"history", "A history is kept, and lacks no space.", check_any_history, check_history},
     {"versions", "All nodes run one version, and allow all its features.", check_versions, NULL},

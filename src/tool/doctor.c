@@ -115,6 +115,9 @@ static void explain_unseen(struct tool *tool, const struct json_object *survey)
         if (!flag_at(member, "answers") || field_at(field_at(member, "figures"), "setup") == NULL)
             tool_say(tool, "Node %" PRId64 " was not seen, because %s.", number_at(member, "id"),
                      flag_at(member, "answers") ? "its version is older than 0.3" : "it does not answer");
+        else if (field_at(field_at(field_at(member, "figures"), "setup"), "settings") == NULL)
+            tool_say(tool, "Node %" PRId64 " was not compared, because its version is older than 0.5.",
+                     number_at(member, "id"));
 }
 
 /* ---- The whole ---- */
@@ -199,8 +202,8 @@ static const struct tool_option OPTIONS[] = {
 const struct subcommand DOCTOR_COMMAND = {
     .name = "doctor",
     .summary = "judge the cluster for production, and give the cure for each finding",
-    .details =
-        "The checks are health, voters, machines, timeouts, ports, certificates, memory, history and versions.\n",
+    .details = "The checks are health, voters, machines, zones, timeouts, ports, certificates, credentials, settings,\n"
+               "memory, history and versions.\n",
     .options = OPTIONS,
     .repeatable = {"skip"},
     .run = run_doctor,

@@ -330,6 +330,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'mailraft_failure_tolerance{job="mailraft",instance="a"}', values: 1 0x7}
+      - {series: 'mailraft_failure_tolerance_wanted{job="mailraft",instance="a"}', values: 1x8}
+      - {series: 'mailraft_failure_tolerance{job="alone",instance="good"}', values: 0x8}
+      - {series: 'mailraft_failure_tolerance_wanted{job="alone",instance="good"}', values: 0x8}
+    alert_rule_test:
+      - {alertname: MailraftToleranceLow, eval_time: 4m, exp_alerts: []}
+      - alertname: MailraftToleranceLow
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: mailraft, severity: warning}
+            exp_annotations: {summary: "Only 0 more voters of mailraft may fail. mailraft status says why."}
+
+  - interval: 1m
+    input_series:
       - {series: 'mailraft_folders_replaced_total{job="mailraft",instance="a"}', values: 0 1 1}
       - {series: 'mailraft_folders_replaced_total{job="mailraft",instance="good"}', values: 1 1 0}
     alert_rule_test:

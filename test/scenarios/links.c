@@ -102,6 +102,26 @@ static raft_term newest_term(const struct scene *scene)
 
 /* ---- One node ---- */
 
+/* TCP resumes one connection later than the others. */
+Test(links, a_link_that_lags_after_a_partition_is_blamed_only_if_that_lasts)
+{
+    for (int64_t lag_s = 3; lag_s <= 9; lag_s += 6) {
+        struct scene scene = open_scene(1);
+        narrow(scene.sim, scene.leader, scene.follower, EVERY, 0);
+        narrow(scene.sim, scene.follower, scene.leader, EVERY, 0);
+        sim_run_us(scene.sim, RECOVERY_US);
+        sim_heal(scene.sim);
+        sim_narrow(scene.sim, scene.leader, scene.follower, CHANNEL_BULK, 0);
+        sim_run_us(scene.sim, lag_s * SECOND);
+        cr_assert_not(serves(scene.sim, scene.follower));
+        sim_heal(scene.sim);
+        sim_run_us(scene.sim, RECOVERY_US);
+        cr_assert_eq(sim_log_has(scene.sim, scene.leader, "MTU"), lag_s == 9);
+        cr_assert_eq(sim_log_has(scene.sim, scene.follower, "MTU"), lag_s == 9);
+        sim_free(scene.sim);
+    }
+}
+
 /* The fault begins without any large message on its way. The first one comes from a client of a healthy node. */
 static void break_half(uint64_t seed, bool at_leader, bool outwards, channel_set channels, size_t bytes)
 {

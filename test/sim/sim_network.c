@@ -679,7 +679,9 @@ static bool belong_together(const struct mailbox *mailbox, const struct mailbox 
 /* FEATURE_BASIS is also the level of today's program with another state machine. */
 uint32_t network_version(uint32_t feature_highest)
 {
-    return feature_highest > FEATURE_BASIS && feature_highest <= FEATURE_ANSWERS ? VERSION_DIARIES : VERSION_PROBES;
+    if (feature_highest <= FEATURE_BASIS || feature_highest > FEATURE_EVICTION)
+        return VERSION_CREDENTIALS;
+    return feature_highest <= FEATURE_ANSWERS ? VERSION_DIARIES : VERSION_PROBES;
 }
 
 static struct introduction introduce(const struct mailbox *mailbox)

@@ -755,6 +755,9 @@ static bool all_are_ok(struct sim *sim, void *context)
     for (int i = 0; server != NULL && i < server->peer_count && strcmp(*state, "ok") == 0; i++)
         if (server->peers[i].place >= 0)
             *state = route_state_of(server, i);
+    if (server != NULL && strcmp(*state, "ok") == 0 &&
+        (int)tolerance_of(server).failures != (quorum_voters(server) - 1) / 2)
+        *state = "one that lowers the failure tolerance";
     return strcmp(*state, "ok") == 0;
 }
 

@@ -102,6 +102,25 @@ static void add_part(struct description *description, const struct message *mess
         message->prev_index, message->prev_term, message->part_offset, message->file_bytes);
 }
 
+static void add_probe(struct description *description, const struct message *message)
+{
+    add(description,
+        " stuck_channels=%" PRIu32 " still_channels=%" PRIu32 " wants_padding=%d is_padded=%d round=%" PRIu64
+        " wants_survey=%d is_sound=%d",
+        message->stuck_channels, message->still_channels, message->wants_padding, message->is_padded, message->round,
+        message->wants_survey, message->is_sound);
+    if (message->proven_channels != 0)
+        add(description, " proven_channels=%" PRIu32, message->proven_channels);
+    if (message->wants_proof || message->declines_lead || message->proven_members != 0)
+        add(description, " wants_proof=%d declines_lead=%d proven_members=%" PRIu32, message->wants_proof,
+            message->declines_lead, message->proven_members);
+    if (message->unreached_members != 0 || message->tolerance_plus_one != 0)
+        add(description, " unreached_members=%" PRIu32 " tolerance_plus_one=%" PRIu32 " wanted_tolerance=%" PRIu32,
+            message->unreached_members, message->tolerance_plus_one, message->wanted_tolerance);
+    if (message->credential_loads != 0)
+        add(description, " credential_loads=%" PRIu32, message->credential_loads);
+}
+
 const char *message_describe(const struct message *message, char *text, size_t size)
 {
     enum message_type type = message->type_of_message;
@@ -138,6 +157,8 @@ const char *message_describe(const struct message *message, char *text, size_t s
             message->request_connection);
         break;
     case RESPONSE_DIARY:
+    case REQUEST_CREDENTIAL_CHECK:
+    case RESPONSE_CREDENTIAL_CHECK:
         add(&description, " large_bytes=%" PRIu64, message->large_bytes);
         break;
     case REQUEST_INSTALL_SNAPSHOT:
@@ -150,22 +171,13 @@ const char *message_describe(const struct message *message, char *text, size_t s
         add_request_link(&description, message);
         break;
     case LINK_PROBE:
-        add(&description,
-            " stuck_channels=%" PRIu32 " still_channels=%" PRIu32 " wants_padding=%d is_padded=%d round=%" PRIu64
-            " wants_survey=%d is_sound=%d",
-            message->stuck_channels, message->still_channels, message->wants_padding, message->is_padded,
-            message->round, message->wants_survey, message->is_sound);
+        add_probe(&description, message);
         break;
     case HELLO:
     case TIMEOUT_NOW:
     case REQUEST_DIARY:
         break;
     }
-    if (message->proven_channels != 0)
-        add(&description, " proven_channels=%" PRIu32, message->proven_channels);
-    if (message->wants_proof || message->declines_lead || message->proven_members != 0)
-        add(&description, " wants_proof=%d declines_lead=%d proven_members=%" PRIu32, message->wants_proof,
-            message->declines_lead, message->proven_members);
     if (message->is_chosen)
         add(&description, " is_chosen=1");
     if (message->about_clients)

@@ -20,6 +20,7 @@ typedef uint64_t raft_index; /* the position of an entry in the log. The first e
 typedef int32_t raft_id;     /* of a member: 1 to 2147483647, or NO_ONE */
 
 typedef uint32_t channel_set; /* one bit for each enum channel */
+typedef uint32_t member_set;  /* one bit for each place in a list of members */
 
 #define NO_ONE                ((raft_id)-1)
 #define MEMBERS_MAX           31
@@ -27,6 +28,8 @@ typedef uint32_t channel_set; /* one bit for each enum channel */
 #define SNAPSHOT_PART_BYTES   (1024 * 1024)     /* the largest part of a snapshot that one message brings */
 #define CLIENT_LIST_BYTES_MAX (8 * 1024 * 1024) /* of one member */
 #define PROBE_PADDING_BYTES   (16 * 1024)       /* more than a jumbo frame of Ethernet holds */
+
+#define CREDENTIAL_CHECK_BYTES_MAX (32 * 1024)
 
 /* Each member opens three connections to each other member. So entries never delay a heartbeat, and what clients write
  * and read delays neither. */
@@ -51,11 +54,13 @@ static inline bool channels_have(channel_set channels, enum channel channel)
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
 #define VERSION_PROBES  3 /* this one adds LINK_PROBE */
 
+#define VERSION_CREDENTIALS 4 /* this one adds REQUEST_CREDENTIAL_CHECK and its response */
+
 enum message_type {
 #define MESSAGE_TYPE(name, number, channels, cargo, version) name = (number),
 #include "base/cargo/message_types.def"
 #undef MESSAGE_TYPE
-    MESSAGE_TYPE_LAST = LINK_PROBE
+    MESSAGE_TYPE_LAST = RESPONSE_CREDENTIAL_CHECK
 };
 
 /* The data that may follow a message. */
@@ -193,6 +198,9 @@ struct message {
     bool wants_survey, is_sound;     /* see raft/repair/loss.h */
     bool wants_proof, declines_lead; /* these three: see raft/preference.h */
     uint32_t proven_members;
+    member_set unreached_members; /* in the CONFIG entry at prev_index. These three: see raft/report/tolerance.h */
+    uint32_t tolerance_plus_one, wanted_tolerance; /* 0: the sender does not lead */
+    uint32_t credential_loads;                     /* see raft/report/credential_check.h */
 
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, link.h). If
      * the receiver has restarted or reconnected since it sent the request, it ignores the answer.

@@ -267,6 +267,8 @@ static void fill_result(const struct backup *work, bool is_complete, struct back
                                      .index = work->head.index,
                                      .term = work->head.term,
                                      .bytes = work->fetched_bytes};
+    if (work->is_connected && work->reply.type == '-')
+        snprintf(result->refusal, sizeof result->refusal, "%s", answer_string(work->reply));
     strcpy(result->path, work->draft.path);
     id_format(work->head.cluster_uuid.bytes, result->cluster_uuid);
 }

@@ -26,7 +26,8 @@ struct backup_settings { /* from the command line; zeros: not given */
 #define BACKUP_LINE_MAX  (DISK_PATH_MAX + 200)
 
 struct backup_result {
-    bool is_complete; /* the backup is, even if the metric could not be written */
+    char refusal[300]; /* the error with which the node has answered; empty: none */
+    bool is_complete;  /* the backup is, even if the metric could not be written */
     bool is_stream, is_stale;
     char path[DISK_PATH_MAX], cluster_uuid[ID_TEXT_MAX];
     raft_index index;

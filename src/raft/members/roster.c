@@ -131,6 +131,7 @@ void roster_adopt(struct server *server, const struct members *former)
         if (place < 0)
             continue;
         peer->told_incarnation = 0;
+        peer->has_been_member = true;
         roster_call(server, i);
     }
 }

@@ -7,6 +7,8 @@
 #define PROVEN_US    (2 * PAD_EVERY_US)
 #define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
 
+#define RECOVERY_PATIENCES 4 /* after a silence, stuck links are not logged for this long */
+
 /* A look counts at most this many new rounds. It finds two if one came just too late for the look before. More than two
  * have been held up together, for example by a pause, so the lagging link may be about to deliver them, too. */
 #define ROUNDS_PER_LOOK_MAX 2
@@ -44,19 +46,30 @@ bool links_are_proven(const struct server *server, int position)
     return (proven_from(server, links) & links->proven_to & large) == large;
 }
 
-/* Sets which links from one node to another are stuck, and logs each change. */
-static void set_stuck(struct server *server, channel_set *stuck, channel_set now, raft_id from, raft_id to)
+/* Logs which links from one node to another have become stuck, or work again. */
+static void log_stuck(struct server *server, channel_set *logged, channel_set stuck, raft_id from, raft_id to)
 {
     for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
-        if (channels_have(now & ~*stuck, channel))
+        if (channels_have(stuck & ~*logged, channel))
             log_warn(server->log,
                      "A link is stuck, although others between the same nodes work: check the MTU and the firewalls "
                      "from=%d to=%d channel=%s",
                      from, to, CHANNEL_NAMES[channel]);
-        if (channels_have(*stuck & ~now, channel))
+        if (channels_have(*logged & ~stuck, channel))
             log_info(server->log, "A link works again from=%d to=%d channel=%s", from, to, CHANNEL_NAMES[channel]);
     }
-    *stuck = now;
+    *logged = stuck;
+}
+
+/* After a partition, TCP resumes each connection at another time. A new connection cures that, so it gets its chance
+ * before we warn. */
+static void log_changes(struct server *server, struct peer *peer)
+{
+    struct links *links = &peer->links;
+    if (server->now_us < links->recovers_until_us)
+        return;
+    log_stuck(server, &links->logged_from, links->stuck_from, peer->id, server->settings.id);
+    log_stuck(server, &links->logged_to, links->stuck_to, server->settings.id, peer->id);
 }
 
 static void begin_probing(struct server *server)
@@ -76,6 +89,9 @@ void links_take(struct server *server)
     if (!server_is_present(server) || (peer->place < 0 && peer->id != server->leader_id))
         return; /* nothing depends on the links of an outsider, and its hellos may be refused on purpose */
     begin_probing(server);
+    if (peer->probed_us != 0 && server->now_us - peer->probed_us >= LINKS_PATIENCE_US)
+        links->recovers_until_us = server->now_us + RECOVERY_PATIENCES * links_patience_us(server);
+    peer->probed_us = server->now_us;
     links->from[channel].still_us = 0;
     links->from[channel].missed_rounds = 0;
     if (probe->round > links->from[channel].round)
@@ -83,7 +99,8 @@ void links_take(struct server *server)
     if (probe->is_padded)
         links->from[channel].proven_until_us = server->now_us + PROVEN_US;
     if (probe->is_padded || channel == CHANNEL_URGENT)
-        set_stuck(server, &links->stuck_from, links->stuck_from & ~channels_of(channel), peer->id, server->settings.id);
+        links->stuck_from &= ~channels_of(channel);
+    log_changes(server, peer);
     if (probe->round <= links->heard_round)
         return;
     links->heard_round = probe->round;
@@ -95,17 +112,21 @@ void links_take(struct server *server)
     links->proven_to = probe->proven_channels;
     links->wants_padding = probe->wants_padding;
     preference_take(server, peer);
+    tolerance_take(server, peer);
+    credential_check_ask(server, peer);
     loss_take(server, server_find(server, peer->id));
-    set_stuck(server, &links->stuck_to, probe->stuck_channels, server->settings.id, peer->id);
+    links->stuck_to = probe->stuck_channels;
+    log_changes(server, peer);
 }
 
 void links_forget(struct server *server, int position)
 {
     struct links *links = &server->peers[position].links;
-    if (links_are_stuck(server, position))
+    if ((links->logged_from | links->logged_to) != 0)
         log_info(server->log, "Stuck links are forgotten, because their peer is silent or has restarted peer=%d",
                  server->peers[position].id);
     links->stuck_from = links->stuck_to = links->still_to = links->proven_to = 0;
+    links->logged_from = links->logged_to = 0;
     links->wants_padding = false;
     links->heard_round = 0;
     server->peers[position].loss = (struct link_loss){.is_lossy = false};
@@ -128,7 +149,6 @@ static bool has_moved(struct server *server, struct peer *peer, enum channel cha
 static void look_at(struct server *server, struct peer *peer)
 {
     struct links *links = &peer->links;
-    channel_set stuck = links->stuck_from;
     for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
         struct inbound *inbound = &links->from[channel];
         if (inbound->round == links->heard_round || has_moved(server, peer, channel))
@@ -137,9 +157,9 @@ static void look_at(struct server *server, struct peer *peer)
             inbound->still_us += inbound->missed_rounds * (int64_t)LINKS_ROUND_US;
         inbound->missed_rounds = 0;
         if (inbound->still_us >= links_patience_us(server))
-            stuck |= channels_of(channel);
+            links->stuck_from |= channels_of(channel);
     }
-    set_stuck(server, &links->stuck_from, stuck, peer->id, server->settings.id);
+    log_changes(server, peer);
 }
 
 static channel_set still_from(const struct links *links)
@@ -190,7 +210,9 @@ static void send_probe(struct server *server, const struct peer *peer, enum chan
                             .still_channels = still_from(&peer->links),
                             .proven_channels = proven_from(server, &peer->links),
                             .wants_padding = server->probing.has_doubt,
+                            .credential_loads = credential_check_loads(server),
                             .is_padded = pads && channel != CHANNEL_URGENT};
+    tolerance_describe(server, &probe);
     loss_describe(server, &probe);
     preference_describe(server, peer, &probe);
     server_send_over(server, peer->id, channel, &probe, NULL);

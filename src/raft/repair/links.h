@@ -40,6 +40,9 @@ struct links {
     channel_set still_to, proven_to;
     bool wants_padding;
 
+    channel_set logged_from, logged_to; /* the stuck links of which we have warned */
+    int64_t recovers_until_us;          /* the peer was silent, so until then we do not warn */
+
     uint64_t heard_round; /* its newest probe, over any channel ... */
     int64_t heard_us;     /* ... and when that came */
     struct inbound {

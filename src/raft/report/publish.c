@@ -53,6 +53,7 @@ static struct status *status_with_vitals(const struct server *server)
 {
     struct status *status = route_status(server);
     status->vitals = vitals_of(server);
+    tolerance_publish(server, status);
     return status;
 }
 

@@ -91,6 +91,7 @@ static void describe_member(const struct server *server, int position, struct me
     member->state = route_state_of(server, position);
     member->stuck_to = peer->links.stuck_to;
     member->stuck_from = peer->links.stuck_from;
+    member->refused = peer->connected[CHANNEL_URGENT] ? peer->credentials.refused : 0;
     member->is_lossy = peer->loss.is_lossy;
     if (position == server->self) {
         member->room = server->room.own;
@@ -140,6 +141,7 @@ struct status *route_status(const struct server *server)
         .history = server->compaction.history,
         .vitals = {.log_bytes = compaction_bytes_after(server, 0), .cluster_uuid = server->cluster_uuid},
         .excluded = server->membership.excluded,
+        .stops = server->stop_phase != RUNNING,
         .holds_back = server->namesakes.holds_back,
         .joining_id = server->configuration.joining_id,
         .leaving_id = server->configuration.leaving_id,

@@ -591,5 +591,8 @@ void run_config_resetstat(struct session *session, const struct text *arguments,
 void run_config_rewrite(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    reply_put_error(session_reply(session), "ERR The server is running without a config file");
+    reply_put_error(session_reply(session),
+                    session->sessions->settings.has_config_file
+                        ? "ERR Rewriting config file: mailraft never writes it; edit it yourself"
+                        : "ERR The server is running without a config file");
 }

@@ -12,9 +12,9 @@
 
 static void log_begin(const struct sessions *sessions)
 {
-    if (sessions->startup.lasts)
+    if (sessions->startup.lasts || sessions->status.stops)
         return;
-    log_put(sessions->log, sessions->count > 0 ? LOG_WARN : LOG_INFO,
+    log_put(sessions->log, sessions->count > 0 && !sessions->status.excluded ? LOG_WARN : LOG_INFO,
             "No leader answers: clients must find another node clients=%zu", sessions->count);
 }
 
@@ -57,7 +57,9 @@ static const char *hindrance_of(const struct sessions *sessions)
         return OUTCOMES_NAMESAKE;
     if (!sessions->outage.has_had_leader)
         return "no leader has answered this node yet";
-    return sessions->outage.lasts ? NO_LEADER : NULL;
+    if (!sessions->outage.lasts)
+        return NULL;
+    return sessions->status.stops ? "this node stops" : NO_LEADER;
 }
 
 void outage_decide_refusal(struct sessions *sessions)
@@ -75,7 +77,8 @@ void outage_decide_refusal(struct sessions *sessions)
         log_info(sessions->log, "Accepting clients");
         return;
     }
-    log_put(sessions->log, outage->has_had_leader ? LOG_WARN : LOG_INFO, "Refusing clients: %s", hindrance);
+    log_put(sessions->log, outage->has_had_leader && !sessions->status.stops ? LOG_WARN : LOG_INFO,
+            "Refusing clients: %s", hindrance);
     struct session *session;
     TAILQ_FOREACH (session, &sessions->all, in_all)
         send_away(session, hindrance);

@@ -52,6 +52,7 @@ struct sessions_settings {
     const char *bound;          /* the addresses that are bound for them; read at the first status; NULL: not known */
     const char *unix_path;      /* of the Unix socket; NULL or empty: there is none */
     unsigned unix_mode;
+    bool has_config_file;
     enum presentation present_as;
     enum start_kind start;
     bool is_portless;           /* no client can connect. The sessions log nothing, and only run errands */

@@ -275,8 +275,7 @@ bool channels_are_events(struct text letters)
     return true;
 }
 
-/* Writes each class that the letters name once, in the order of EVENT_LETTERS. */
-static void spell_out(struct text letters, struct news *news)
+void channels_spell_out(struct text letters, struct news *news)
 {
     _Static_assert(sizeof news->events >= sizeof EVENT_LETTERS, "all letters fit");
     size_t size = 0;
@@ -289,13 +288,13 @@ static void spell_out(struct text letters, struct news *news)
 void channels_load_events(const struct databases *databases, struct news *news)
 {
     const struct key *key = keyspace_find(databases_at(databases, KEYSPACE_SETTINGS), text_from(EVENTS_KEY));
-    spell_out(key != NULL && key_type(key) == TYPE_STRING ? key_value_at(key, 0) : text_from(""), news);
+    channels_spell_out(key != NULL && key_type(key) == TYPE_STRING ? key_value_at(key, 0) : text_from(""), news);
 }
 
 void store_set_events(struct store_call *call)
 {
     struct news wanted = {.out = NULL};
-    spell_out(call->arguments[0], &wanted);
+    channels_spell_out(call->arguments[0], &wanted);
     keyspace_put(databases_at(call->databases, KEYSPACE_SETTINGS), text_from(EVENTS_KEY), text_from(wanted.events),
                  false, call->index);
     if (call->news != NULL && call->news->out != NULL) /* not in a trial, which is undone */

@@ -40,6 +40,9 @@ size_t channels_next_pattern(const struct tree *patterns, size_t rank, struct it
 
 bool channels_are_events(struct text letters); /* returns whether notify-keyspace-events may have this value */
 
+/* Writes each class that the letters name into news->events: once, and in a fixed order. */
+void channels_spell_out(struct text letters, struct news *news);
+
 /* Copies the setting from the data to news->events. */
 void channels_load_events(const struct databases *databases, struct news *news);
 

@@ -10,6 +10,7 @@
 #define VIEWS(Second, Third) "views:[{id:1,state:'ok'},{id:2,state:'" Second "'},{id:3,state:'" Third "'}]"
 #define LEADING              "role:'LEADER',leads:true,"
 #define FOLLOWING            "role:'FOLLOWER',leader_id:1"
+#define UNKNOWN              "|How many voters may fail is unknown."
 
 /* Puts quotes around each word before a colon, so that the tests need none. */
 static struct json_object *parse(const char *loose)
@@ -57,6 +58,20 @@ Test(attention, all_is_well_only_if_every_member_answers_and_keeps_up)
                      "stop the cluster.");
 }
 
+Test(attention, the_tolerance_is_told_with_what_lowers_it)
+{
+    cr_assert_str_eq(
+        summary_of(LEADING VIEWS("ok", "ok") ",failure_tolerance:1,expected:[{id:4,waits:true}]", FOLLOWING, FOLLOWING),
+        "good|All is well|Node 1 leads term 5, and every member answers.|1 more voter may fail."
+        "|Node 4 waits to be added: run `mailraft add 4`.");
+    const char *apart = LEADING "failure_tolerance:0,views:[{id:1},{id:2,broken_links:4},{id:3,broken_links:2}]";
+    cr_assert_str_eq(summary_of(apart, FOLLOWING, FOLLOWING),
+                     "warn|The link between nodes 2 and 3 does not work|Node 1 leads term 5. 3 of 3 voters answer."
+                     "|The failure of one more voter can stop the cluster.");
+    cr_assert_not_null(strstr(summary_of(apart, FOLLOWING ",setup:{refused:[{id:3,secret:true}]}", FOLLOWING),
+                              "warn|Nodes 2 and 3 share no cluster.secret"));
+}
+
 Test(attention, the_figures_of_each_member_are_judged)
 {
     cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok") ",memory_bytes:91,memory_bytes_max:100",
@@ -93,16 +108,17 @@ Test(attention, without_a_leader_it_tells_what_the_members_hear)
 {
     cr_assert_str_eq(summary_of("role:'CANDIDATE'", NULL, NULL),
                      "bad|Node 1 reaches no leader|1 of 3 voters answers, and an election needs 2."
-                     "|Node 2 does not answer.|Node 3 does not answer.");
-    cr_assert_str_eq(summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
-                     "bad|Node 1 reaches no leader|Node 2 still hears node 3 as its leader.|Node 3 does not answer.");
+                     "|Node 2 does not answer.|Node 3 does not answer." UNKNOWN);
+    cr_assert_str_eq(
+        summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
+        "bad|Node 1 reaches no leader|Node 2 still hears node 3 as its leader.|Node 3 does not answer." UNKNOWN);
     cr_assert_str_eq(summary_of("role:'FOLLOWER',leader_id:3", "role:'FOLLOWER'", NULL),
-                     "warn|Node 1 follows node 3, but has no report from it|Node 3 does not answer.");
+                     "warn|Node 1 follows node 3, but has no report from it|Node 3 does not answer." UNKNOWN);
 }
 
 Test(attention, figures_of_the_wrong_types_do_no_harm)
 {
     const char *odd = "role:7,views:'x',failures:[1],stuck:[3,{channels:{a:1}},null],memory_bytes:{}";
     cr_assert_str_eq(summary_of(odd, odd, odd),
-                     "bad|Node 1 reaches no leader|3 of 3 voters answer, and an election needs 2.");
+                     "bad|Node 1 reaches no leader|3 of 3 voters answer, and an election needs 2." UNKNOWN);
 }

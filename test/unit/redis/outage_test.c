@@ -58,6 +58,15 @@ Test(outage, is_measured_from_the_last_answer_though_the_status_changes)
     client_close(client);
 }
 
+Test(outage, is_not_logged_by_a_node_that_stops)
+{
+    struct client *client = client_open();
+    desk_tells(&(struct status){.view = 2, .role = "LEADER", .leader_id = 1, .stops = true});
+    desk_pass(3 * (int64_t)SECOND);
+    cr_assert_str_eq(ask(client, "PING\r\n"), DOWN);
+    cr_assert_eq(desk_count_lines("No leader answers"), 0);
+}
+
 Test(outage, ends_when_there_is_a_route_to_a_leader)
 {
     struct client *client = client_open();

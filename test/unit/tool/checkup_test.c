@@ -12,7 +12,7 @@
     "'setup':{'version':'0.3.0','feature_allowed':6,'feature_highest':6,'machine':'m%d','election_min_us':150000,"     \
     "'heartbeat_us':50000,'slow_sync_us':8192,'memory_bytes_max':1073741824,'available_bytes':1073741824,"             \
     "'memory_fits':true,'history_wanted_us':3600000000,'history_us':600000000,'certificate_left_s':2592000,"           \
-    "'peers':" GUARDED ",'clients':" GUARDED "}}}"
+    "'refused':[],'settings':{'reads':'index'},'peers':" GUARDED ",'clients':" GUARDED "}}}"
 
 #define SETUP(Position) "/members/" #Position "/figures/setup"
 
@@ -142,7 +142,8 @@ Test(checkup, the_last_figures_of_a_silent_member_prove_nothing)
     begin(3);
     set("/members/1/answers", "false");
     checkup.round_trip_us = -1;
-    cr_assert_str_eq(report(), "?machines [ 2 ]\n?timeouts [ 2 ]\n?ports [ 2 ]\n?certificates [ 2 ]\n?memory [ 2 ]\n"
+    cr_assert_str_eq(report(), "?machines [ 2 ]\n?timeouts [ 2 ]\n?ports [ 2 ]\n?certificates [ 2 ]\n?credentials [ 2 "
+                               "]\n?settings [ 2 ]\n?memory [ 2 ]\n"
                                "?history [ 2 ]\n?versions [ 2 ]\n");
 }
 
@@ -151,4 +152,12 @@ Test(checkup, the_size_of_the_data_is_unseen_without_a_leader)
     begin(3);
     set("/leader", "0");
     cr_assert_str_eq(report(), "?memory [ ]\n");
+}
+
+Test(checkup, an_older_member_is_unseen_and_differs_from_nobody)
+{
+    begin(3);
+    set(SETUP(1) "/refused", "null");
+    set(SETUP(1) "/settings", "null");
+    cr_assert_str_eq(report(), "?credentials [ 2 ]\n?settings [ 2 ]\n");
 }
