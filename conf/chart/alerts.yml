@@ -91,7 +91,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Only {{ $value }} more voters of {{ $labels.job }} may fail. mailraft status says why."
+          summary: "The failure tolerance of {{ $labels.job }} is only {{ $value }}. mailraft status says why."
 
       - alert: MailraftMemberBehind
         expr: max by (job, member) (mailraft_member_state{state!~"ok|down"})

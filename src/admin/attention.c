@@ -171,6 +171,12 @@ static void add_state(const struct review *review, struct json_object *member)
         say(review->troubles, "Node %" PRId64 " %s.", id, trouble->words);
 }
 
+static bool has_expired(struct json_object *member)
+{
+    struct json_object *left_s = field_at(field_at(figures_of(member), "setup"), "certificate_left_s");
+    return left_s != NULL && json_object_get_int64(left_s) <= 0;
+}
+
 static void add_alarms(const struct review *review, struct json_object *member)
 {
     int64_t id = number_at(member, "id");
@@ -179,8 +185,7 @@ static void add_alarms(const struct review *review, struct json_object *member)
     for (size_t i = 0; i < sizeof ALARMS / sizeof *ALARMS; i++)
         if (flag_at(figures, ALARMS[i].flag))
             say(review->troubles, "Node %" PRId64 " %s.", id, ALARMS[i].words);
-    struct json_object *certificate_left_s = field_at(field_at(figures, "setup"), "certificate_left_s");
-    if (certificate_left_s != NULL && json_object_get_int64(certificate_left_s) <= 0)
+    if (has_expired(member))
         say(review->troubles, "Node %" PRId64 " has an expired certificate.", id);
     double used = (double)number_at(figures, "memory_bytes"), limit = (double)number_at(figures, "memory_bytes_max");
     int64_t free_bytes = number_at(figures, "free_bytes");
@@ -225,7 +230,7 @@ static void add_refusals(const struct review *review, struct json_object *member
 
 /* ---- The failure tolerance ---- */
 
-/* Returns whether one member's side of a broken link is of no interest, or is among the troubles already. */
+/* Returns whether a broken link needs no sentence: this end is a learner, or another trouble names the cause. */
 static bool is_explained(const struct review *review, int64_t id, int64_t other_id)
 {
     struct json_object *member = item_of(review->members, id), *refused = item_of(refused_by(member), other_id);
@@ -234,7 +239,7 @@ static bool is_explained(const struct review *review, int64_t id, int64_t other_
             return true;
     return !flag_at(member, "voter") || attention_is_lost(text_at(field_at(member, "view"), "state")) ||
            (!flag_at(member, "answers") && other_id == review->home_id) || flag_at(refused, "secret") ||
-           flag_at(refused, "certificate");
+           flag_at(refused, "certificate") || has_expired(member);
 }
 
 static void add_broken_links(const struct review *review)
@@ -258,23 +263,23 @@ static void list_expected(const struct review *review, struct json_object *list)
             say(list, "Node %" PRId64 " waits to be added: run `mailraft add %" PRId64 "`.", id, id);
         else
             say(list,
-                "Node %" PRId64 " is in the config, but is no member: start and add it, or take it out of the config.",
+                "Node %" PRId64
+                " is in the config, but is no member: start and add it, or take it out of all configs and restart.",
                 id);
     }
 }
 
-/* A node that waits beside three voters is no trouble, because operators start nodes long before they add them. */
 static void add_tolerance(const struct review *review, int voters)
 {
     struct json_object *figures = figures_of(review->leader);
     json_object_object_add(review->survey, "failure_tolerance",
                            json_object_get(field_at(figures, "failure_tolerance")));
     add_broken_links(review);
-    if (voters < 3)
+    if (number_at(figures, "failure_tolerance_wanted") > (voters - 1) / 2)
         list_expected(review, review->troubles);
     if (json_object_array_length(review->troubles) == 0 &&
         number_at(figures, "failure_tolerance") < number_at(figures, "failure_tolerance_wanted"))
-        say(review->troubles, "The cluster survives fewer failures than its voters allow.");
+        say(review->troubles, "A voter or a link between voters is not in order.");
 }
 
 static void tell_tolerance(const struct review *review, int voters)
@@ -286,10 +291,10 @@ static void tell_tolerance(const struct review *review, int voters)
     else if (json_object_array_length(review->members) == 1)
         say(lines, "It has the only copy of the data.");
     else if (failures == 0)
-        say(lines, "The failure of one more voter can stop the cluster.");
+        say(lines, "The next failure of a voter can stop the cluster.");
     else
         say(lines, "%" PRId64 " more voter%s may fail.", failures, failures == 1 ? "" : "s");
-    if (voters >= 3)
+    if (number_at(figures_of(review->leader), "failure_tolerance_wanted") <= (voters - 1) / 2)
         list_expected(review, lines);
 }
 

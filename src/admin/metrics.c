@@ -96,7 +96,7 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
         put(out, "mailraft_failure_tolerance", status->vitals.tolerance.failures,
             "How many more voters may fail. Missing while that is unknown.");
         put(out, "mailraft_failure_tolerance_wanted", status->vitals.tolerance.wanted,
-            "How many could fail if all were well, and all expected nodes were added.");
+            "How many could fail if all were well.");
     }
     put(out, "mailraft_folders_replaced_total", status->vitals.replaced_folders,
         "Lost data folders of members that this node has replaced as the leader.");

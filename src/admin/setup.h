@@ -20,7 +20,10 @@ struct setup {
     uint32_t feature_allowed, feature_highest;
     struct guard peers, clients;
     bool unlocks_default_user;
-    char settings[6000]; /* those that must be the same on all members, as a JSON object */
+
+    /* The settings that must be the same on all members, as a JSON object. The second text holds while the cluster has
+     * large entries. */
+    char settings[2][6000];
 };
 
 #endif

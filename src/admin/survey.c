@@ -168,8 +168,9 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_guard(add_object(object, "clients"), &setup->clients, facts->board->passwords > 0);
     add_flag(object, "has_password", facts->board->passwords > 0);
     add_flag(object, "unlocks_default_user", setup->unlocks_default_user);
+    add_flag(object, "has_two_values", facts->board->passwords > 1 || facts->board->secrets > 1);
     add_refused(add_list(object, "refused"), facts->status);
-    json_object_object_add(object, "settings", json_tokener_parse(setup->settings));
+    json_object_object_add(object, "settings", json_tokener_parse(setup->settings[facts->status->has_large_entries]));
     if (facts->certificate_expiry_s != NULL)
         json_object_object_add(object, "certificate_left_s",
                                json_object_new_int64(*facts->certificate_expiry_s - clock_wall_us() / 1000000));

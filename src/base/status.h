@@ -58,7 +58,7 @@ struct member_status {
 struct tolerance {
     bool is_known; /* otherwise the numbers mean nothing */
     uint32_t failures;
-    uint32_t wanted; /* as the number of voters allows, but at least 1 if further nodes are expected */
+    uint32_t wanted; /* as the number of voters allows, with the nodes that should have been added */
 };
 
 /* Facts about a server for health checks and metrics. */

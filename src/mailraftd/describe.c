@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "admin/json_fields.h"
@@ -68,7 +69,7 @@ static void add_disabled_commands(struct json_object *object, const char *writte
     add_text(object, "disabled_commands", sorted + 1);
 }
 
-/* Adds the settings that a start can save for the whole cluster. A node that lacks one leaves it as it is. */
+/* Adds the settings that are stored with the data. A config that omits one conflicts with no other config. */
 static void add_saved_settings(struct json_object *object, const struct first_settings *first)
 {
     char budgets[BUDGETS_TEXT_MAX];
@@ -83,7 +84,7 @@ static void add_saved_settings(struct json_object *object, const struct first_se
 }
 
 /* With a difference in one of these, the cluster's behaviour depends on who leads, or on which node a client asks. */
-static void write_settings(const struct config *config, char *text, size_t size)
+static void write_settings(const struct config *config, bool is_large, char *text, size_t size)
 {
     const struct node_settings *node = &config->node;
     const struct sessions_settings *sessions = &config->service.sessions;
@@ -96,11 +97,16 @@ static void write_settings(const struct config *config, char *text, size_t size)
     add_text(object, "reads", config->reads_by_lease ? "lease" : "index");
     if (config->reads_by_lease)
         add_number(object, "lease_ms", node->lease_us / 1000);
-    add_number(object, "max_entry_bytes", node->entry_bytes_max);
-    add_number(object, "max_request_bytes", sessions->request_bytes_max);
-    add_number(object, "script_timeout_ms", (uint64_t)sessions->script_timeouts.total_us / 1000);
+    add_number(object, "max_entry_bytes", MAX(node->entry_bytes_max, is_large ? LARGE_ENTRY_BYTES : 0));
+    add_number(object, "max_request_bytes",
+               is_large && sessions->takes_large_requests ? LARGE_REQUEST_BYTES : sessions->request_bytes_max);
+    if (sessions->script_timeouts.total_us != sessions->script_timeouts.idle_us)
+        add_text(object, "script_timeout_ms", "default");
+    else
+        add_number(object, "script_timeout_ms", (uint64_t)sessions->script_timeouts.total_us / 1000);
     add_number(object, "lua_time_limit_ms", (uint64_t)sessions->lua_limit_ms);
     add_text(object, "present_as", CONFIG_PRESENTATIONS[sessions->present_as]);
+    add_flag(object, "refuse_without_leader", sessions->refuse_without_leader);
     add_flag(object, "tls.client_certificates", config->service.clients.port.checks_others);
     add_disabled_commands(object, config->disabled_commands);
     add_saved_settings(object, &sessions->first);
@@ -130,6 +136,7 @@ struct setup describe_setup(const struct config *config)
         .clients = guard_of_clients(&config->service.clients),
         .unlocks_default_user = config->service.sessions.unlocks_default_user,
     };
-    write_settings(config, setup.settings, sizeof setup.settings);
+    for (int is_large = 0; is_large < 2; is_large++)
+        write_settings(config, is_large, setup.settings[is_large], sizeof *setup.settings);
     return setup;
 }

@@ -250,7 +250,8 @@ static void rejected(struct server *server, int position)
     if (answer->rejected_index >= progress->next_index || answer->rejected_index == 0)
         return;      /* a later answer has already said more */
     if (heartbeat) { /* a heartbeat names an entry that the follower had acknowledged */
-        if (!answer->is_damaged && progress->match_index > 0) /* 0: the heartbeat was meant for its lost folder */
+        bool has_new_folder = progress->match_index == 0; /* and the heartbeat is from before we knew that */
+        if (!answer->is_damaged && !has_new_folder)
             complain(server, "has lost entries that it had acknowledged");
         progress_begin(progress, 0, server->now_us);
     } else if (answer->rejected_index <= progress->match_index) {

@@ -257,14 +257,17 @@ static void check_credentials(struct checkup *checkup, int64_t id, const struct 
     static const char COPY[] = "Give all nodes the same value: the manual's page on TLS and passwords shows how.";
     if (field_at(setup, "refused") == NULL && item_at(members_of(checkup), 1) != NULL)
         miss(checkup, id);
+    if (flag_at(setup, "has_two_values"))
+        snprintf(checkup->measured, sizeof checkup->measured,
+                 " A change is unfinished: node %" PRId64 " accepts two values.", id);
     JSON_FOR_EACH (other, field_at(setup, "refused")) {
         int64_t other_id = number_at(other, "id");
         struct json_object *back = item_of(field_at(setup_of(item_of(members_of(checkup), other_id)), "refused"), id);
         bool is_first = id < other_id || back == NULL; /* both ends report the same pair */
         if (flag_at(other, "password") && is_first)
-            find(checkup, id, COPY, "Node %" PRId64 " has another requirepass, so some clients are refused.", other_id);
+            find(checkup, id, COPY, "requirepass differs at node %" PRId64 ", so some clients are refused.", other_id);
         if (flag_at(other, "secret") && is_first)
-            find(checkup, id, COPY, "Node %" PRId64 " has another cluster.secret, so a new connection would fail.",
+            find(checkup, id, COPY, "cluster.secret differs at node %" PRId64 ", so a new connection would fail.",
                  other_id);
         if (flag_at(other, "certificate"))
             find(checkup, id, "Put the authority of that certificate into tls.ca_file.",
@@ -272,7 +275,7 @@ static void check_credentials(struct checkup *checkup, int64_t id, const struct 
     }
 }
 
-/* A member leaves a setting out if it has no say in it, or if its version does not know it. */
+/* Compares each setting with those members that report it. */
 static void check_settings(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
     const struct json_object *settings = field_at(setup, "settings");

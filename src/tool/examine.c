@@ -84,8 +84,11 @@ static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *
         reply = contact_take(tool);
     const char *text = answer_string(reply);
     struct json_object *survey = json_tokener_parse(text);
-    if (field_at(survey, "summary") != NULL)
+    if (field_at(survey, "summary") != NULL) {
+        if (!json_object_object_get_ex(survey, "failure_tolerance", NULL))
+            attention_add(survey); /* an older node passes on figures that it does not judge */
         return survey;
+    }
     json_object_put(survey);
     if (reply.type == 0)
         snprintf(reason, size, "it has not answered RAFT SURVEY");

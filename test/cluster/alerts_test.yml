@@ -340,7 +340,7 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: warning}
-            exp_annotations: {summary: "Only 0 more voters of mailraft may fail. mailraft status says why."}
+            exp_annotations: {summary: "The failure tolerance of mailraft is only 0. mailraft status says why."}
 
   - interval: 1m
     input_series:

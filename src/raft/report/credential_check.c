@@ -18,7 +18,14 @@ uint32_t credential_check_loads(const struct server *server)
            tls_loads(server->settings.port.tls);
 }
 
-/* The outbox of the clients' channel has no limit of its own. */
+bool credential_check_passes(const struct server *server, const struct peer *peer)
+{
+    const struct tls_port *port = &server->settings.port;
+    return (peer->credentials.refused & (CREDENTIAL_SECRET | CREDENTIAL_CERTIFICATE)) == 0 &&
+           (!port->used || *tls_expiry_s(port->tls) > clock_wall_us() / 1000000);
+}
+
+/* Returns whether the peer is a member that we reach, and not much waits in its outbox. */
 static bool can_send(const struct server *server, const struct peer *peer)
 {
     return peer->place >= 0 && peer->reached[CHANNEL_CLIENTS] != 0 &&

@@ -30,6 +30,9 @@ struct credential_check {
 
 uint32_t credential_check_loads(const struct server *server); /* our count; 0: we have no credentials */
 
+/* Returns whether our credentials and those of a peer would allow a new connection. */
+bool credential_check_passes(const struct server *server, const struct peer *peer);
+
 void credential_check_ask(struct server *server, struct peer *sender); /* if the present LINK_PROBE makes that due */
 void credential_check_answer(struct server *server);
 void credential_check_take(struct server *server);

@@ -13,8 +13,7 @@ static bool reaches(const struct server *server, int position)
         if (!peer->connected[channel] || peer->reached[channel] == 0)
             return false;
     bool is_silent = peer->probed_us != 0 && server->now_us - peer->probed_us >= 2 * links_patience_us(server);
-    return !is_silent && !links_are_stuck(server, position) &&
-           (peer->credentials.refused & (CREDENTIAL_SECRET | CREDENTIAL_CERTIFICATE)) == 0;
+    return !is_silent && !links_are_stuck(server, position) && credential_check_passes(server, peer);
 }
 
 /* Returns the members that a node does not reach, by its own account. */
@@ -55,8 +54,8 @@ static bool is_dependable(const struct server *server, int position)
            peer->room == MAILRAFT_ROOM_ENOUGH;
 }
 
-/* Returns the largest k of the rule. Dropping the worst connected voter again and again passes through the best group
- * (Matula and Beck, 1983). */
+/* Returns the largest k of the rule. We drop the voter with the fewest links until none is left. One of the groups on
+ * that way is the best (Matula and Beck, 1983). */
 static int best_reach(member_set group, const member_set broken[MEMBERS_MAX])
 {
     int best = 0;
@@ -82,11 +81,13 @@ static bool waits(const struct peer *peer)
            cluster_uuid_is_none(&peer->hello.cluster_uuid);
 }
 
-/* A restore leaves a cluster of one, although the config still lists all nodes. */
-static bool is_expected(const struct server *server, const struct peer *peer)
+/* Returns whether the operator has probably forgotten to add a node. A restore leaves a cluster of one, although the
+ * config still lists all nodes. With three voters we ask for both signs, because a new node may be started early. */
+static bool is_missing(const struct server *server, const struct peer *peer)
 {
-    return waits(peer) || (peer->place < 0 && quorum_voters(server) < 3 && namesakes_are_sought(server) &&
-                           members_find(&server->settings.members, peer->id) >= 0);
+    bool is_left_out = peer->place < 0 && !peer->has_been_member && namesakes_are_sought(server) &&
+                       members_find(&server->settings.members, peer->id) >= 0;
+    return quorum_voters(server) < 3 ? waits(peer) || is_left_out : waits(peer) && is_left_out;
 }
 
 struct tolerance tolerance_of(const struct server *server)
@@ -96,14 +97,14 @@ struct tolerance tolerance_of(const struct server *server)
     if (server->role != LEADER)
         return (struct tolerance){.is_known = false};
     member_set group = 0, broken[MEMBERS_MAX] = {0};
-    int voters = quorum_voters(server), wanted = (voters - 1) / 2;
+    int voters = quorum_voters(server), missing = 0;
     for (int i = 0; i < server->peer_count; i++) {
         if (is_dependable(server, i))
             group |= 1U << server->peers[i].place;
-        if (wanted == 0 && is_expected(server, &server->peers[i]))
-            wanted = 1;
+        missing += is_missing(server, &server->peers[i]);
     }
     find_broken_links(server, broken);
+    int wanted = MAX((voters + missing - 1) / 2, MIN(missing, 1));
     int spare = best_reach(group, broken) - (voters / 2 + 1);
     return (struct tolerance){.is_known = true, .failures = (uint32_t)MAX(spare, 0), .wanted = (uint32_t)wanted};
 }
@@ -143,6 +144,6 @@ void tolerance_publish(const struct server *server, struct status *status)
         return;
     find_broken_links(server, vitals->broken_links);
     for (const struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++)
-        if (is_expected(server, peer) && vitals->expected_count < MEMBERS_MAX)
+        if ((waits(peer) || is_missing(server, peer)) && vitals->expected_count < MEMBERS_MAX)
             vitals->expected[vitals->expected_count++] = (struct expected_node){peer->id, waits(peer)};
 }

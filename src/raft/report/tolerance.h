@@ -3,12 +3,12 @@
  *
  * Links:     each node names in its probes (raft/repair/links.h) the members that it does not reach. A link works
  *            unless one of its ends says otherwise, so an older program's silence lowers nothing. A link that could not
- *            be opened again does not count (credential_check.h).
+ *            be opened again counts as broken (credential_check.h).
  * Voters:    a voter counts if it answers the leader, the cluster lists its folder, and its files and disk are fine.
  * Rule:      one voter that reaches a majority is not enough, because its log may be too old to win. Instead, we look
  *            for a group in which each voter reaches k voters, itself included. If k is a majority, the voter with the
- *            group's newest log can win. Each failure lowers k by at most one. So the tolerance is the largest k, less
- *            a majority. With several broken links, the real one may be higher.
+ *            group's newest log can win. Each failure lowers k by at most one. So the tolerance is the largest k minus
+ *            the size of a majority. With several broken links, the real one may be higher.
  * Spreading: the leader computes the number, and names it in its probes.
  * Threads:   the server's thread. */
 #ifndef RAFT_TOLERANCE_H

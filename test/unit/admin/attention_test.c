@@ -67,7 +67,7 @@ Test(attention, the_tolerance_is_told_with_what_lowers_it)
     const char *apart = LEADING "failure_tolerance:0,views:[{id:1},{id:2,broken_links:4},{id:3,broken_links:2}]";
     cr_assert_str_eq(summary_of(apart, FOLLOWING, FOLLOWING),
                      "warn|The link between nodes 2 and 3 does not work|Node 1 leads term 5. 3 of 3 voters answer."
-                     "|The failure of one more voter can stop the cluster.");
+                     "|The next failure of a voter can stop the cluster.");
     cr_assert_not_null(strstr(summary_of(apart, FOLLOWING ",setup:{refused:[{id:3,secret:true}]}", FOLLOWING),
                               "warn|Nodes 2 and 3 share no cluster.secret"));
 }
