@@ -67,7 +67,6 @@ static void fill_result(struct json_object *result, const struct json_object *su
     keep(result, "asked", survey, "id");
     keep(result, "leader", survey, "leader");
     keep(result, "term", leader, "term");
-    keep(result, "failure_tolerance", survey, "failure_tolerance");
     keep(result, "health", summary, "tone");
     keep(result, "headline", summary, "headline");
     keep(result, "details", summary, "lines");
@@ -80,6 +79,7 @@ static void fill_result(struct json_object *result, const struct json_object *su
     JSON_FOR_EACH (member, members)
         add_member(list, member);
     keep(result, "caches", field_at(leader, "figures"), "caches");
+    keep(result, "failure_tolerance", survey, "failure_tolerance");
 }
 
 /* ---- Printing ---- */

@@ -470,6 +470,8 @@ void mailbox_send(struct mailbox *mailbox, raft_id to, enum channel channel, con
     assert(entries == NULL || channel == CHANNEL_BULK);
     assert(!parcel_is_forward(parcel));
     parcel->droppable = true;
+    if (network_version(mailbox->settings.feature_highest) < VERSION_CREDENTIALS) /* it lacks these fields */
+        parcel->message.unreached_members = parcel->message.tolerance_plus_one = 0;
     mailbox_post(mailbox, to, parcel);
 }
 
