@@ -36,10 +36,13 @@ static inline int64_t history_reach_us(const struct history_status *history, int
 
 enum credential { CREDENTIAL_PASSWORD = 1, CREDENTIAL_SECRET = 2, CREDENTIAL_CERTIFICATE = 4 };
 
+enum liveness { LIVENESS_UNKNOWN, LIVENESS_UP, LIVENESS_DOWN };
+
 /* How a member is, as far as this node knows. */
 struct member_status {
     raft_id id;
     bool connected;          /* is connected to us and, if we lead, answers heartbeats; true for this node */
+    enum liveness liveness;  /* in the leader's view (raft/report/liveness.h) */
     raft_index match_index;  /* up to here its log is durable and the same as ours; 0 if we do not lead */
     enum mailraft_room room; /* of its disk; ENOUGH for other nodes if we do not lead */
     bool learner;            /* it has no vote */

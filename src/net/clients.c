@@ -255,14 +255,12 @@ static bool concerns_one_client(int error)
     }
 }
 
-/* Accepts new clients. While handshakes wait, most new clients stay in the kernel's queue, which keeps their order. */
 static void accept_some(struct clients *clients, const struct door *door)
 {
     bool is_main = door == &clients->doors[DOOR_MAIN];
     if (is_main && clients->refuses)
         return;
-    int most = clients->connections.handshakes_wait ? 1 : ACCEPTS_MAX;
-    for (int i = 0; i < most && clients->accept_us == 0; i++) {
+    for (int i = 0; i < ACCEPTS_MAX && clients->accept_us == 0; i++) {
         struct stream *knocked = door_knocked(door);
         if (knocked == NULL)
             return;
@@ -399,6 +397,7 @@ static void run_round(struct clients *clients)
     for (int i = 0; i < clients->ready; i++)
         handle_event(clients, &clients->events[i]);
     connections_resume(connections);
+    connections_shake_hands(connections);
     if (calls->deadline_us(calls->context) <= connections->now_us)
         calls->due(calls->context, connections->now_us);
     connections_check(connections);

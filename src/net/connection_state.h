@@ -27,7 +27,7 @@ struct connection {
     bool full;                     /* too much output waits, so the connection is not read from */
     bool drained;                  /* no longer full, but the session has not been told */
     bool blocked;                  /* the socket takes no more output until epoll reports it */
-    bool in_partial_list, in_changed_queue, in_resumed_queue;
+    bool in_hellos_list, in_partial_list, in_changed_queue, in_resumed_queue;
 
     uint8_t *input; /* what the session has not used yet; NULL: nothing */
     size_t input_size, input_room;
@@ -46,7 +46,7 @@ struct connection {
     int64_t left_us;          /* when it became `leaving` */
     uint64_t discarded_bytes; /* of its input */
 
-    TAILQ_ENTRY(connection) in_all, in_strangers, in_midway, in_partial, in_put_off;
+    TAILQ_ENTRY(connection) in_all, in_strangers, in_hellos, in_midway, in_partial, in_put_off;
     TAILQ_ENTRY(connection) in_waiting; /* the blocked or the leaving list */
     STAILQ_ENTRY(connection) in_changed, in_resumed;
 };

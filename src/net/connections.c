@@ -20,6 +20,9 @@
 #define DISCARDING_US       (10 * LEAVING_US)
 #define DISCARDED_BYTES_MAX (1024 * 1024 * 1024)
 
+#define HELLO_FRESH_US   100000 /* if a hello of TLS has waited for longer, the newest ones come first */
+#define HELLO_WARNING_US 500000
+
 #define SOCKET_BYTES_MAX   (2 * 1024 * 1024) /* with a larger share, the kernel decides */
 #define UNSENT_BYTES_MIN   (16 * 1024)
 #define RECEIVED_BYTES_MIN (128 * 1024) /* the kernel has offered the client a window for this much already */
@@ -32,6 +35,7 @@ void connections_init(struct connections *connections, const struct clients_sett
     connections->scratch = memory_new(SCRATCH_BYTES);
     TAILQ_INIT(&connections->all);
     TAILQ_INIT(&connections->strangers);
+    TAILQ_INIT(&connections->hellos);
     TAILQ_INIT(&connections->midway);
     TAILQ_INIT(&connections->partial);
     TAILQ_INIT(&connections->blocked);
@@ -160,6 +164,13 @@ void connection_set_midway(struct connection *connection, bool is_midway)
     connection->is_midway = is_midway;
 }
 
+static void unqueue_hello(struct connection *connection)
+{
+    if (connection->in_hellos_list)
+        TAILQ_REMOVE(&connection->set->hellos, connection, in_hellos);
+    connection->in_hellos_list = false;
+}
+
 /* Marks the connection as broken. Its input stays until the end of the round, because the session may be using it.
  * Without a session, it no longer counts for connections_max, so it must give back its descriptor at once. */
 static void break_off(struct connection *connection)
@@ -168,6 +179,7 @@ static void break_off(struct connection *connection)
         return;
     stop_waiting(connection);
     set_stranger(connection, false);
+    unqueue_hello(connection);
     connection_set_midway(connection, false);
     connection->broken = true;
     sending_drop(connection);
@@ -344,15 +356,66 @@ static void watch_for_more(struct connection *connection)
 void connections_begin(struct connections *connections, int64_t now_us)
 {
     connections->now_us = now_us;
-    connections->handshakes_wait = connections->handshakes > CONNECTIONS_HANDSHAKES_MAX;
     connections->handshakes = 0;
 }
 
-/* Reads input, but skips a handshake if this round has had too many. epoll then reports the connection again. */
-static void read_in_turn(struct connection *connection)
+static bool begins_tls(const struct connection *connection)
 {
-    bool shakes_hands = connection->undecided || (connection->tls != NULL && !tls_is_established(connection->tls));
-    if (!shakes_hands || ++connection->set->handshakes <= CONNECTIONS_HANDSHAKES_MAX)
+    uint8_t first;
+    return connection->undecided && recv(connection->socket, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 &&
+           first == TLS_FIRST_BYTE;
+}
+
+/* A client that has closed its sending side before our answer to its hello can never send a request. */
+static void queue_hello(struct connection *connection, uint32_t events)
+{
+    if ((events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0) {
+        struct mailraft_error err;
+        error_raise(&err, &NETWORK_ERROR, "it has left before its TLS handshake could begin");
+        connection_throw_out(connection, &err);
+    } else if (connection->in_hellos_list) {
+        watch(connection, EPOLLRDHUP);
+    } else {
+        connection->in_hellos_list = true;
+        connection->heard_us = connection->set->now_us;
+        TAILQ_INSERT_TAIL(&connection->set->hellos, connection, in_hellos);
+    }
+}
+
+static struct connection *next_hello(struct connections *set)
+{
+    struct connection *oldest = TAILQ_FIRST(&set->hellos);
+    int64_t waited_us = set->now_us - oldest->heard_us;
+    if (waited_us >= HELLO_WARNING_US) {
+        struct mailraft_error err;
+        error_raise(&err, &NETWORK_ERROR, "more of them begin TLS than this node has processor time for");
+        complaints_warn(&set->complaints, &err, "Clients have to wait");
+    }
+    return waited_us < HELLO_FRESH_US ? oldest : TAILQ_LAST(&set->hellos, connection_list);
+}
+
+void connections_shake_hands(struct connections *connections)
+{
+    if (TAILQ_EMPTY(&connections->hellos))
+        return;
+    int64_t began_us = clock_now_us(), until_us = began_us + (began_us - connections->now_us);
+    do {
+        struct connection *connection = next_hello(connections);
+        unqueue_hello(connection);
+        connection_mark_changed(connection);
+        if (reading_is_allowed(connection))
+            reading_read(connection);
+    } while (!TAILQ_EMPTY(&connections->hellos) && ++connections->handshakes < CONNECTIONS_HANDSHAKES_MAX &&
+             clock_now_us() < until_us);
+}
+
+/* Reads input, but skips a step of a handshake if this round has had too many. epoll then reports it again. */
+static void read_in_turn(struct connection *connection, uint32_t events)
+{
+    bool shakes_hands = connection->tls != NULL && !tls_is_established(connection->tls);
+    if (connection->in_hellos_list || begins_tls(connection))
+        queue_hello(connection, events);
+    else if (!shakes_hands || ++connection->set->handshakes <= CONNECTIONS_HANDSHAKES_MAX)
         reading_read(connection);
 }
 
@@ -378,7 +441,7 @@ void connections_handle(struct connection *connection, uint32_t events)
     if (is_discarding(connection))
         discard(connection);
     else if (reading_is_allowed(connection))
-        read_in_turn(connection);
+        read_in_turn(connection, events);
     else if ((events & (EPOLLHUP | EPOLLERR)) != 0)
         connection_lose(connection, "the connection failed");
     else
@@ -428,7 +491,8 @@ void connections_flush(struct connections *connections)
 
 bool connections_busy(const struct connections *connections)
 {
-    return !STAILQ_EMPTY(&connections->resumed) || !STAILQ_EMPTY(&connections->changed);
+    return !STAILQ_EMPTY(&connections->resumed) || !STAILQ_EMPTY(&connections->changed) ||
+           !TAILQ_EMPTY(&connections->hellos);
 }
 
 int64_t connections_deadline_us(const struct connections *connections)

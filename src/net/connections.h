@@ -38,11 +38,10 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
-    int64_t now_us;       /* when the round began */
-    bool reading_ended;   /* by connections_stop_reading() */
-    int handshakes;       /* how many TLS handshakes were ready for a step in this round */
-    bool handshakes_wait; /* the last round had too many */
-    size_t count;         /* connections with a session: all but those that are leaving */
+    int64_t now_us;     /* when the round began */
+    bool reading_ended; /* by connections_stop_reading() */
+    int handshakes;     /* how many TLS handshakes were ready for a step in this round */
+    size_t count;       /* connections with a session: all but those that are leaving */
     size_t midway_count, leaving_count;
     struct connection_totals totals;
     size_t input_bytes;          /* size of all connections' own input buffers */
@@ -55,6 +54,7 @@ struct connections {
 
     struct connection_list all;
     struct connection_list strangers; /* the oldest first */
+    struct connection_list hellos;    /* have sent a hello of TLS, which is not read yet; the oldest first */
     struct connection_list midway;    /* see tls_is_midway(); the oldest first */
     struct connection_list partial;   /* hold a part of a request; longest wait first */
     struct connection_list blocked;   /* their sockets take no more output; longest without progress first */
@@ -80,6 +80,7 @@ void connections_end_leaving(struct connections *connections);
 void connections_begin(struct connections *connections, int64_t now_us);
 void connections_handle(struct connection *connection, uint32_t events); /* for each event that epoll has reported */
 void connections_resume(struct connections *connections);
+void connections_shake_hands(struct connections *connections); /* see Storms in clients.h */
 void connections_check(struct connections *connections); /* closes connections that have been too slow for too long */
 void connections_flush(struct connections *connections); /* sends output, and frees what is broken */
 

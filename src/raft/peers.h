@@ -40,6 +40,7 @@ struct peer {
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;
     struct aspirant aspirant;
+    bool is_down; /* liveness.h */
 
     /* About its present process, for operators (tolerance.h). */
     bool has_been_member;

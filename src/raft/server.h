@@ -65,6 +65,7 @@
 #include "raft/report/catchup.h"
 #include "raft/report/evidence.h"
 #include "raft/report/fitness.h"
+#include "raft/report/liveness.h"
 #include "raft/report/publish.h"
 #include "raft/report/tolerance.h"
 #include "raft/requests/backlog.h"
@@ -269,6 +270,7 @@ struct server {
     struct lost_folders lost_folders; /* fitness.h */
     struct catchup catchup;
     struct heard_tolerance tolerance;
+    raft_term liveness_term; /* of the leader whose view is in the peers' is_down (liveness.h) */
     struct publishing publishing;
 };
 

@@ -418,22 +418,7 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
     cluster_free(cluster);
 }
 
-/* Returns whether three connections in a row reach the leader. So HAProxy uses no other node. */
-static bool leads_to_leader(struct cluster *cluster, void *port)
-{
-    (void)cluster;
-    bool good = true;
-    for (int i = 0; i < 3 && good; i++) {
-        redisContext *client = redisConnect("127.0.0.1", *(const int *)port);
-        redisReply *reply = client->err == 0 ? redisCommand(client, "INFO raft") : NULL;
-        good = reply != NULL && strcasestr(answer_text(reply), "raft_role:leader") != NULL;
-        freeReplyObject(reply);
-        redisFree(client);
-    }
-    return good;
-}
-
-Test(http, haproxy_follows_the_leader_through_a_failover)
+Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node)
 {
     struct cluster *cluster = new_nodes(3, STEADY);
     int leader = start_nodes(cluster), holder, port = port_hold(&holder);
@@ -445,10 +430,19 @@ Test(http, haproxy_follows_the_leader_through_a_failover)
               node->admin_port, config);
     struct process haproxy = {0};
     process_start(&haproxy, "haproxy", (const char *[]){TOOLS "haproxy", "-f", config, NULL}, NULL);
-    cluster_wait(cluster, "HAProxy to find the leader", leads_to_leader, &port);
     shell(cluster, "until redis-cli -e -p %d SET color blue; do :; done", port); /* a check may time out */
+    redisContext *clients[3];
+    for (int i = 0; i < 3; i++)
+        clients[i] = redisConnect("127.0.0.1", port);
+    shell(cluster, "redis-cli -e -p %d RAFT TRANSFER", port);
+    shell(cluster, "redis-cli -e -p %d BLPOP nothing 2", port); /* outlasts the checks that mark a node as down */
+    for (int i = 0; i < 3; i++) {
+        redisReply *reply = redisCommand(clients[i], "PING");
+        cr_assert_not_null(reply, "%s", clients[i]->errstr);
+        freeReplyObject(reply);
+        redisFree(clients[i]);
+    }
     cluster_kill(cluster, leader);
-    cluster_wait(cluster, "HAProxy to find the next leader", leads_to_leader, &port);
     shell(cluster, "until redis-cli -p %d GET color | grep blue; do :; done", port);
     process_fini(&haproxy);
     close(holder);

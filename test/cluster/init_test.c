@@ -145,6 +145,14 @@ Test(init, a_replacement_gets_the_place_of_its_predecessor_and_the_timeouts_of_t
               "init --add 192.0.2.5 --dir c 2>&1 | grep 'the new ones get none'");
 }
 
+Test(init, a_new_address_goes_only_into_the_certificate_of_its_node)
+{
+    run_alone("init 192.0.2.{1,2} --dir c; sed -i s/192.0.2.2/192.0.2.7/g c/node2/mailraft.json; init --renew --dir c\n"
+              "names() { openssl x509 -in c/$1/node.pem -noout -ext subjectAltName; }\n"
+              "[[ $(names node2) == *192.0.2.2* && $(names node2) == *192.0.2.7* && $(names node1) != *192.0.2.7* ]]\n"
+              "init --renew --dir c --alias 192.0.2.1 2>&1 | grep 'can pose as that member'");
+}
+
 Test(init, the_advice_is_right_for_a_shell_whatever_the_folder_is_called)
 {
     run_alone("scp() { [[ -f $1 && $1 == ./* && $6 == 'root@[2001:db8::1]:/etc/mailraft' ]]; }\n"

@@ -4,6 +4,7 @@ The libraries themselves do not run here. Each test names the library whose comm
 import json
 import re
 import socket
+import ssl
 import subprocess
 from pathlib import Path
 
@@ -136,6 +137,39 @@ def a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_l
     sentinel = redis.Sentinel([("localhost", 26379)], min_other_sentinels=1, sentinel_kwargs=login, **login)
     wait_for("a write", lambda: sentinel.master_for("mailraft").set("a", 1))
     assert "unknown command" in error_of(redis.Redis("localhost", 26380, **login), "GET", "a")
+
+
+def go_redis_and_rueidis_trust_each_node_in_both_forms_of_the_manual():
+    def greets(host, port, server_name):
+        """Go checks a certificate against ServerName, or against the dialled host if that is empty."""
+        with socket.create_connection((host, port), WAIT_S) as plain:
+            try:
+                link = trust.wrap_socket(plain, server_hostname=server_name or host)
+            except ssl.SSLCertVerificationError:
+                return False
+            link.sendall(f"HELLO 3 AUTH default {password}\r\n".encode())
+            socket.socket.shutdown(link, socket.SHUT_WR)  # a whole request is answered all the same
+            return link.recv(1) == b"%"
+
+    hosts, alias = ["127.0.0.2", "127.0.0.3", "127.0.0.4"], "redis.example"
+    subprocess.run([MAILRAFT, "init", "--sentinel", "--alias", alias, "--dir", "c", *hosts], check=True)
+    trust, password = ssl.create_default_context(cafile="c/ca.crt"), Path("c/client/password").read_text().strip()
+    for id in 1, 2, 3:
+        spawn(MAILRAFTD, f"c/node{id}/mailraft.json", log=f"log{id}")
+    for host in hosts:
+        for port in 26379, 6379:
+            wait_for("both forms", lambda: listens(host, port) and greets(host, port, "") and greets(host, port, alias))
+        assert greets(host, 26379, hosts[0]) == (host == hosts[0])  # as after a URL with the first node
+
+
+def a_failover_needs_the_right_to_a_transfer():
+    start(present_as="replicas")
+    old, sentinel, failover = leader(), connect(27000 + follower()), f"SENTINEL FAILOVER {NAME}"
+    member(old).execute_command(*"ACL SETUSER app on >a +sentinel".split())
+    assert "raft|transfer" in str(converse(sentinel, "AUTH app a", failover)[1])
+    member(old).execute_command(*"ACL SETUSER app +raft|transfer".split())
+    wrong, right = converse(sentinel, "SENTINEL FAILOVER other", failover)
+    assert "No such master" in str(wrong) and right == "OK" and master_port(sentinel) != 7000 + old
 
 
 # ---- A list of nodes ----

@@ -19,3 +19,5 @@ Test(replays, the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_sha
     isolated_run_with("test/cluster/replays.py", "the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard",
                       "test -x \"$CLIENTS/redis/bin/redis-server\"", "Redis 8.8 from conda-forge");
 }
+SCRIPTED(go_redis_and_rueidis_trust_each_node_in_both_forms_of_the_manual)
+SCRIPTED(a_failover_needs_the_right_to_a_transfer)

@@ -212,3 +212,19 @@ Test(pipelines, a_script_that_is_left_out_does_not_see_newer_data_than_a_later_r
         scene_close(&scene);
     }
 }
+
+Test(pipelines, a_large_read_between_scripts_gets_its_answer_from_the_log)
+{
+    for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
+        struct scene scene = scene_open();
+        caller_say(scene.caller, "EVAL \"return redis.call('SETRANGE', 'page', 0, string.rep('x', 1500))\" 0");
+        caller_say(scene.caller, "GET page");
+        caller_say(scene.caller, "EVAL \"return redis.call('DEL', 'page')\" 0");
+        deliver(&scene);
+        lose_answers(&scene, loss);
+        cr_assert_str_eq(caller_wait(scene.caller), "1500");
+        cr_assert_eq(strspn(caller_wait(scene.caller) + 1, "x"), 1500);
+        cr_assert_str_eq(caller_wait(scene.caller), "1");
+        scene_close(&scene);
+    }
+}

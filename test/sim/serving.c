@@ -24,7 +24,7 @@
 
 /* A command that has only read is not logged if its answer is larger: a sixteenth of an entry
  * (raft/machine/trial_log.h). */
-#define LOGGED_BYTES_MAX 256 /* of an answer, if its command only reads or the disks are short of room */
+#define LOGGED_BYTES_MAX 256 /* of an answer, if the disks are short of room */
 
 /* ---- The machine ---- */
 

@@ -117,6 +117,8 @@ static void add_probe(struct description *description, const struct message *mes
     if (message->unreached_members != 0 || message->tolerance_plus_one != 0)
         add(description, " unreached_members=%" PRIu32 " tolerance_plus_one=%" PRIu32 " wanted_tolerance=%" PRIu32,
             message->unreached_members, message->tolerance_plus_one, message->wanted_tolerance);
+    if (message->down_members != 0)
+        add(description, " down_members=%" PRIu32, message->down_members);
     if (message->credential_loads != 0)
         add(description, " credential_loads=%" PRIu32, message->credential_loads);
 }

@@ -200,6 +200,7 @@ struct message {
     uint32_t proven_members;
     member_set unreached_members; /* in the CONFIG entry at prev_index. These three: see raft/report/tolerance.h */
     uint32_t tolerance_plus_one, wanted_tolerance; /* 0: the sender does not lead */
+    member_set down_members;                       /* in the same CONFIG entry; see raft/report/liveness.h */
     uint32_t credential_loads;                     /* see raft/report/credential_check.h */
 
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, link.h). If

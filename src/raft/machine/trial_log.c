@@ -9,9 +9,8 @@
 #define PART_SHARE 8 /* of an entry. Two parts fit into the room that the scribe keeps for commands on their way */
 #define PAUSE_US   60000000 /* no trial is larger than an entry for this long, after the disks were short of room */
 
-/* A logged answer may be as large as the effects. It may take only this part of an entry ... */
-#define READ_SHARE  16  /* ... if its command has only read, and so can usually run again */
-#define SHORT_SHARE 256 /* ... while the disks are short of room, ... */
+/* A logged answer may be as large as the effects. While the disks are short of room, it may take only ... */
+#define SHORT_SHARE 256 /* ... this part of an entry, ... */
 #define SHORT_LEAST 256 /* ... but always this many bytes, which hardly count in a frame of a whole block */
 
 /* ---- Planning ---- */
@@ -43,18 +42,17 @@ size_t trial_log_plan(struct server *server)
 
 /* ---- What is logged ---- */
 
-static size_t logged_bytes_max(const struct server *server, const struct letter *command)
+static size_t logged_bytes_max(const struct server *server)
 {
     size_t short_bytes = server->settings.entry_bytes_max / SHORT_SHARE;
     if (server->room.clients != MAILRAFT_ROOM_ENOUGH)
         return short_bytes > SHORT_LEAST ? short_bytes : SHORT_LEAST;
-    return command->has_only_read ? server->settings.entry_bytes_max / READ_SHARE : server->trials.log.bytes_max;
+    return server->trials.log.bytes_max;
 }
 
 bool trial_log_refuses(const struct server *server, const struct letter *command)
 {
-    return command->proposer.is_tagged && !command->has_only_read &&
-           command->answer.size > logged_bytes_max(server, command);
+    return command->proposer.is_tagged && !command->has_only_read && command->answer.size > logged_bytes_max(server);
 }
 
 /* Decides which answers stay out of the log. */
@@ -63,8 +61,7 @@ static void choose_answers(struct server *server, bool has_effects)
     for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next) {
         command->has_only_read |= !has_effects;
         command->proposer.is_left_out =
-            command->has_only_read &&
-            (!command->proposer.must_log || command->answer.size > logged_bytes_max(server, command));
+            command->has_only_read && (!command->proposer.must_log || command->answer.size > logged_bytes_max(server));
     }
 }
 

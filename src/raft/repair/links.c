@@ -113,6 +113,7 @@ void links_take(struct server *server)
     links->wants_padding = probe->wants_padding;
     preference_take(server, peer);
     tolerance_take(server, peer);
+    liveness_take(server);
     credential_check_ask(server, peer);
     loss_take(server, server_find(server, peer->id));
     links->stuck_to = probe->stuck_channels;
@@ -213,6 +214,7 @@ static void send_probe(struct server *server, const struct peer *peer, enum chan
                             .credential_loads = credential_check_loads(server),
                             .is_padded = pads && channel != CHANNEL_URGENT};
     tolerance_describe(server, &probe);
+    liveness_describe(server, &probe);
     loss_describe(server, &probe);
     preference_describe(server, peer, &probe);
     server_send_over(server, peer->id, channel, &probe, NULL);
@@ -276,6 +278,7 @@ int64_t links_go_on(struct server *server)
     if (server->now_us < probing->due_us)
         return probing->due_us;
     bool goes_on = look_at_all(server);
+    liveness_judge(server);
     probing->round++;
     for (int i = 0; i < server->peer_count; i++) {
         goes_on |= send_round(server, &server->peers[i]);

@@ -86,6 +86,7 @@ static void describe_member(const struct server *server, int position, struct me
     bool we_lead = server->role == LEADER;
     member->id = peer->id;
     member->connected = is_connected(server, position);
+    member->liveness = liveness_of(server, position);
     member->learner = !quorum_is_voter(server, position);
     member->placement = peers_said(server, position)->placement;
     member->state = route_state_of(server, position);

@@ -165,6 +165,8 @@ static const struct command RAFT_SUBCOMMANDS[] = {
 
 static const struct command SENTINEL_SUBCOMMANDS[] = {
     {"sentinel|ckquorum", 3, CMD_ADMIN | CMD_ALWAYS_OPEN, NO_KEYS, 0, .run = run_sentinel_ckquorum},
+    {"sentinel|failover", 3, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
+     .run = run_sentinel_failover},
     {"sentinel|get-master-addr-by-name", 3, CMD_ADMIN | CMD_ALWAYS_OPEN, NO_KEYS, 0,
      .run = run_sentinel_get_master_addr_by_name},
     {"sentinel|help", 2, ANY_TIME, NO_KEYS, 0, .run = run_help},

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "redis/finding/roles.h"
 #include "redis/waiting/subscriptions.h"
 
 #define PROMPTS         8 /* the library waits up to 5 seconds for a dead node */
@@ -13,19 +14,56 @@ void announcer_init(struct sessions *sessions)
     sessions->announcer = (struct announcer){.leader_id = NO_ONE, .due_us = CLOCK_NEVER};
 }
 
+static void announce_replica(struct sessions *sessions, const char *channel, const struct address *replica)
+{
+    const struct sessions_settings *settings = &sessions->settings;
+    const struct address *master = client_address_of(settings, sessions->status.leader_id);
+    char news[4 * ADDRESS_TEXT_MAX + CLUSTER_NAME_MAX], name[ADDRESS_TEXT_MAX];
+    if (master == NULL)
+        master = roles_of(sessions).master.client;
+    snprintf(news, sizeof news, "slave %s %s %u @ %s %s %u", address_format(replica, name, sizeof name), replica->host,
+             (unsigned)replica->port, settings->cluster_name, master->host, (unsigned)master->port);
+    subscriptions_publish(sessions, channel, news);
+}
+
 static void announce_switch(struct sessions *sessions, raft_id old_id, raft_id new_id)
 {
     const struct sessions_settings *settings = &sessions->settings;
     const struct address *from = client_address_of(settings, old_id), *to = client_address_of(settings, new_id);
     if (from == NULL || to == NULL)
         return;
-    char news[4 * ADDRESS_TEXT_MAX + CLUSTER_NAME_MAX], name[ADDRESS_TEXT_MAX];
+    char news[4 * ADDRESS_TEXT_MAX + CLUSTER_NAME_MAX];
     snprintf(news, sizeof news, "%s %s %u %s %u", settings->cluster_name, from->host, (unsigned)from->port, to->host,
              (unsigned)to->port);
     subscriptions_publish(sessions, "+switch-master", news);
-    snprintf(news, sizeof news, "slave %s %s %u @ %s %s %u", address_format(from, name, sizeof name), from->host,
-             (unsigned)from->port, settings->cluster_name, to->host, (unsigned)to->port);
-    subscriptions_publish(sessions, "+slave", news);
+    announce_replica(sessions, "+slave", from);
+}
+
+/* Announces the replicas that are new, have gone down, or have come back. One that was removed counts as down. */
+static void announce_members(struct sessions *sessions)
+{
+    struct announcer *announcer = &sessions->announcer;
+    const struct members *members = &sessions->settings.members, *known = &announcer->members;
+    member_set down = 0;
+    for (int i = 0; i < members->count; i++) {
+        const struct member *member = &members->list[i];
+        if (member->id == sessions->status.leader_id || member->client.port == 0)
+            continue;
+        int place = members_find(known, member->id);
+        bool is_down = !roles_is_connected(sessions, member->id),
+             was_down = place >= 0 && (announcer->down >> place & 1U) != 0;
+        down |= (member_set)is_down << i;
+        if (known->count > 0 && place < 0)
+            announce_replica(sessions, "+slave", &member->client);
+        if (known->count > 0 && is_down != was_down)
+            announce_replica(sessions, is_down ? "+sdown" : "-sdown", &member->client);
+    }
+    for (int i = 0; i < known->count; i++)
+        if (members_find(members, known->list[i].id) < 0 && known->list[i].client.port != 0 &&
+            (announcer->down >> i & 1U) == 0)
+            announce_replica(sessions, "+sdown", &known->list[i].client);
+    announcer->members = *members;
+    announcer->down = down;
 }
 
 void announcer_repeat(struct sessions *sessions, int64_t now_us)
@@ -41,12 +79,13 @@ void announcer_take_status(struct sessions *sessions)
     raft_id old_id = announcer->leader_id, new_id = sessions->status.leader_id;
     bool was_open = announcer->is_open;
     announcer->is_open = sessions->status.open && new_id != NO_ONE;
-    if (!announcer->is_open || (was_open && new_id == old_id))
+    if (!announcer->is_open)
         return;
     announcer->leader_id = new_id;
     if (new_id != old_id)
         announce_switch(sessions, old_id, new_id);
-    if (sessions->settings.present_as != PRESENT_REPLICAS)
+    announce_members(sessions);
+    if (sessions->settings.present_as != PRESENT_REPLICAS || (was_open && new_id == old_id))
         return;
     announcer->prompts_left = PROMPTS;
     announcer_repeat(sessions, clock_now_us());

@@ -1,9 +1,11 @@
-/* announcer.h - tells this node's subscribers of a new leader, so that their libraries look for the master again.
+/* announcer.h - tells this node's subscribers of a new leader and of lost replicas, so that their libraries follow.
  *
  * In the words of Sentinel:
  *
  *     +switch-master NAME OLD-IP OLD-PORT NEW-IP NEW-PORT
  *     +slave slave OLD-IP:OLD-PORT OLD-IP OLD-PORT @ NAME NEW-IP NEW-PORT     (node-redis listens for this one)
+ *
+ * A new member gets a +slave, too. +sdown and -sdown have the same form, for a replica that goes down or comes back.
  *
  * And for StackExchange.Redis with a list of nodes, if they present themselves as master and replicas:
  *

@@ -11,7 +11,9 @@ static const struct member_status *status_of(const struct sessions *sessions, ra
 bool roles_is_connected(const struct sessions *sessions, raft_id id)
 {
     const struct member_status *status = status_of(sessions, id);
-    return id == sessions->settings.id || (status != NULL && status->connected);
+    if (id == sessions->settings.id || status == NULL)
+        return id == sessions->settings.id;
+    return status->liveness == LIVENESS_UNKNOWN ? status->connected : status->liveness == LIVENESS_UP;
 }
 
 static raft_id master_id_of(const struct sessions *sessions)

@@ -30,7 +30,7 @@ struct roles roles_of(const struct sessions *sessions); /* by the newest status 
 
 const char *roles_mode(const struct session *session); /* what kind of server this is, in the words of INFO and HELLO */
 
-/* Returns whether a member is this node, or is connected to it. */
+/* Returns whether a member is this node, or is up in the leader's view. Without that view, our connection decides. */
 bool roles_is_connected(const struct sessions *sessions, raft_id id);
 
 /* Returns how many replicas this node has: none unless it is the master. As in Redis, those that are down are left

@@ -216,8 +216,7 @@ static bool is_master(const struct session *session, struct text name)
     return text_equals_string(name, session->sessions->settings.cluster_name);
 }
 
-/* Returns false, with an error in session_reply(), if there is no master with this name. */
-static bool check_master(struct session *session, struct text name)
+bool sentinel_check_master(struct session *session, struct text name)
 {
     if (is_master(session, name))
         return true;
@@ -249,7 +248,7 @@ static void finish_master(struct session *session)
 void run_sentinel_master(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
-    if (check_master(session, arguments[2]))
+    if (sentinel_check_master(session, arguments[2]))
         session_await_leader(session, finish_master);
 }
 
@@ -300,7 +299,7 @@ static void await_leader(struct session *session, void *context, const uint8_t *
 void run_sentinel_replicas(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
-    if (check_master(session, arguments[2]))
+    if (sentinel_check_master(session, arguments[2]))
         session_ask_status(session, await_leader, NULL, NULL);
 }
 
@@ -313,7 +312,7 @@ static void finish_sentinels(struct session *session, void *context, const uint8
 void run_sentinel_sentinels(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
-    if (check_master(session, arguments[2]))
+    if (sentinel_check_master(session, arguments[2]))
         session_ask_status(session, finish_sentinels, NULL, NULL);
 }
 
@@ -349,7 +348,7 @@ static void ask_leader(struct session *session)
 void run_sentinel_ckquorum(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
-    if (check_master(session, arguments[2]))
+    if (sentinel_check_master(session, arguments[2]))
         session_await_leader(session, ask_leader);
 }
 

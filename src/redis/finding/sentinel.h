@@ -1,4 +1,4 @@
-/* sentinel.h - what INFO says at the address where this node is only a Sentinel. sentinel.c explains the roles.
+/* sentinel.h - the parts of Sentinel that other commands need. sentinel.c explains the roles.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_SENTINEL_H
@@ -8,5 +8,8 @@
 
 /* Adds the lines of the section "Sentinel". Without a leader, the master is down and has no address. */
 void sentinel_put_info(const struct session *session, struct mailraft_buffer *text);
+
+/* Returns false, with an error in session_reply(), if there is no master with this name. */
+bool sentinel_check_master(struct session *session, struct text name);
 
 #endif

@@ -10,6 +10,8 @@
 #include "admin/survey.h"
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
+#include "redis/finding/sentinel.h"
+#include "redis/users/acl.h"
 #include "resp/number.h"
 
 #define ASK_AGAIN_US 5000
@@ -177,6 +179,16 @@ void run_raft_transfer(struct session *session, const struct text *arguments, si
         reply_put_error(session_reply(session), "ERR syntax error");
     else if (count == 2 || read_id(session, arguments[2], &id))
         begin(session, ADMIN_TRANSFER, id, 0);
+}
+
+/* Applications have +sentinel to find the leader. That alone must not let them move it. */
+void run_sentinel_failover(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    const struct text words[] = {text_from("raft"), text_from("transfer")};
+    const struct command *transfer = command_of(words, 2, session_reply(session));
+    if (transfer != NULL && acl_permits(session, transfer, words, 2) && sentinel_check_master(session, arguments[2]))
+        begin(session, ADMIN_TRANSFER, 0, 0);
 }
 
 /* ---- RAFT WHY and RAFT SURVEY ---- */

@@ -356,6 +356,9 @@ struct announcer {
     bool is_open;      /* there was a route to it at the last status */
     int prompts_left;
     int64_t due_us; /* of the next prompt, or CLOCK_NEVER */
+
+    struct members members; /* that subscribers know of; none before the first leader */
+    member_set down;        /* those of them that are down */
 };
 
 /* See startup.h. */

@@ -253,6 +253,17 @@ static bool work(struct init *init)
     return false;
 }
 
+/* Members know each other by the hosts in their certificates. */
+static void warn_of_shared_hosts(const struct init *init)
+{
+    const struct layout *layout = &init->setup.layout;
+    for (int i = 0; i < SETUP_ALIASES_MAX && init->setup.aliases[i] != NULL; i++)
+        for (int j = 0; j < layout->count && layout->count > 1; j++)
+            if (strcasecmp(init->setup.aliases[i], layout->sites[j].member.peer.host) == 0)
+                tool_warn(init->tool, "--alias: %s is the host of node %d, so the other nodes can pose as that member",
+                          init->setup.aliases[i], layout->sites[j].member.id);
+}
+
 static int run_init(struct tool *tool)
 {
     struct init *init = memory_new(sizeof *init);
@@ -260,8 +271,10 @@ static int run_init(struct tool *tool)
     bool good = take_options(init) && work(init);
     if (good && init->mode == MODE_ADD)
         warn_if_unplaced(init);
-    if (good)
+    if (good) {
+        warn_of_shared_hosts(init);
         advice_print(tool, init->mode, &init->setup, &init->lone);
+    }
     setup_fini(&init->setup);
     memory_free(init);
     return good ? TOOL_DONE : tool_failed(tool);

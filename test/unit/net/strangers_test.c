@@ -1,4 +1,5 @@
 /* Tests that strangers cannot use up the node's descriptors, memory or time. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -76,9 +77,10 @@ static void run_round(void)
 {
     struct epoll_event events[CLIENTS_MAX];
     int ready = epoll_wait(set.epoll, events, CLIENTS_MAX, 0);
-    connections_begin(&set, 0);
+    connections_begin(&set, clock_now_us());
     for (int i = 0; i < ready; i++)
         connections_handle(events[i].data.ptr, events[i].events);
+    connections_shake_hands(&set);
     connections_flush(&set);
 }
 
@@ -165,15 +167,46 @@ Test(strangers, cannot_hold_a_caller_beyond_its_deadline)
     stream_close(stream);
 }
 
-Test(strangers, get_only_a_few_handshakes_in_each_round)
+#define NO_HELLO "\x16 is no hello" /* the node closes the connection when it reads this */
+
+static bool was_read(int client)
+{
+    char byte;
+    return recv(ends[client], &byte, 1, MSG_DONTWAIT | MSG_PEEK) >= 0 || errno != EAGAIN;
+}
+
+/* Lets the clients' hellos into the queue, as if they had come this long ago. */
+static void queue_hellos(int64_t ago_us)
 {
     use_tls();
-    for (int i = 0; i < 3 * CONNECTIONS_HANDSHAKES_MAX; i++)
-        come_and_say("\x16 is no hello", 13);
-    for (int left = 2; left >= 0; left--) {
-        run_round();
-        cr_assert_eq(count_open(), left * CONNECTIONS_HANDSHAKES_MAX);
+    for (int i = 0; i < 3 * CONNECTIONS_HANDSHAKES_MAX; i++) {
+        come_and_say(NO_HELLO, strlen(NO_HELLO));
+        connections_begin(&set, clock_now_us() - ago_us);
+        connections_handle(TAILQ_LAST(&set.all, connection_list), EPOLLIN);
     }
+}
+
+Test(strangers, get_only_a_few_handshakes_in_each_round)
+{
+    queue_hellos(-3600 * INT64_C(1000000));
+    connections_shake_hands(&set); /* the rest of this round has taken no time */
+    connections_flush(&set);
+    cr_assert(count_open() == count - 1 && was_read(0) && connections_busy(&set));
+    connections_begin(&set, clock_now_us() - 60000000);
+    connections_shake_hands(&set);
+    connections_flush(&set);
+    cr_assert_eq(count_open(), count - 1 - CONNECTIONS_HANDSHAKES_MAX);
+}
+
+Test(strangers, are_greeted_newest_first_if_they_have_waited_long_and_not_at_all_if_they_have_left)
+{
+    queue_hellos(1000000);
+    run_round();
+    cr_assert(was_read(count - 1) && !was_read(0));
+    for (int i = 0; i < count; i++)
+        shutdown(ends[i], SHUT_WR);
+    run_round();
+    cr_assert(count_open() == 0 && set.handshakes == 0);
 }
 
 Test(strangers, can_leave_only_a_few_hellos_unfinished)

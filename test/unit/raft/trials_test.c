@@ -381,7 +381,7 @@ Test(trials, log_only_small_answers_while_the_disks_are_short_of_room)
     stage_close(sim);
 }
 
-Test(trials, log_a_command_that_has_only_read_if_it_demands_that_and_its_answer_is_small)
+Test(trials, log_a_command_that_has_only_read_if_it_demands_that_and_its_answer_fits)
 {
     struct sim *sim = open_leader();
     stage_ask_command(sim, 1, "*");
@@ -390,9 +390,9 @@ Test(trials, log_a_command_that_has_only_read_if_it_demands_that_and_its_answer_
     forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 8, "?i");
     forward(sim, 3, 1, REQUEST_TAGGED, 9, "*i");
     stage_acknowledge(sim, 2, 1, 2);
-    cr_assert_str_eq(logged_answers(sim), "7:129 9:257");
+    cr_assert_str_eq(logged_answers(sim), "7:129 8:257 9:257");
     stage_acknowledge(sim, 2, 1, 3);
-    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 10, "?i");
+    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 10, "?o");
     cr_assert_str_eq(stage_log(sim), "111");
     stage_close(sim);
 }

@@ -1,0 +1,71 @@
+#include "raft/report/liveness.h"
+
+#include "raft/server.h"
+
+#define SILENT_US 1000000 /* a shorter hiccup is not worth moving clients */
+
+static void set_down(struct server *server, member_set down)
+{
+    for (int i = 0; i < server->peer_count; i++) {
+        struct peer *peer = &server->peers[i];
+        bool is_down = peer->place >= 0 && (down >> peer->place & 1U) != 0;
+        bool differs_from_own_view = i != server->self && is_down == peer->connected[CHANNEL_URGENT];
+        server->routing.members_changed |=
+            is_down != peer->is_down || (server->liveness_term != server->current_term && differs_from_own_view);
+        peer->is_down = is_down;
+    }
+    server->liveness_term = server->current_term;
+}
+
+static bool seems_down(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    if (!peer->connected[CHANNEL_URGENT])
+        return true;
+    if (server->role != LEADER)
+        return false;
+    return links_are_stuck(server, position) || (peer->is_down && (!peer->has_answered || peer->loading)) ||
+           (!server_is_answered(server, position) && server->now_us - peer->answered_sent_us >= SILENT_US);
+}
+
+static member_set own_view(const struct server *server)
+{
+    member_set down = 0;
+    for (int i = 0; i < server->peer_count; i++)
+        if (i != server->self && server->peers[i].place >= 0 && seems_down(server, i))
+            down |= 1U << server->peers[i].place;
+    return down;
+}
+
+void liveness_judge(struct server *server)
+{
+    if (server->role == LEADER)
+        set_down(server, own_view(server));
+}
+
+void liveness_describe(const struct server *server, struct message *probe)
+{
+    if (server->role == LEADER)
+        probe->down_members = own_view(server);
+}
+
+void liveness_take(struct server *server)
+{
+    const struct message *probe = server->message;
+    if (probe->server_id != server->leader_id || probe->curr_term != server->current_term)
+        return;
+    if (probe->tolerance_plus_one == 0) /* an older leader sends no view */
+        set_down(server, own_view(server));
+    else if (probe->prev_index == server->configuration.index)
+        set_down(server, probe->down_members);
+}
+
+/* Until a new leader has sent its view, a member that was down stays so. */
+enum liveness liveness_of(const struct server *server, int position)
+{
+    if (!server->routing.route.open)
+        return LIVENESS_UNKNOWN;
+    if (server->peers[position].is_down)
+        return LIVENESS_DOWN;
+    return server->liveness_term == server->current_term ? LIVENESS_UP : LIVENESS_UNKNOWN;
+}
