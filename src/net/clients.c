@@ -18,7 +18,7 @@
 
 #define EVENTS_MAX      512 /* in one round, like the next two */
 #define LETTERS_MAX     4096
-#define ACCEPTS_MAX     16 /* few, so that a flood of new clients waits in the kernel, and not ahead of the others */
+#define ACCEPTS_MAX     16     /* few, so that a flood of new clients does not delay the others */
 #define ACCEPT_RETRY_US 100000 /* the pause after accepting has failed for lack of descriptors or memory */
 
 /* A client whose machine is gone is noticed after about two minutes. Ten thousand idle clients cost 170 packets a

@@ -30,9 +30,9 @@
  * Kernel:    a container also pays for the buffers of its sockets, which grow to megabytes each. So the n-th client
  *            gets an n-th of socket_bytes for each direction.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference. The Unix socket has no TLS.
- * Storms:    answering a hello of TLS is costly. A round answers one, and more only for as long as its other work has
- *            taken. Clients that leave meanwhile get no answer. If hellos have waited long, the newest come first,
- *            because the oldest clients would time out before their handshakes end.
+ * Storms:    answering a hello of TLS is costly. Hellos get half of a round's time, but at least one is answered.
+ *            Clients that leave meanwhile get no answer. If hellos have waited long, the newest come first, because
+ *            the oldest clients would time out before their handshakes end.
  * Strangers: a new client is a stranger until it has made the TLS handshake and logged in, if these are required.
  *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
  *            or if they do not read.

@@ -366,7 +366,8 @@ static bool begins_tls(const struct connection *connection)
            first == TLS_FIRST_BYTE;
 }
 
-/* A client that has closed its sending side before our answer to its hello can never send a request. */
+/* Lets a client wait for the answer to its hello. If it closes its sending side before that, it can never send a
+ * request, so it is dropped. */
 static void queue_hello(struct connection *connection, uint32_t events)
 {
     if ((events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0) {
@@ -374,7 +375,7 @@ static void queue_hello(struct connection *connection, uint32_t events)
         error_raise(&err, &NETWORK_ERROR, "it has left before its TLS handshake could begin");
         connection_throw_out(connection, &err);
     } else if (connection->in_hellos_list) {
-        watch(connection, EPOLLRDHUP);
+        watch(connection, EPOLLRDHUP); /* otherwise epoll would report the hello in each round */
     } else {
         connection->in_hellos_list = true;
         connection->heard_us = connection->set->now_us;

@@ -270,7 +270,7 @@ struct server {
     struct lost_folders lost_folders; /* fitness.h */
     struct catchup catchup;
     struct heard_tolerance tolerance;
-    raft_term liveness_term; /* of the leader whose view is in the peers' is_down (liveness.h) */
+    raft_term liveness_term; /* in which is_down of the peers was last set (liveness.h) */
     struct publishing publishing;
 };
 

@@ -77,3 +77,17 @@ Test(sentinels, a_replica_that_only_the_sentinel_does_not_reach_is_up)
     caller_close(listener);
     sim_free(sim);
 }
+
+Test(sentinels, a_leader_does_not_blame_the_others_for_its_own_pause)
+{
+    struct sim *sim = open_cluster(3);
+    raft_id leader = sim_leader(sim);
+    struct caller *listener = listen_at(sim, leader);
+    sim_pause(sim, leader);
+    sim_run_us(sim, NOTICE_US);
+    sim_resume(sim, leader);
+    sim_run_us(sim, NOTICE_US);
+    cr_assert_not(caller_has_answer(listener));
+    caller_close(listener);
+    sim_free(sim);
+}

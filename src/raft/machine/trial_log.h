@@ -11,9 +11,9 @@
  * Whole:     the effects must fit into one entry before FORMAT_TAGS, and while the room is short.
  * Answers:   other nodes run no trials. So the answers to tagged commands are logged with the effects, and before them
  *            if they do not fit. A command that has only read is logged only if it demands that.
- * Bounds:    an answer may be as large as the effects may be. The limit is lower for a command that has only read, and
- *            while the disks are short of room. A command that has only read is then *left out*: it leaves no entry,
- *            and can run again. A command with effects is refused, because its answer would die with the leader. */
+ * Bounds:    an answer may be as large as the effects may be. The limit is lower while the disks are short of room.
+ *            Beyond it, a command that has only read is *left out*: it leaves no entry, and can run again. A command
+ *            with effects is refused, because its answer would die with the leader. */
 #ifndef RAFT_TRIAL_LOG_H
 #define RAFT_TRIAL_LOG_H
 

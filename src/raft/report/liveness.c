@@ -4,6 +4,8 @@
 
 #define SILENT_US 1000000 /* a shorter hiccup is not worth moving clients */
 
+/* Takes a view, and has the clients' thread told if that is news. Until a term's first view, that thread goes by our
+ * own connections. */
 static void set_down(struct server *server, member_set down)
 {
     for (int i = 0; i < server->peer_count; i++) {
@@ -23,7 +25,7 @@ static bool seems_down(const struct server *server, int position)
     if (!peer->connected[CHANNEL_URGENT])
         return true;
     if (server->role != LEADER)
-        return false;
+        return peer->probed_us != 0 && server->now_us - peer->probed_us >= links_patience_us(server);
     return links_are_stuck(server, position) || (peer->is_down && (!peer->has_answered || peer->loading)) ||
            (!server_is_answered(server, position) && server->now_us - peer->answered_sent_us >= SILENT_US);
 }
@@ -37,16 +39,19 @@ static member_set own_view(const struct server *server)
     return down;
 }
 
+/* If no majority answers, the fault is probably our own, such as a pause. */
 void liveness_judge(struct server *server)
 {
-    if (server->role == LEADER)
+    if (server->role == LEADER &&
+        server->now_us - heartbeat_quorum_us(server) < server->settings.election_timeout_max_us)
         set_down(server, own_view(server));
 }
 
 void liveness_describe(const struct server *server, struct message *probe)
 {
-    if (server->role == LEADER)
-        probe->down_members = own_view(server);
+    for (const struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++)
+        if (server->role == LEADER && peer->is_down && peer->place >= 0)
+            probe->down_members |= 1U << peer->place;
 }
 
 void liveness_take(struct server *server)

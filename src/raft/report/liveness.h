@@ -3,7 +3,8 @@
  * although the member serves clients.
  *
  * Down:      a member is down if it is not connected to the leader, has a stuck link with it, or has not answered for a
- *            second and for an election timeout. It is up again when it answers, and loads no snapshot.
+ *            second or an election timeout, whichever is longer. It stays down until it has answered, and has loaded
+ *            its snapshot.
  * Spreading: the leader names these members in its probes (raft/repair/links.h).
  * Threads:   the server's thread. */
 #ifndef RAFT_LIVENESS_H

@@ -47,10 +47,10 @@ static void announce_members(struct sessions *sessions)
     member_set down = 0;
     for (int i = 0; i < members->count; i++) {
         const struct member *member = &members->list[i];
-        if (member->id == sessions->status.leader_id || member->client.port == 0)
+        if (member->client.port == 0)
             continue;
         int place = members_find(known, member->id);
-        bool is_down = !roles_is_connected(sessions, member->id),
+        bool is_down = member->id != sessions->status.leader_id && !roles_is_connected(sessions, member->id),
              was_down = place >= 0 && (announcer->down >> place & 1U) != 0;
         down |= (member_set)is_down << i;
         if (known->count > 0 && place < 0)

@@ -294,8 +294,7 @@ static void await_leader(struct session *session, void *context, const uint8_t *
     session_await_leader(session, finish_replicas);
 }
 
-/* Asks for a new status, to know who is connected. The server sends one by itself only when the route to the leader
- * changes. */
+/* Asks for a new status, because the server does not send one for each change of its connections. */
 void run_sentinel_replicas(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;

@@ -181,7 +181,7 @@ void run_raft_transfer(struct session *session, const struct text *arguments, si
         begin(session, ADMIN_TRANSFER, id, 0);
 }
 
-/* Applications have +sentinel to find the leader. That alone must not let them move it. */
+/* Applications have the ACL right +sentinel, to find the leader. That alone must not let them move it. */
 void run_sentinel_failover(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;

@@ -9,6 +9,8 @@
 
 #define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
 
+#define ANSWER_LARGE ((size_t)1024 * 1024)
+
 /* ---- When a request may leave ---- */
 
 /* Returns whether there is room for the answer to one more request. Once a command is executed, its answer must be kept
@@ -30,6 +32,12 @@ static bool is_kill_next(const struct session *session)
            session->sessions->status.feature_level >= FEATURE_USERS;
 }
 
+/* Returns whether scripts must travel one at a time. In a pipeline, even those that only read log their answers. */
+static bool has_large_answers(const struct session *session)
+{
+    return session->sessions->status.has_tags && session->outcomes.answer_bytes > ANSWER_LARGE;
+}
+
 bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
 {
     const struct sessions *sessions = session->sessions;
@@ -42,7 +50,7 @@ bool pipeline_may_send(const struct session *session, enum exchange_needs needs,
                has_room(session, 0);
     if (!has_room(session, in_flight) || is_tried != session->pipeline.has_sent_script)
         return false;
-    if (session->pipeline.is_script_alone)
+    if (session->pipeline.is_script_alone || (is_tried && has_large_answers(session)))
         return false;
     if (session->pipeline.flight_view != sessions->status.view || number < session->pipeline.sent_number)
         return false;                                                          /* the two rules for routes */
@@ -146,7 +154,8 @@ static void choose_path(struct exchange *exchange, bool is_tried)
 static bool is_pipelined(const struct session *session)
 {
     const struct exchange *next = session->queue.unsent;
-    return session->pipeline.commands_in_flight > 0 || (next != NULL && (next->has_script || next->may_join));
+    return session->pipeline.commands_in_flight > 0 ||
+           (next != NULL && (next->has_script || next->may_join) && !has_large_answers(session));
 }
 
 struct departure pipeline_depart(struct exchange *exchange, bool is_tried)

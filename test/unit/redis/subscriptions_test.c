@@ -533,7 +533,9 @@ Test(subscriptions, patterns_hear_of_the_channels_that_they_match)
     cr_assert_str_eq(client_hears(client), ">4\r\n$8\r\npmessage\r\n$4\r\n+sl*\r\n$6\r\n+slave\r\n$54\r\n"
                                            "slave 10.0.0.1:6402 10.0.0.1 6402 @ test 10.0.0.1 6403\r\n"
                                            ">4\r\n$8\r\npmessage\r\n$9\r\n[-+]sdown\r\n$6\r\n+sdown\r\n$54\r\n"
-                                           "slave 10.0.0.1:6402 10.0.0.1 6402 @ test 10.0.0.1 6403\r\n");
+                                           "slave 10.0.0.1:6402 10.0.0.1 6402 @ test 10.0.0.1 6403\r\n"
+                                           ">4\r\n$8\r\npmessage\r\n$9\r\n[-+]sdown\r\n$6\r\n-sdown\r\n$54\r\n"
+                                           "slave 10.0.0.1:6403 10.0.0.1 6403 @ test 10.0.0.1 6403\r\n");
 }
 
 Test(subscriptions, news_come_behind_the_answers_that_a_client_waits_for)
