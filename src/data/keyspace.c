@@ -611,8 +611,8 @@ bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
            (key_has_gone_fields(keyspace, key) && fields_are_all_gone(key_trees(key), databases_now_ms(databases)));
 }
 
-uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
-                       void *context)
+uint64_t keyspace_walk_in_steps(const struct keyspace *keyspace, uint64_t place, uint64_t step,
+                                bool (*each)(void *context, struct key *key), void *context)
 {
     if (place >> KEYSPACE_PLACE_BITS != 0)
         return 0; /* a client made this cursor up: no key has such a place */
@@ -620,8 +620,8 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
     uint64_t hash;
     bool more = true;
     for (void **at; (at = table_read(&reader, &hash)) != NULL;) {
-        if (!more && hash >> PLACE_SHIFT != place)
-            return place + 1;
+        if (!more && (hash >> PLACE_SHIFT) / step != place / step)
+            return (place / step + 1) * step;
         place = hash >> PLACE_SHIFT;
         databases_count_step(keyspace->databases);
         struct twins twins = twins_in(at);
@@ -629,6 +629,12 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
             more &= each(context, twins.links[i]);
     }
     return 0;
+}
+
+uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
+                       void *context)
+{
+    return keyspace_walk_in_steps(keyspace, place, 1, each, context);
 }
 
 /* ---- Watching ----

@@ -222,12 +222,17 @@ uint64_t keyspace_watched(uint64_t index, bool is_there); /* keyspace_watch()'s 
 bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, uint64_t watched);
 bool keyspace_seems_unchanged(const struct keyspace *keyspace, struct text name, uint64_t watched); /* but quietly */
 
+bool key_is_gone(const struct keyspace *keyspace, const struct key *key); /* it has expired, or all its fields have */
+
 /* Walks over the keys in their order, beginning at a place, and calls `each` for every key. After `each` has returned
  * false, the walk still visits the other keys of the same place, and then stops. Returns the place at which the next
  * walk goes on, or 0 if there are no more keys. The walk also visits keys that are gone but not removed yet. */
-bool key_is_gone(const struct keyspace *keyspace, const struct key *key); /* it has expired, or all its fields have */
 uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
                        void *context);
+
+/* Does the same, but stops only at a place that is a multiple of `step`. */
+uint64_t keyspace_walk_in_steps(const struct keyspace *keyspace, uint64_t place, uint64_t step,
+                                bool (*each)(void *context, struct key *key), void *context);
 
 /* ---- Changing: `index` is that of the log entry that makes the change, and becomes the key's version ---- */
 

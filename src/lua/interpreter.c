@@ -230,6 +230,8 @@ static void furnish(lua_State *lua, void *context)
     lua_setfield(lua, -2, "REDIS_VERSION");
     lua_setglobal(lua, "redis");
     sandbox_open(lua, &interpreter->random, &interpreter->json);
+    lua_getglobal(lua, "redis");
+    sandbox_set_global(lua, "server"); /* Valkey's name */
     library_furnish(lua);
 }
 

@@ -11,8 +11,10 @@
 
 /* Fields of Lua's registry. */
 #define GLOBALS "library globals" /* of the run that registers */
-#define LOADING "library loading" /* a struct loading during that run, otherwise nil */
-#define FOUND   "library found"   /* the functions so far */
+
+#define GLOBALS_WITHOUT_SERVER "library globals without server"
+#define LOADING                "library loading" /* a struct loading during that run, otherwise nil */
+#define FOUND                  "library found"   /* the functions so far */
 
 #define NAME_RULE                                                                                                      \
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
@@ -207,11 +209,22 @@ static int register_function(lua_State *lua)
 
 /* ---- Running ---- */
 
+/* Puts globals into the registry, in which the table on top of the stack has each of these names. */
+static void register_globals(lua_State *lua, const char *key, const char *const *names)
+{
+    lua_newtable(lua);
+    for (; *names != NULL; names++) {
+        lua_pushvalue(lua, -2);
+        lua_setfield(lua, -2, *names);
+    }
+    sandbox_seal_as_globals(lua);
+    lua_setfield(lua, LUA_REGISTRYINDEX, key);
+}
+
 void library_furnish(lua_State *lua)
 {
     static const char *const SHARED[] = {"log",         "LOG_DEBUG",     "LOG_VERBOSE",      "LOG_NOTICE",
                                          "LOG_WARNING", "REDIS_VERSION", "REDIS_VERSION_NUM"};
-    lua_newtable(lua);
     lua_newtable(lua);
     for (size_t i = 0; i < sizeof SHARED / sizeof *SHARED; i++) {
         lua_getglobal(lua, "redis");
@@ -222,9 +235,9 @@ void library_furnish(lua_State *lua)
     lua_pushcfunction(lua, register_function);
     lua_setfield(lua, -2, "register_function");
     sandbox_seal_as_globals(lua);
-    lua_setfield(lua, -2, "redis");
-    sandbox_seal_as_globals(lua);
-    lua_setfield(lua, LUA_REGISTRYINDEX, GLOBALS);
+    register_globals(lua, GLOBALS, (const char *[]){"redis", "server", NULL});
+    register_globals(lua, GLOBALS_WITHOUT_SERVER, (const char *[]){"redis", NULL});
+    lua_pop(lua, 1);
 }
 
 /* The library's environment is an empty table. Its metatable decides which globals the code sees. */
@@ -233,7 +246,7 @@ bool library_run(lua_State *lua, const struct library_listener *listener)
     struct loading loading = {listener, 0};
     int code = lua_gettop(lua), metatable = code + 1;
     lua_newtable(lua);
-    lua_getfield(lua, LUA_REGISTRYINDEX, GLOBALS);
+    lua_getfield(lua, LUA_REGISTRYINDEX, listener != NULL && listener->hides_server ? GLOBALS_WITHOUT_SERVER : GLOBALS);
     lua_setfield(lua, metatable, "__index");
     lua_pushvalue(lua, LUA_GLOBALSINDEX); /* which refuses all writes */
     lua_setfield(lua, metatable, "__newindex");

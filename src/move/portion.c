@@ -83,7 +83,7 @@ static size_t simplify_trimming(struct text *words, size_t count)
             count = drop(words, count, i, text_is(words[i], "idmp") ? 3 : 2);
         else if (text_is(words[i], "maxlen") || text_is(words[i], "minid"))
             i += text_is(words[i + 1], "=") ? 3 : 2;
-        else if (text_is(words[i], "nomkstream"))
+        else if (text_is(words[i], "nomkstream") || text_is(words[i], "delref") || text_is(words[i], "acked"))
             i++;
         else
             break; /* the id, behind which the words are data */

@@ -10,10 +10,9 @@
 static const struct foreign_command {
     const char *name;
     size_t first, step;
-} FOREIGN[] = {{"ardel", 1, 0},   {"ardelrange", 1, 0}, {"arinsert", 1, 0}, {"armset", 1, 0},    {"arring", 1, 0},
-               {"arseek", 1, 0},  {"arset", 1, 0},      {"increx", 1, 0},   {"json.mset", 1, 3}, {"pfdebug", 2, 0},
-               {"ts.madd", 1, 3}, {"vadd", 1, 0},       {"vrem", 1, 0},     {"vsetattr", 1, 0},  {"xackdel", 1, 0},
-               {"xdelex", 1, 0},  {"xnack", 1, 0}};
+} FOREIGN[] = {{"ardel", 1, 0},  {"ardelrange", 1, 0}, {"arinsert", 1, 0},  {"armset", 1, 0},  {"arring", 1, 0},
+               {"arseek", 1, 0}, {"arset", 1, 0},      {"json.mset", 1, 3}, {"pfdebug", 2, 0}, {"ts.madd", 1, 3},
+               {"vadd", 1, 0},   {"vrem", 1, 0},       {"vsetattr", 1, 0},  {"xnack", 1, 0}};
 
 /* Each other write of these modules changes only its first key, or further values of the same module. */
 static const char *const MODULES[] = {"bf.", "cf.", "cms.", "ft.sug", "graph.", "json.", "tdigest.", "topk.", "ts."};

@@ -23,6 +23,9 @@ typedef long double number_float;
 _Static_assert(__LDBL_MANT_DIG__ == 113, "long double is binary128, as on arm64");
 #endif
 
+/* The largest finite number with 64 bits of precision. */
+#define NUMBER_FLOAT_LARGEST ((number_float)0x1.fffffffffffffffep16383L)
+
 /* Reads digits, with an optional minus. Returns false if there is anything else (a plus, a space, a leading zero), or
  * if the number does not fit into 64 bits. */
 bool number_read(struct text text, int64_t *number);

@@ -209,8 +209,12 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
     check_database(contents, cursor, head[2]);
     if (operation->run == NULL || count > STORE_ARGUMENTS_MAX)
         cursor->invalid = true;
-    for (size_t i = 0; i < count && !cursor->invalid; i++)
-        take(cursor, take_u32(cursor));
+    for (size_t i = 0; i < count && !cursor->invalid; i++) {
+        size_t size = take_u32(cursor);
+        const uint8_t *bytes = take(cursor, size);
+        if (operation->type == TYPE_STREAM && bytes != NULL)
+            contents->has_costly_option |= store_option_is_costly((enum store_op)op, (struct text){bytes, size});
+    }
     need_level(contents, operation->feature_level);
     contents->is_for_user |= !operation->is_for_node;
     contents->grows |= operation->grows;

@@ -197,9 +197,10 @@ static void run_all_or_none(struct store *store, struct store_contents *contents
 static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
 {
     bool is_for_trial = contents->needs_trial || (contents->flags & STORE_TRIED) != 0;
+    bool is_costly = contents->is_costly || (contents->has_costly_option && call->feature_level >= FEATURE_REDIS_8);
     if (!watched_are_unchanged(store, contents))
         reply_put_null_array(call->out, call->resp3);
-    else if (contents->is_costly && !is_for_trial && call->feature_level >= FEATURE_ANSWERS)
+    else if (is_costly && !is_for_trial && call->feature_level >= FEATURE_ANSWERS)
         run_all_or_none(store, contents, call);
     else
         run_all(store, contents, call);

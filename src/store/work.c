@@ -22,12 +22,18 @@ static const bool IS_COSTLY[STORE_OP_LAST + 1] = {
     ROW(ZPOPMIN), ROW(ZPOPMAX), ROW(ZMPOP), ROW(BZPOPMIN), ROW(BZPOPMAX), ROW(BZMPOP),
     ROW(ZREMRANGEBYLEX), ROW(ZREMRANGEBYRANK), ROW(ZREMRANGEBYSCORE),
     ROW(GEORADIUS), ROW(GEORADIUSBYMEMBER), ROW(GEOSEARCHSTORE),
-    ROW(XREADGROUP), ROW(XAUTOCLAIM), ROW(XGROUP_DELCONSUMER)};
+    ROW(XREADGROUP), ROW(XAUTOCLAIM), ROW(XGROUP_DELCONSUMER), ROW(XDELEX), ROW(XACKDEL), ROW(INCREX)};
 /* clang-format on */
 
 bool store_op_is_costly(enum store_op op)
 {
     return (unsigned)op <= STORE_OP_LAST && IS_COSTLY[op];
+}
+
+bool store_option_is_costly(enum store_op op, struct text argument)
+{
+    return (op == STORE_XADD || op == STORE_XTRIM) &&
+           (store_is_option(argument, "ACKED") || store_is_option(argument, "DELREF"));
 }
 
 void store_count_work(struct store_call *call, size_t items)

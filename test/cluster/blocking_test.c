@@ -66,7 +66,7 @@ Test(blocking, each_kind_of_command_is_woken_by_whatever_fills_or_ends_its_key)
     await_blocked(control, 1);
     assert_answer(control, "OK", "FLUSHALL");
     const char *error = serving_take(reader); /* the second one, if the waiter has lapsed on a slow machine */
-    cr_assert(strstr(error, "-UNBLOCKED") == error || strstr(error, "-NOGROUP") == error, "%s", error);
+    cr_assert(strstr(error, "-NOGROUP") == error, "%s", error);
     assert_answer(reader, "nil", "BLPOP q 0.001");
     assert_answer(reader, "OK", "MULTI");
     assert_answer(reader, "QUEUED", "BLPOP q 0");

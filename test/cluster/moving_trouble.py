@@ -80,11 +80,11 @@ def a_huge_element_is_named_and_left_out():
 def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
     origin = start_server("redis8")
     write(origin, "ARSET first 0 a", "SELECT 1", "XADD stream 1 a 1", "XADD stream 2 a 2", "RPUSH list a b c",
-          "SET a 1")
+          "SET a 1", "XGROUP CREATE stream g 0")
     start_following(origin, "--leave-out").kill()
-    write(origin, "INCR count", "MULTI", "INCR count", "XDELEX stream IDS 1 1", "INCR count", "EXEC")
+    write(origin, "INCR count", "MULTI", "INCR count", "XNACK stream g FAIL IDS 1 1 FORCE", "INCR count", "EXEC")
     said = move("--follow", origin.url, node.url, status=1)
-    assert 'XDELEX of db=1 key="stream", because it lacks this command' in said and "--leave-out goes on" in said, said
+    assert 'XNACK of db=1 key="stream", because it lacks this command' in said and "--leave-out goes on" in said, said
     assert values(node)[1, "count"] == b"1"
 
     mover = start_following(origin, "--leave-out")
@@ -108,11 +108,11 @@ def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
 
 def each_stop_names_a_way_on_that_works():
     origin, options = start_server("redis8"), ["--exclude", "array*"]
-    write(origin, "ARSET array1 0 a", "XADD stream 1 a 1", "SET copy old")
+    write(origin, "ARSET array1 0 a", "XADD stream 1 a 1", "XGROUP CREATE stream g 0", "SET copy old")
     mover = start_following(origin, *options)
     write(origin, "ARSET array2 0 a", "MSET array3 1 kept 0",
-          "MULTI", "XDELEX stream IDS 1 1", "APPEND copy 1", "COPY stream copy REPLACE", "INCR kept", "EXEC")
-    assert "XDELEX" in await_end(mover, 1)
+          "MULTI", "XNACK stream g FAIL IDS 1 1 FORCE", "APPEND copy 1", "COPY stream copy REPLACE", "INCR kept", "EXEC")
+    assert "XNACK" in await_end(mover, 1)
     said = move("--follow", "--leave-out", *options, origin.url, node.url, status=1)
     assert 'derives db=0 key="copy" from db=0 key="stream"' in said and "A further --exclude" in said, said
     options += ["--exclude", "copy"]
@@ -155,10 +155,10 @@ def an_append_only_file_passes_over_what_we_cannot_repeat():
 
     lines = ["ARSET reused 0 a", "SET reused 1", "ARSET deleted 0 a", "DEL deleted",
              "SELECT 1", "ARSET flushed 0 a", "FLUSHDB", "SELECT 0",
-             "XADD x1 1 a 1", "XDELEX x1 IDS 1 1", "XADD x1 2 a 2", "XADD x2 ACKED MAXLEN 5 1 a 1",
+             "XADD x1 1 a 1", "XNACK x1 g FAIL IDS 1 1", "XADD x1 2 a 2", "XADD x2 NEWER 1 MAXLEN 5 1 a 1",
              "JSON.MSET x3 . 1 x4 . 2", "SADD set a b", "SMOVE set x3 a"]
     said = move(file(*lines), node.url, status=1)
-    assert 'XDELEX has changed, because it lacks this command: db=0 key="x1"' in said, said
+    assert 'XNACK has changed, because it lacks this command: db=0 key="x1"' in said, said
     assert 'one of its options: db=0 key="x2"' in said and node("DBSIZE") == 0, said
     for options, more, count in ((["--leave-out"], [], 4), (["--exclude", "x*"], ["RENAME x1 x5"], 0)):
         assert f"keys=2 kept=0 expired=0 left_out={count} " in move(*options, file(*lines, *more), node.url)

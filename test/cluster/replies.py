@@ -1,13 +1,15 @@
 """replies.py TEST - compares what nodes report with what Redis 8.8 reports. It is run as lone.py is."""
 import json
+import os
 import random
 import re
+import subprocess
 from fnmatch import fnmatch
 from pathlib import Path
 
 from eviction import configure, follower, leader, member, run_nodes
 from invalidations import Talker
-from lone import CLIENTS, client, main, start_redis
+from lone import CLIENTS, SOURCE, WAIT_S, client, error_of, main, start, start_redis
 from processes import spawn, wait_for
 
 REDIS = str(CLIENTS / "redis/bin/redis-server")
@@ -289,6 +291,87 @@ def consumers_are_made_and_become_active_as_in_redis():
     ours.restore("s", 0, real.dump("s"), replace=True)
     real_group, our_group = (Reader(each).answer("XINFO", "STREAM", "s", "FULL")[b"groups"][0] for each in (6379, port))
     assert our_group[b"consumers"] == real_group[b"consumers"]
+
+
+# ---- Commands of Redis 8 ----
+
+DRAWN = ["XADD x J f v"] * 4 + ["XREADGROUP GROUP G u COUNT N STREAMS x >"] * 4 + [
+    "XADD x R MAXLEN N J f v", "XTRIM x MAXLEN N R", "XTRIM x R MINID I", "XACK x G I I I", "XDEL x I",
+    "XDELEX K R IDS 2 I I", "XACKDEL K G R IDS 3 I I I", "XACKDEL x G IDS N I I R R", "XGROUP CREATE x G 0",
+    "INCREX n O", "INCREX n O O", "INCREX n O O O O", "INCREX K", "SET n V", "DEL n"]
+NUMBERS = ["0", "1", "-3", "7", "7", "0.1", "x", "inf", "1e4932", "-1e4932", str(2 ** 63 - 1), str(-2 ** 63)]
+OPTIONS = ["BYINT V", "BYFLOAT V", "LBOUND V", "UBOUND V", "SATURATE"] * 2 + [
+    "EXAT 9999999999", "PXAT 8888888888000", "EXAT 1", "PX 0", "PERSIST", "ENX", "UBOUND"]
+
+
+def draw_newer_commands(chance, count):
+    def expand(line):
+        return [part for word in line.split()
+                for part in (expand(chance.choice(choices[word])) if word in choices else [word])]
+
+    last = 0
+    for step in range(count):
+        line = chance.choice(DRAWN) if step % 300 > 0 else "DEL x"
+        last += "J" in line.split()
+        choices = {"J": [str(last)], "I": [str(abs(last - back)) for back in range(-1, 8)], "G": "abc", "N": "12258",
+                   "R": ["", "KEEPREF", "delref", "ACKED", "ACKED"], "K": "xxxxn", "O": OPTIONS, "V": NUMBERS}
+        yield expand(line)
+
+
+def state_of_stream(kind, report):
+    """Leaves out the times, and what only Redis has."""
+    if kind == "-":
+        return report
+    stream = dict(zip(report[::2], report[1::2]))
+    groups = [dict(zip(group[::2], group[1::2])) for group in stream[b"groups"]]
+    return ([stream[name] for name in (b"entries", b"max-deleted-entry-id", b"recorded-first-entry-id")],
+            [(group[b"entries-read"], group[b"lag"], [each[:2] for each in group[b"pending"]]) for group in groups])
+
+
+def newer_commands_give_the_replies_and_the_events_of_redis():
+    def outcome(talker, words):
+        talker.send(words, "XINFO STREAM x FULL COUNT 0".split(), ["GET", "n"], ["EXPIRETIME", "n"],
+                    ["PUBLISH", "__keyevent", "end"])
+        replies, events = [], []
+        while len(replies) < 5 or [b"__keyevent", b"end"] not in events:
+            kind, value = talker.read()
+            (events if kind == ">" else replies).append(value[2:] if kind == ">" else (kind, value))
+        return replies[0], state_of_stream(*replies[1]), replies[2:4], events
+
+    configure(1)
+    run_nodes(1)
+    start_redis("--save", "", program=REDIS)
+    talkers = Talker(7001), Talker(6379)
+    for talker in talkers:
+        talker.send("CONFIG SET notify-keyspace-events EA".split(), ["PSUBSCRIBE", "__keyevent*"])
+        assert [talker.read()[0] for _ in range(2)] == ["+", ">"]
+    for words in draw_newer_commands(random.Random(1), 3000):
+        ours, real = (outcome(talker, words) for talker in talkers)
+        assert ours == real, (words, ours, real)
+
+
+def a_library_may_say_server_unless_older_members_must_load_it():
+    library = "#!lua name=v\nserver.register_function('f', function() return server.call('PING') end)"
+    configure(1, feature_level_max=7)
+    run_nodes(1)
+    assert "nonexistent global variable 'server'" in error_of(member(1), "FUNCTION", "LOAD", library)
+    start()
+    wait_for("the load", lambda: client().execute_command("FUNCTION", "LOAD", "REPLACE", library))
+    assert client().execute_command("FCALL", "f", 0) == "PONG"
+
+
+def a_live_move_passes_the_newer_commands_on():
+    configure(1)
+    run_nodes(1)
+    start_redis("--save", "", "--repl-diskless-sync-delay", "0", program=REDIS)
+    mover, urls = str(SOURCE / os.environ["MAILRAFT_MOVE"]), ["redis://127.0.0.1:6379", "redis://127.0.0.1:7001"]
+    spawn(mover, "--follow", *urls, log="mover")
+    wait_for("the first copy", lambda: " " in (member(1).get("mailraft-move:bookmark") or ""))
+    for seed in range(30):
+        Talker(6379).ask(*([f"{word}{seed}" if word in "xn" else word for word in words]
+                           for words in draw_newer_commands(random.Random(seed), 150)))
+    for mode in "--switch", "--compare":
+        subprocess.run([mover, mode, *urls], check=True, timeout=WAIT_S)
 
 
 if __name__ == "__main__":

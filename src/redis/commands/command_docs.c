@@ -29,11 +29,12 @@
 #define INNER     "Depends on the commands that it runs"
 #define CONTAINER "Depends on the subcommand"
 
-#define EXPIRY   "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
-#define WEIGHING "[WEIGHTS weight=double...] [AGGREGATE (SUM|MIN|MAX)]"
-#define TRIMMING "(MAXLEN|MINID) [=|~] threshold [LIMIT count]"
-#define UNITS    "M|KM|FT|MI"
-#define FINDINGS "[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]"
+#define EXPIRY     "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
+#define WEIGHING   "[WEIGHTS weight=double...] [AGGREGATE (SUM|MIN|MAX)]"
+#define REFERENCES "[KEEPREF|DELREF|ACKED]"
+#define TRIMMING   "(MAXLEN|MINID) [=|~] threshold [LIMIT count]"
+#define UNITS      "M|KM|FT|MI"
+#define FINDINGS   "[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]"
 #define AREA                                                                                                           \
     "(FROMMEMBER member|FROMLONLAT longitude latitude) (BYRADIUS radius (" UNITS ")|BYBOX width height (" UNITS        \
     ")) [ASC|DESC] [COUNT count [ANY]]"

@@ -9,6 +9,7 @@
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
 #include "resp/glob.h"
+#include "store/feature.h"
 #include "store/scripts/scripts.h"
 
 #define LIBRARIES   "libraries"
@@ -168,8 +169,8 @@ static bool add_library(struct store_call *call, struct text name, struct text c
 {
     struct adding adding = {.name = name};
     interpreter_sha(code, adding.sha);
-    bool good = scripts_load_library(call->scripts, adding.sha, code, (struct library_listener){note_function, &adding},
-                                     call->out) &&
+    const struct library_listener listener = {note_function, &adding, call->feature_level < FEATURE_REDIS_8};
+    bool good = scripts_load_library(call->scripts, adding.sha, code, listener, call->out) &&
                 (adding.ends.size > 0 || store_refuse(call, "No functions registered"));
     struct text fields = text_from_buffer(&adding.library);
     const size_t *end = (const void *)adding.ends.bytes;
@@ -252,7 +253,7 @@ static bool restore(struct store_call *call)
     bool flushes = store_is_option(policy, "FLUSH");
     if (!flushes && !restoring.replaces && !store_is_option(policy, "APPEND"))
         return store_refuse(call, "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
-    if (!rdb_is_known_payload(call->arguments[1]))
+    if (!(call->feature_level >= FEATURE_REDIS_8 ? rdb_is_payload : rdb_is_known_payload)(call->arguments[1]))
         return store_refuse(call, "DUMP payload version or checksum are wrong");
     if ((flushes && !remove_all(call)) || !pass_over_payload(&restoring))
         return false;

@@ -370,7 +370,7 @@ static bool build(struct restoring *restoring)
     struct store_call *call = restoring->call;
     const struct rdb_sink sink = {restoring, begin_value, take_part, end_value, refuse_lack};
     struct mailraft_error err;
-    if (!rdb_is_known_payload(call->arguments[2]))
+    if (!(call->feature_level >= FEATURE_REDIS_8 ? rdb_is_payload : rdb_is_known_payload)(call->arguments[2]))
         return store_refuse(call, "DUMP payload version or checksum are wrong");
     uint64_t unpacked_max = store_answer_bytes_max(call->limit), unpacked_left = unpacked_max;
     bool good = rdb_read_flawless_payload(call->arguments[2], call->feature_level >= FEATURE_LISTPACKS, &unpacked_left,

@@ -11,6 +11,7 @@
 #include "data/survivors.h"
 #include "resp/glob.h"
 #include "resp/number.h"
+#include "store/feature.h"
 #include "store/types/hashes.h"
 
 #define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
@@ -118,9 +119,29 @@ static bool parse_cursor(struct text argument, uint64_t *cursor)
     return !sign || at > 1;
 }
 
+/* A place has 16 digits, of which Lua's tostring keeps 14. So a cursor ends with two zeros. */
+static uint64_t cursor_step(const struct store_call *call)
+{
+    return call->feature_level >= FEATURE_LUA_CURSORS ? 100 : 1;
+}
+
+/* Reads a cursor as Lua writes it, such as 4.4928037957801e+15. */
+static bool parse_lua_cursor(struct text argument, uint64_t *cursor)
+{
+    number_float number;
+    char written[NUMBER_DOUBLE_MAX];
+    if (argument.size >= sizeof written || !number_read_float(argument, &number) || number < 0 ||
+        number > UINT64_C(1) << KEYSPACE_PLACE_BITS)
+        return false;
+    *cursor = (uint64_t)number;
+    snprintf(written, sizeof written, "%.14g", (double)*cursor);
+    return text_equals_string(argument, written);
+}
+
 static bool read_cursor(struct store_call *call, struct text argument, uint64_t *cursor)
 {
-    return parse_cursor(argument, cursor) || store_refuse(call, "invalid cursor");
+    return parse_cursor(argument, cursor) || (cursor_step(call) > 1 && parse_lua_cursor(argument, cursor)) ||
+           store_refuse(call, "invalid cursor");
 }
 
 /* Prepares a search with the options from an argument on. Returns false after putting an error. */
@@ -155,7 +176,7 @@ void store_scan(struct store_call *call)
     struct search search;
     if (!read_cursor(call, call->arguments[0], &cursor) || !begin_scan(call, 1, &search))
         return;
-    cursor = keyspace_walk(call->keyspace, cursor, visit_key, &search);
+    cursor = keyspace_walk_in_steps(call->keyspace, cursor, cursor_step(call), visit_key, &search);
     put_found(call, &search, &cursor);
 }
 
@@ -184,9 +205,10 @@ static uint64_t walk_hashed(struct search *search, const struct collection *memb
         tree_seek(reader.tree, place << PLACE_SHIFT, text_from(""), &rank);
     for (; rank < reader.tree->tally.count; rank++) {
         struct item member = tree_read(&reader, rank);
-        if (member.order >> PLACE_SHIFT != place && !goes_on(search))
-            return member.order >> PLACE_SHIFT;
-        place = member.order >> PLACE_SHIFT;
+        uint64_t next = member.order >> PLACE_SHIFT, step = cursor_step(search->call);
+        if (next / step != place / step && !goes_on(search))
+            return next / step * step;
+        place = next;
         member.order = text_u64(member.value, 0); /* the score, if it has one */
         visit_member(search, members, member);
     }

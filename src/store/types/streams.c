@@ -1,5 +1,6 @@
 /* streams.c - operations that add, remove and read the entries of streams (xstream.h): XADD, XREAD and their like. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/memory.h"
@@ -16,11 +17,17 @@
 
 /* ---- Adding and trimming ---- */
 
+struct reference_option {
+    bool is_given;
+    enum xreferences value;
+};
+
 struct trimming {
     enum { BY_NOTHING, BY_LENGTH, BY_ID } by;
     int64_t length_max, limit; /* limit -1: not given; 0: none */
     xid id_min;
     bool roughly;
+    struct reference_option references;
 };
 
 struct adding {
@@ -33,6 +40,18 @@ struct adding {
 static bool read_natural(struct store_call *call, struct text argument, const char *error, int64_t *number)
 {
     return store_read_integer(call, argument, number) && (*number >= 0 || store_refuse(call, error));
+}
+
+/* Returns whether a word is the first KEEPREF, DELREF or ACKED of its command, and takes it. */
+static bool take_references(const struct store_call *call, struct text word, struct reference_option *option)
+{
+    static const char *const WORDS[] = {[XREFS_KEEP] = "KEEPREF", [XREFS_DELETE] = "DELREF", [XREFS_ACKED] = "ACKED"};
+    if (option->is_given || call->feature_level < FEATURE_REDIS_8)
+        return false;
+    for (enum xreferences each = XREFS_KEEP; each <= XREFS_ACKED; each++)
+        if (store_is_option(word, WORDS[each]))
+            *option = (struct reference_option){true, each};
+    return option->is_given;
 }
 
 /* Reads MAXLEN or MINID and what follows. Leaves *at at the last word. */
@@ -77,6 +96,8 @@ static bool read_adding(struct store_call *call, struct adding *adding)
     for (*adding = (struct adding){.trimming.limit = -1, .at = 1}; valid && adding->at < call->count; adding->at++) {
         struct text word = call->arguments[adding->at];
         bool has_value = adding->at + 1 < call->count;
+        if (take_references(call, word, &trimming->references))
+            continue;
         if (has_value && (store_is_option(word, "MAXLEN") || store_is_option(word, "MINID")))
             valid = read_threshold(call, &adding->at, trimming);
         else if (has_value && store_is_option(word, "LIMIT"))
@@ -103,19 +124,56 @@ static size_t round_down(const struct tally *entries, size_t count)
     return count - count % (batch < BATCH_ENTRIES_MAX ? batch : BATCH_ENTRIES_MAX);
 }
 
-static size_t trim(struct xstream *stream, const struct trimming *trimming)
+/* Returns how many of the oldest entries all groups have read. */
+static size_t count_read_by_all(struct xstream *stream)
 {
+    struct ranks groups = xstream_groups(stream);
+    xid last = XID_MAX;
+    store_count_work(stream->call, groups.count);
+    for (size_t i = 0; i < groups.count; i++)
+        last = MIN(last, xgroup_at(stream, groups.first + i).last_id);
+    return xstream_entries(stream, 0, last).count;
+}
+
+/* Goes through the first `reach` entries, and removes at most `most` that may go. Neighbours are removed together. */
+static bool remove_released(struct xstream *stream, enum xreferences references, size_t reach, size_t most)
+{
+    struct ranks run = {0, 0};
+    for (; reach > 0 && most > 0; reach--) {
+        if (!store_may_work(stream->call, 1))
+            return false;
+        if (xstream_release(stream, xstream_id_at(stream, run.first + run.count), references)) {
+            run.count++;
+            most--;
+        } else {
+            xstream_remove(stream, run);
+            run = (struct ranks){run.first + 1, 0};
+        }
+    }
+    xstream_remove(stream, run);
+    return true;
+}
+
+/* As in Redis, trimming does not change the highest deleted id, even if it leaves gaps. */
+static bool trim(struct xstream *stream, const struct trimming *trimming)
+{
+    enum xreferences references = trimming->references.value;
     struct ranks old = {0, 0};
     if (trimming->by == BY_ID)
         old.count = xstream_entries(stream, trimming->id_min, XID_MAX).first;
     else if (trimming->by == BY_LENGTH && collection_count(stream->data) > (size_t)trimming->length_max)
         old.count = collection_count(stream->data) - (size_t)trimming->length_max;
+    size_t reach = trimming->by == BY_ID ? old.count : collection_count(stream->data);
     if (trimming->roughly) {
         old = ranks_limit(old, trimming->limit < 0 ? TRIM_LIMIT : trimming->limit);
         old.count = round_down(&stream->data->items.tally, old.count);
     }
-    xstream_remove(stream, old);
-    return old.count;
+    if (references == XREFS_KEEP || old.count == 0 || xstream_groups(stream).count == 0) {
+        xstream_remove(stream, old);
+        return true;
+    }
+    size_t read = references == XREFS_ACKED ? count_read_by_all(stream) : reach;
+    return store_may_work(stream->call, 0) && remove_released(stream, references, MIN(reach, read), old.count);
 }
 
 static bool check_entry(struct store_call *call, const struct adding *adding)
@@ -153,10 +211,10 @@ void store_xadd(struct store_call *call)
         return;
     }
     xstream_add(&stream, adding.id, call->arguments + adding.at, call->count - adding.at);
-    size_t trimmed = trim(&stream, &adding.trimming);
-    if (!xstream_save(&stream, "xadd"))
+    size_t length = collection_count(stream.data);
+    if (!trim(&stream, &adding.trimming) || !xstream_save(&stream, "xadd"))
         return;
-    if (trimmed > 0)
+    if (collection_count(stream.data) < length)
         store_notify(call, EVENT_STREAM, "xtrim", stream.key);
     xstream_wake(&stream);
     xid_put(call, adding.id);
@@ -168,8 +226,23 @@ void store_xtrim(struct store_call *call)
     struct xstream stream;
     if (!read_adding(call, &adding) || !xstream_open(&stream, call, call->arguments[0]))
         return;
-    reply_put_integer(call->out, (int64_t)trim(&stream, &adding.trimming));
+    size_t length = collection_count(stream.data);
+    if (!trim(&stream, &adding.trimming))
+        return;
+    reply_put_integer(call->out, (int64_t)(length - collection_count(stream.data)));
     xstream_keep(&stream, "xtrim");
+}
+
+/* ---- XDEL, XDELEX and XACKDEL ---- */
+
+/* Returns whether the entry was there. The caller writes the head. */
+static bool delete_entry(struct xstream *stream, xid id)
+{
+    struct ranks entry = xstream_entries(stream, id, id);
+    xstream_remove(stream, entry);
+    if (entry.count > 0 && id > stream->deleted_id_max)
+        stream->deleted_id_max = id;
+    return entry.count > 0;
 }
 
 void store_xdel(struct store_call *call)
@@ -182,15 +255,85 @@ void store_xdel(struct store_call *call)
         xid id;
         if (!xid_read(call, call->arguments[i], &id))
             return;
-        struct ranks entry = xstream_entries(&stream, id, id);
-        xstream_remove(&stream, entry);
-        if (entry.count > 0 && id > stream.deleted_id_max)
-            stream.deleted_id_max = id;
+        delete_entry(&stream, id);
     }
     if (stream.changed)
         xstream_write_head(&stream);
     xstream_keep(&stream, "xdel");
     reply_put_integer(call->out, (int64_t)(length - collection_count(stream.data)));
+}
+
+struct deleting {
+    struct reference_option references;
+    const struct text *ids;
+    int64_t count;
+};
+
+static bool read_deleting(struct store_call *call, size_t at, struct deleting *deleting)
+{
+    for (*deleting = (struct deleting){.ids = NULL}; at < call->count; at++) {
+        if (take_references(call, call->arguments[at], &deleting->references))
+            continue;
+        if (!store_is_option(call->arguments[at], "IDS") || ++at == call->count)
+            return store_refuse(call, "syntax error");
+        if (!store_read_between(call, call->arguments[at], 1, INT64_MAX, "Number of IDs must be a positive integer",
+                                &deleting->count))
+            return false;
+        if ((size_t)deleting->count >= call->count - at)
+            return store_refuse(call, "The `numids` parameter must match the number of arguments");
+        deleting->ids = &call->arguments[at + 1];
+        at += (size_t)deleting->count;
+    }
+    return true;
+}
+
+enum deletion { DELETION_ABSENT = -1, DELETION_DONE = 1, DELETION_REFERENCED = 2 }; /* as clients see it */
+
+/* group: that acknowledges the entry first; NULL: none. */
+static enum deletion delete_released(struct xstream *stream, const struct xgroup *group, xid id,
+                                     enum xreferences references)
+{
+    if (group != NULL && !xpending_remove(group, id))
+        return DELETION_ABSENT;
+    if (!xstream_release(stream, id, references))
+        return DELETION_REFERENCED;
+    return delete_entry(stream, id) || group != NULL ? DELETION_DONE : DELETION_ABSENT;
+}
+
+/* Deletes the ids, and appends the result for each. Like Redis, reads no id if the key or the group is absent. */
+static bool delete_all(struct xstream *stream, const struct deleting *deleting, struct mailraft_buffer *results)
+{
+    struct store_call *call = stream->call;
+    struct xgroup named = xgroup_find(stream, call->arguments[1]), *group = call->op == STORE_XACKDEL ? &named : NULL;
+    bool exists = group != NULL ? group->number != 0 : stream->exists;
+    reply_put_array(results, (size_t)deleting->count);
+    for (int64_t i = 0; i < deleting->count; i++) {
+        xid id = 0;
+        if (exists && (!xid_read(call, deleting->ids[i], &id) || !store_may_work(call, 1)))
+            return false;
+        reply_put_integer(results,
+                          exists ? delete_released(stream, group, id, deleting->references.value) : DELETION_ABSENT);
+    }
+    return store_may_take_bytes(call, results->size);
+}
+
+void store_xdelex(struct store_call *call)
+{
+    struct xstream stream;
+    struct deleting deleting;
+    if (!xstream_open(&stream, call, call->arguments[0]) ||
+        !read_deleting(call, call->op == STORE_XACKDEL ? 2 : 1, &deleting))
+        return;
+    size_t length = collection_count(stream.data);
+    struct mailraft_buffer results = {.bytes = NULL};
+    if (delete_all(&stream, &deleting, &results)) {
+        bool has_deleted = collection_count(stream.data) < length;
+        if (has_deleted)
+            xstream_write_head(&stream);
+        xstream_keep(&stream, has_deleted ? "xdel" : NULL);
+        mailraft_buffer_put(call->out, results.bytes, results.size);
+    }
+    buffer_fini(&results);
 }
 
 /* ---- XSETID ---- */
@@ -374,7 +517,7 @@ static bool read_position(const struct xreading *reading, struct xsource *source
 static bool check_group(const struct xreading *reading, struct xstream *stream)
 {
     struct xgroup group = xgroup_find(stream, reading->names[0]);
-    if (group.number == 0 && reading->ready != NULL) {
+    if (group.number == 0 && reading->ready != NULL && reading->call->feature_level < FEATURE_REDIS_8) {
         reply_put_error(reading->call->out, "NOGROUP the consumer group this client was blocked on no longer exists");
         return false;
     }
@@ -418,7 +561,8 @@ static bool open_source(struct xreading *reading, size_t i)
         open_kept(call, source, *key);
         return read_position(reading, source, key[reading->key_count]);
     }
-    if (reading->ready != NULL && !is_stream(call, *key)) {
+    bool fails_as_at_first = reading->names != NULL && call->feature_level >= FEATURE_REDIS_8;
+    if (reading->ready != NULL && !is_stream(call, *key) && !fails_as_at_first) {
         if (reading->names != NULL)
             reply_put_error(call->out, "UNBLOCKED the stream key no longer exists");
         return reading->names == NULL;

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/board.h"
 #include "resp/number.h"
@@ -42,7 +43,7 @@ static bool has_value(const struct key *key, struct text value)
     return true;
 }
 
-/* ---- Options of SET and GETEX ---- */
+/* ---- Options of SET, GETEX and INCREX ---- */
 
 enum option {
     NX = 1 << 0,
@@ -55,7 +56,13 @@ enum option {
     EXAT = 1 << 7,
     PXAT = 1 << 8,
     IFEQ = 1 << 9,
-    IFNE = 1 << 10
+    IFNE = 1 << 10,
+    BYINT = 1 << 11,
+    BYFLOAT = 1 << 12,
+    LBOUND = 1 << 13,
+    UBOUND = 1 << 14,
+    SATURATE = 1 << 15,
+    ENX = 1 << 16
 };
 
 #define TIMES         (EX | PX | EXAT | PXAT) /* options that a time follows */
@@ -63,6 +70,9 @@ enum option {
 #define CONDITIONS    (NX | XX | COMPARISONS)
 #define SET_OPTIONS   (CONDITIONS | GET | KEEPTTL | TIMES)
 #define GETEX_OPTIONS (PERSIST | TIMES)
+
+#define NUMBERS        (BYINT | BYFLOAT | LBOUND | UBOUND) /* options that a number follows */
+#define INCREX_OPTIONS (NUMBERS | SATURATE | NX | XX | ENX | PERSIST | TIMES)
 
 static const struct known_option {
     const char *name;
@@ -74,11 +84,17 @@ static const struct known_option {
     {"IFNE", IFNE, CONDITIONS & ~IFNE},
     {"GET", GET, 0},
     {"KEEPTTL", KEEPTTL, PERSIST | TIMES},
-    {"PERSIST", PERSIST, KEEPTTL | TIMES},
+    {"PERSIST", PERSIST, KEEPTTL | ENX | TIMES},
     {"EX", EX, KEEPTTL | PERSIST | (TIMES & ~EX)},
     {"PX", PX, KEEPTTL | PERSIST | (TIMES & ~PX)},
     {"EXAT", EXAT, KEEPTTL | PERSIST | (TIMES & ~EXAT)},
     {"PXAT", PXAT, KEEPTTL | PERSIST | (TIMES & ~PXAT)},
+    {"BYINT", BYINT, BYFLOAT},
+    {"BYFLOAT", BYFLOAT, BYINT},
+    {"LBOUND", LBOUND, 0},
+    {"UBOUND", UBOUND, 0},
+    {"SATURATE", SATURATE, 0},
+    {"ENX", ENX, PERSIST},
 };
 
 struct given_options {
@@ -483,6 +499,171 @@ void store_incrbyfloat(struct store_call *call)
     store_count_digits(call, size);
     if (store_may_take_bytes(call, size) && put_number(call, key, text, size))
         reply_put_bulk(call->out, text, size);
+}
+
+/* ---- INCREX ---- */
+
+/* A number_float holds the sum of two integers exactly, so both kinds of number share this. */
+struct increment {
+    struct given_options options;
+    bool is_float;
+    number_float by, lowest, highest;
+    int64_t expiry_ms;
+};
+
+static bool is_infinite(number_float number)
+{
+    return number > NUMBER_FLOAT_LARGEST || number < -NUMBER_FLOAT_LARGEST;
+}
+
+/* subject: begins the error. */
+static bool read_number(struct store_call *call, bool is_float, struct text text, const char *subject,
+                        number_float *number)
+{
+    int64_t whole;
+    store_count_digits(call, text.size);
+    if (is_float ? !number_read_float(text, number) : !number_read(text, &whole)) {
+        reply_put_error(call->out, "ERR %s is not %s", subject,
+                        is_float ? "a valid float" : "an integer or out of range");
+        return false;
+    }
+    if (!is_float)
+        *number = whole;
+    return true;
+}
+
+/* Unlike SET, INCREX refuses a repeated option. bounds: get the texts of the lower and of the upper one. */
+static bool read_increment_options(struct store_call *call, struct increment *increment, struct text bounds[2])
+{
+    struct given_options *options = &increment->options;
+    for (size_t i = 1; i < call->count; i++) {
+        const struct known_option *known = find_option(call->arguments[i]);
+        unsigned option = known != NULL ? known->option & INCREX_OPTIONS : 0;
+        if (option == 0 || ((option | known->excludes) & options->set) != 0 ||
+            ((option & (NUMBERS | TIMES)) != 0 && ++i == call->count))
+            return store_refuse(call, "syntax error");
+        options->set |= option;
+        increment->is_float |= option == BYFLOAT;
+        if ((option & TIMES) != 0)
+            options->time = call->arguments[i];
+        else if (option == LBOUND || option == UBOUND)
+            bounds[option == UBOUND] = call->arguments[i];
+        else if ((option & NUMBERS) != 0 &&
+                 !read_number(call, increment->is_float, call->arguments[i], "Increment", &increment->by))
+            return false;
+        if (is_infinite(increment->by))
+            return store_refuse(call, "BYFLOAT increment cannot be Infinity");
+    }
+    return true;
+}
+
+static bool read_increment(struct store_call *call, struct increment *increment)
+{
+    struct text bounds[2] = {{NULL, 0}, {NULL, 0}};
+    *increment = (struct increment){.by = 1};
+    if (!read_increment_options(call, increment, bounds))
+        return false;
+    unsigned set = increment->options.set;
+    bool is_float = increment->is_float;
+    increment->lowest = is_float ? -NUMBER_FLOAT_LARGEST : INT64_MIN;
+    increment->highest = is_float ? NUMBER_FLOAT_LARGEST : INT64_MAX;
+    if (((set & LBOUND) != 0 && !read_number(call, is_float, bounds[0], "LBOUND", &increment->lowest)) ||
+        ((set & UBOUND) != 0 && !read_number(call, is_float, bounds[1], "UBOUND", &increment->highest)))
+        return false;
+    if (increment->lowest > increment->highest)
+        return store_refuse(call, "LBOUND can't be greater than UBOUND");
+    if ((set & ENX) != 0 && (set & TIMES) == 0)
+        return store_refuse(call, "ENX flag requires an expiration");
+    return read_time(call, &increment->options, &increment->expiry_ms);
+}
+
+/* Returns false if the sum does not fit its kind of number. */
+static bool add_numbers(bool is_float, number_float one, number_float other, number_float *sum)
+{
+    if (is_float)
+        return number_add_floats(one, other, sum);
+    *sum = one + other;
+    return *sum >= INT64_MIN && *sum <= INT64_MAX;
+}
+
+/* Returns false if the sum is out of bounds, and is not to be saturated. */
+static bool add_within_bounds(const struct increment *increment, number_float *number)
+{
+    number_float sum;
+    bool fits = add_numbers(increment->is_float, *number, increment->by, &sum) && sum >= increment->lowest &&
+                sum <= increment->highest;
+    if (!fits && (increment->options.set & SATURATE) == 0)
+        return false;
+    *number = MIN(MAX(sum, increment->lowest), increment->highest);
+    return true;
+}
+
+static struct text write_number(struct store_call *call, bool is_float, number_float number,
+                                char text[NUMBER_FLOAT_MAX])
+{
+    size_t size = is_float ? number_write_float(text, number)
+                           : (size_t)snprintf(text, NUMBER_FLOAT_MAX, "%" PRId64, (int64_t)number);
+    store_count_digits(call, size);
+    return (struct text){(const uint8_t *)text, size};
+}
+
+static bool keep_sum(struct store_call *call, const struct increment *increment, const struct key *present,
+                     struct text sum)
+{
+    struct text name = call->arguments[0];
+    unsigned set = increment->options.set;
+    bool is_timed = (set & TIMES) != 0 && ((set & ENX) == 0 || !key_expires(present));
+    if (is_timed && store_is_due(call, increment->expiry_ms)) {
+        store_remove(call, name);
+        return true;
+    }
+    if (!store_may_hold(call, name, sum.size, is_timed || key_expires(present)))
+        return false;
+    struct key *key = keyspace_put(call->keyspace, name, sum, true, call->index);
+    store_notify(call, EVENT_STRING, increment->is_float ? "incrbyfloat" : "incrby", name);
+    if (is_timed || ((set & PERSIST) != 0 && key_expires(key)))
+        store_set_expiry(call, name, key, is_timed ? increment->expiry_ms : KEY_STAYS);
+    return true;
+}
+
+static void reply_with_number(struct store_call *call, bool is_float, struct text number)
+{
+    if (is_float && !call->resp3) {
+        reply_put_bulk(call->out, number.bytes, number.size);
+        return;
+    }
+    mailraft_buffer_put(call->out, is_float ? "," : ":", 1);
+    mailraft_buffer_put(call->out, number.bytes, number.size);
+    mailraft_buffer_put(call->out, "\r\n", 2);
+}
+
+/* Answers with the value, and with how much it has changed. */
+void store_increx(struct store_call *call)
+{
+    struct increment increment;
+    struct key *key;
+    number_float before = 0, applied;
+    if (!read_increment(call, &increment) || !find_string(call, &key) ||
+        (key != NULL && !read_number(call, increment.is_float, key_value(key), "value", &before)))
+        return;
+    number_float after = before;
+    bool is_float = increment.is_float,
+         changes = meets_condition(key, &increment.options) && add_within_bounds(&increment, &after);
+    if (!add_numbers(is_float, after, -before, &applied)) {
+        store_refuse(call, is_infinite(before) ? "value cannot be Infinity"
+                           : is_float          ? "applied increment would be Infinity"
+                                               : "applied increment would overflow");
+        return;
+    }
+    char digits[2][NUMBER_FLOAT_MAX];
+    const struct text texts[] = {write_number(call, is_float, after, digits[0]),
+                                 write_number(call, is_float, applied, digits[1])};
+    if (changes &&
+        (!store_may_take_bytes(call, texts[0].size + texts[1].size) || !keep_sum(call, &increment, key, texts[0])))
+        return;
+    reply_put_array(call->out, 2);
+    reply_with_number(call, is_float, texts[0]);
+    reply_with_number(call, is_float, texts[1]);
 }
 
 /* ---- Several keys ---- */

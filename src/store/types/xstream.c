@@ -296,6 +296,12 @@ void xgroup_remove(const struct xgroup *group)
     side_remove(group->stream, GROUPS_ORDER, group->name);
 }
 
+/* Redis 7.0 miscounts the reads of a group whose unread entries were deleted. Lower levels do as it does. */
+static bool heeds_unread(const struct xstream *stream)
+{
+    return stream->call->feature_level >= FEATURE_REDIS_8;
+}
+
 /* Returns whether XDEL has left a gap behind the first entry, at this id or later. */
 static bool has_gap_from(const struct xstream *stream, xid id)
 {
@@ -310,12 +316,16 @@ static uint64_t added_up_to(const struct xstream *stream, xid id)
     xid first = xstream_id_at(stream, 0);
     if (id == stream->last_id || (id < stream->last_id && length == 0))
         return stream->added;
+    if (heeds_unread(stream) && id != 0 && id < stream->deleted_id_max)
+        return XSTREAM_UNKNOWN;
     return id > first || has_gap_from(stream, 0) ? XSTREAM_UNKNOWN : stream->added - length + (id == first);
 }
 
 void xgroup_advance(struct xgroup *group, xid id)
 {
     bool counts_on = group->read != XSTREAM_UNKNOWN && !has_gap_from(group->stream, id);
+    if (heeds_unread(group->stream))
+        counts_on &= group->last_id >= xstream_id_at(group->stream, 0) && !has_gap_from(group->stream, group->last_id);
     group->read = counts_on ? group->read + 1 : added_up_to(group->stream, id);
     group->last_id = id;
 }
@@ -325,6 +335,9 @@ void xgroup_advance(struct xgroup *group, xid id)
 uint64_t xgroup_lag(const struct xgroup *group)
 {
     bool is_counted = group->read != XSTREAM_UNKNOWN && !has_gap_from(group->stream, group->last_id);
+    if (heeds_unread(group->stream))
+        is_counted |= collection_count(group->stream->data) == 0 ||
+                      (group->last_id < xstream_id_at(group->stream, 0) && !has_gap_from(group->stream, 0));
     if (group->stream->added > 0 && !is_counted && added_up_to(group->stream, group->last_id) == XSTREAM_UNKNOWN)
         return XSTREAM_UNKNOWN;
     return group->last_id < XID_MAX ? xstream_entries(group->stream, group->last_id + 1, XID_MAX).count : 0;
@@ -523,6 +536,18 @@ bool xpending_remove(const struct xgroup *group, xid id)
         return false;
     remove_pending(group, consumer, id);
     remove_pending(group, 0, id);
+    return true;
+}
+
+bool xstream_release(struct xstream *stream, xid id, enum xreferences references)
+{
+    struct ranks groups = references != XREFS_KEEP ? xstream_groups(stream) : (struct ranks){0, 0};
+    for (size_t i = 0; i < groups.count; i++) {
+        struct xgroup group = xgroup_at(stream, groups.first + i);
+        store_count_work(stream->call, references == XREFS_DELETE && xpending_remove(&group, id) ? XPENDING_WORK : 1);
+        if (references == XREFS_ACKED && (group.last_id < id || xpending_find(&group, id).consumer != 0))
+            return false;
+    }
     return true;
 }
 

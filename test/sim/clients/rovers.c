@@ -35,18 +35,18 @@
  * small number and T a time to live. */
 struct type {
     const char *name;
-    const char *add;       /* makes the key exist */
-    const char *reads[3];  /* the first one shows all that the key holds */
-    const char *writes[8]; /* these two end with NULL if they are shorter */
-    const char *costly;    /* counts work for each element; NULL: there is no such write */
-    const char *stock[2];  /* a command, and the words that it repeats; NULL: the type has no large collection */
+    const char *add;        /* makes the key exist */
+    const char *reads[3];   /* the first one shows all that the key holds */
+    const char *writes[11]; /* these two end with NULL if they are shorter */
+    const char *costly;     /* counts work for each element; NULL: there is no such write */
+    const char *stock[2];   /* a command, and the words that it repeats; NULL: the type has no large collection */
 };
 
 static const struct type TYPES[] = {
     {"string",
      "SET K V",
      {"GET K", "MGET K K"},
-     {"SET K V NX PX T", "GETDEL K", "GETEX K PX T", "MSETNX K V K V"},
+     {"SET K V NX PX T", "GETDEL K", "GETEX K PX T", "MSETNX K V K V", "SET K N", "INCREX K UBOUND N PX T ENX"},
      NULL,
      {NULL}},
     {"list",
@@ -79,7 +79,8 @@ static const struct type TYPES[] = {
      {"XRANGE K - +", "XPENDING K group - + 20", "XLEN K"},
      {"XGROUP CREATE K group 0 MKSTREAM", "XGROUP CREATE K group 0", "XREADGROUP GROUP group M COUNT 2 STREAMS K >",
       "XREADGROUP GROUP group M STREAMS K >", "XAUTOCLAIM K group M 0 0 COUNT 2", "XGROUP DELCONSUMER K group M",
-      "XTRIM K MAXLEN N"},
+      "XTRIM K MAXLEN N", "XTRIM K ACKED MAXLEN N", "XADD K DELREF MAXLEN 6 1-* M V",
+      "XACKDEL K group ACKED IDS 2 1-0 1-1", "XDELEX K DELREF IDS 1 1-0"},
      NULL,
      {NULL}},
 };

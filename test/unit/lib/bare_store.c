@@ -95,7 +95,10 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
               "%s has changed the data, and its answer could be dropped", operation->name);
     bare_worked = call.worked - bare.worked;
     bare_visited = call.visited - bare.visited;
-    cr_assert(bare_worked == 0 || store_op_is_costly(op), "%s counts work", operation->name);
+    bool is_costly = store_op_is_costly(op);
+    for (size_t i = 0; i < count; i++)
+        is_costly |= store_option_is_costly(op, call.arguments[i]);
+    cr_assert(bare_worked == 0 || is_costly, "%s counts work", operation->name);
     cr_assert(!operation->read || (keyspace_count(bare.keyspace) == keys && databases_bytes(bare.databases) == bytes));
     keys += op == STORE_SMOVE; /* it may add a key, although Redis does not count it as growing */
     cr_assert(operation->grows || keyspace_count(bare.keyspace) <= keys);

@@ -127,7 +127,7 @@ static void check_facts(const struct real_redis *redis, struct client *client, c
 static bool is_of_redis(const struct command *command)
 {
     if ((command->op >= STORE_HEXPIRE && command->op <= STORE_MSETEX) || strcmp(command->name, "waitaof") == 0 ||
-        command->op == STORE_ZRANK || command->op == STORE_ZREVRANK)
+        command->op >= STORE_INCREX || command->op == STORE_ZRANK || command->op == STORE_ZREVRANK)
         return false; /* test/cluster/moving.py compares them with Redis 8 */
     return strncmp(command->name, "raft", 4) != 0 && strncmp(command->name, "sentinel", 8) != 0 &&
            strcmp(command->name, "cluster|myshardid") != 0 && strcmp(command->name, "client|setinfo") != 0 &&

@@ -128,6 +128,7 @@ Test(dump, restore_has_the_options_and_errors_of_redis)
     payload.bytes[2]++;
     cr_assert_str_eq(restore("0", NULL), "-ERR DUMP payload version or checksum are wrong");
     seal(TEXT("\x00\x01v"), RDB_VERSION_REDIS + 1);
+    bare.feature_level = FEATURE_REDIS_8 - 1;
     cr_assert_str_eq(restore("0", NULL), "-ERR DUMP payload version or checksum are wrong");
 }
 

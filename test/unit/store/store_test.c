@@ -410,9 +410,9 @@ Test(store, apply_fails_if_an_entry_holds_something_that_this_program_does_not_k
     command.bytes[0] |= 128;
     assert_unknown("flag 128,", "belong to another state machine");
     command.bytes[0] ^= 128;
-    command.bytes[41] = 255; /* behind u8 flags, the settled part of 32 bytes, and two counts of u32 */
-    assert_unknown("operation 255,", "belong to another state machine");
-    command.bytes[41] = STORE_SET;
+    command.bytes[42] = 255; /* behind u8 flags, the settled part of 32 bytes, and two counts of u32 */
+    assert_unknown("operation 65282,", "belong to another state machine");
+    command.bytes[42] = 0;
     command.bytes[43] = 16;
     assert_unknown("database 16,", "belong to another state machine");
     command.bytes[43] = 0;

@@ -232,9 +232,16 @@ Test(streams, a_waiting_reader_keeps_its_id_and_looks_only_at_the_ready_key)
     bare_ask("set b 1");
     assert_answer("xread block 7 streams b a 0-0 0-1", "*1 *2 $1 a *1 *2 $3 0-2 *2 $1 f $1 v");
     assert_answer("xreadgroup group g u block 0 streams a >",
+                  "-NOGROUP No such key 'a' or consumer group 'g' in XREADGROUP with GROUP option");
+    bare.feature_level = FEATURE_REDIS_8 - 1;
+    assert_answer("xreadgroup group g u block 0 streams a >",
                   "-NOGROUP the consumer group this client was blocked on no longer exists");
     bare_ask("set a 1");
     assert_answer("xread block 7 streams b a 0-0 0-1", "*-1");
     assert_answer("xreadgroup group g u block 0 streams a >", "-UNBLOCKED the stream key no longer exists");
+    bare.feature_level = FEATURE_REDIS_8;
+    cr_assert_not_null(strstr(bare_ask("xreadgroup group g u block 0 streams a >"), "-WRONGTYPE "));
+    bare_ask("del a");
+    cr_assert_not_null(strstr(bare_ask("xreadgroup group g u block 0 streams a >"), "-NOGROUP "));
     collection_clear(&blocking.arguments);
 }

@@ -312,7 +312,7 @@ Test(waiters, all_workers_of_a_long_line_learn_that_their_group_or_stream_is_gon
         cr_assert(text_begins(text_from(work(number)), number % 3 == 0 ? "A-NOGROUP" : "W"));
     twins_ask("del|s");
     for (int number = 1; number <= WORKERS; number++)
-        cr_assert(text_begins(text_from(work(number)), number % 3 == 0 ? "A-NOGROUP" : "A-UNBLOCKED"));
+        cr_assert(text_begins(text_from(work(number)), "A-NOGROUP"));
     twins_close();
 }
 

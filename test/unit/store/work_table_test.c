@@ -57,13 +57,15 @@ static const char *const GROWING[] = {
     "xrange x - +", "xrevrange x + -", "xread streams x 0", "xreadgroup group 1 c streams x 0", "xpending x 1 - + #",
     "xautoclaim x 1 d 0 0 count #", "xgroup delconsumer x 1 c", "xinfo consumers x 1", "xinfo groups x",
     "xinfo stream x full count #",
-    "dump l", "incrbyfloat new 1e#", "hincrbyfloat new f 1e#"};
+    "dump l", "incrbyfloat new 1e#", "hincrbyfloat new f 1e#", "increx new byfloat 1e#",
+    "xdelex x delref ids 1 1"};
 
 /* These count a fixed amount for each key or message. */
 static const char *const FIXED[] = {"pfadd new x", "pfcount new", "pfmerge new none", "publish c m"};
 
-/* The pops take one element, but share the code and the limit of those above. dump_test.c checks RESTORE's count. */
-static const char COUNTED_TOO[] = " blpop brpop restore ";
+/* The pops take one element, but share the code and the limit of those above. dump_test.c checks RESTORE's count.
+ * XACKDEL shares the code of XDELEX. */
+static const char COUNTED_TOO[] = " blpop brpop restore xackdel ";
 
 /* clang-format on */
 
