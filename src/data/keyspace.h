@@ -230,7 +230,7 @@ bool key_is_gone(const struct keyspace *keyspace, const struct key *key); /* it 
 uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
                        void *context);
 
-/* Does the same, but stops only at a place that is a multiple of `step`. */
+/* Walks like keyspace_walk(), but stops only at a place that is a multiple of `step`. */
 uint64_t keyspace_walk_in_steps(const struct keyspace *keyspace, uint64_t place, uint64_t step,
                                 bool (*each)(void *context, struct key *key), void *context);
 

@@ -27,7 +27,7 @@
 #define FEATURE_RECLAIM      8 /* the leader sets the pace of freeing, and expired keys make room for any write */
 #define FEATURE_CACHE_POLICY 8 /* a budget can have a policy, and a key that outgrows its pool is evicted */
 #define FEATURE_RAISED_LIMIT 8 /* a lone node's maxmemory can exceed that of its config */
-#define FEATURE_REDIS_8      8 /* INCREX, deleting by references, newer payloads, and the errors and lags of Redis 8 */
+#define FEATURE_REDIS_8      8 /* INCREX, XDELEX and its like, newer payloads, and Redis 8's answers on groups */
 #define FEATURE_LUA_CURSORS  8 /* the cursors of SCAN survive Lua's tostring */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */

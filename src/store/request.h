@@ -82,7 +82,7 @@ struct store_contents {
     bool adds;                       /* such an operation does more than move an element */
     bool changes;                    /* an operation may change the data, so this is no query */
     bool is_costly;                  /* a write may be much work (work.h) */
-    bool has_costly_option;          /* the same, but only from FEATURE_REDIS_8 on */
+    bool has_costly_option;          /* see store_option_is_costly() */
     enum store_op script;            /* the last operation that needs a trial; 0: there is none */
     bool needs_trial;                /* it has such an operation, or STORE_JOINS */
     struct text rights;              /* with STORE_SIGNED; otherwise empty */

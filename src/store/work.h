@@ -49,7 +49,7 @@ size_t store_work_of_passing(const struct store_call *call, size_t elements);
 /* Returns whether an operation is a write that counts work. Only such a one can make a transaction too much work. */
 bool store_op_is_costly(enum store_op op);
 
-/* Returns whether an argument may make another operation count work, from FEATURE_REDIS_8 on. */
+/* Returns whether an argument may make XADD or XTRIM count work, from FEATURE_REDIS_8 on. */
 bool store_option_is_costly(enum store_op op, struct text argument);
 
 #endif

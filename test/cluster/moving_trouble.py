@@ -92,16 +92,16 @@ def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
           "flushdb")
     await_followed(origin, mover)
     mover.kill()
-    assert left_out(mover.communicate()[0]) == {"stream", "array", "trimmed"}
+    assert left_out(mover.communicate()[0]) == {"stream", "array"}
     mover = start_following(origin)
     write(origin, "SET first 1", "SET stream kept", "SELECT 1", "XADD stream 3 a 3", "DEL array",
           "LMOVE list array LEFT LEFT", "MSET b 1 array 2 c 3", "MSETEX 2 array 1 d 4 KEEPTTL", "RENAME a array",
           "SELECT 0")
     await_followed(origin, mover)
-    assert " differences=0 left_out=4 " in move("--compare", origin.url, node.url, status=1)
+    assert " differences=0 left_out=3 " in move("--compare", origin.url, node.url, status=1)
     move("--compare", "--leave-out", origin.url, node.url)
     said = move("--switch", origin.url, node.url)
-    assert left_out(said) == {"first", "stream", "array", "trimmed"} and "except the keys" in said, said
+    assert left_out(said) == {"first", "stream", "array"} and "except the keys" in said, said
     await_end(mover, 0)
     assert_holds(node, without(origin, *left_out(said)) | {(0, b"stream"): (b"kept", 0)})
 
@@ -110,8 +110,8 @@ def each_stop_names_a_way_on_that_works():
     origin, options = start_server("redis8"), ["--exclude", "array*"]
     write(origin, "ARSET array1 0 a", "XADD stream 1 a 1", "XGROUP CREATE stream g 0", "SET copy old")
     mover = start_following(origin, *options)
-    write(origin, "ARSET array2 0 a", "MSET array3 1 kept 0",
-          "MULTI", "XNACK stream g FAIL IDS 1 1 FORCE", "APPEND copy 1", "COPY stream copy REPLACE", "INCR kept", "EXEC")
+    write(origin, "ARSET array2 0 a", "MSET array3 1 kept 0", "MULTI", "XNACK stream g FAIL IDS 1 1 FORCE",
+          "XACK stream g 1", "APPEND copy 1", "COPY stream copy REPLACE", "INCR kept", "EXEC")
     assert "XNACK" in await_end(mover, 1)
     said = move("--follow", "--leave-out", *options, origin.url, node.url, status=1)
     assert 'derives db=0 key="copy" from db=0 key="stream"' in said and "A further --exclude" in said, said

@@ -14,6 +14,7 @@
 #define WOKEN_COUNT       1000 /* entries for a reader that has waited, and has given no COUNT */
 #define PENDING_BYTES     83   /* of both items of a pending entry */
 #define SOURCES_MAX       100000
+#define ROUGH_WORK        (WORK_MAX / 10) /* after this, "~" leaves the rest to the next command */
 
 /* ---- Adding and trimming ---- */
 
@@ -135,23 +136,28 @@ static size_t count_read_by_all(struct xstream *stream)
     return xstream_entries(stream, 0, last).count;
 }
 
-/* Goes through the first `reach` entries, and removes at most `most` that may go. Neighbours are removed together. */
-static bool remove_released(struct xstream *stream, enum xreferences references, size_t reach, size_t most)
+/* Looks at the first `reach` entries, and removes up to `most` of them. Neighbours are removed together. */
+static bool remove_released(struct xstream *stream, const struct trimming *trimming, size_t reach, size_t most)
 {
-    struct ranks run = {0, 0};
-    for (; reach > 0 && most > 0; reach--) {
-        if (!store_may_work(stream->call, 1))
-            return false;
-        if (xstream_release(stream, xstream_id_at(stream, run.first + run.count), references)) {
+    struct store_call *call = stream->call;
+    struct xreferrers referrers =
+        xstream_referrers(stream, trimming->references.value, reach > 0 ? xstream_id_at(stream, reach - 1) : 0);
+    struct ranks run = {0, referrers.count == 0 ? MIN(reach, most) : 0};
+    uint64_t enough = trimming->roughly ? call->worked + ROUGH_WORK : UINT64_MAX;
+    bool good = store_may_work(call, 1);
+    for (; good && referrers.count > 0 && reach > 0 && most > 0 && call->worked < enough; reach--) {
+        if (xreferrers_release(&referrers, xstream_id_at(stream, run.first + run.count))) {
             run.count++;
             most--;
         } else {
             xstream_remove(stream, run);
             run = (struct ranks){run.first + 1, 0};
         }
+        good = store_may_work(call, 1);
     }
     xstream_remove(stream, run);
-    return true;
+    memory_free(referrers.groups);
+    return good;
 }
 
 /* As in Redis, trimming does not change the highest deleted id, even if it leaves gaps. */
@@ -172,8 +178,8 @@ static bool trim(struct xstream *stream, const struct trimming *trimming)
         xstream_remove(stream, old);
         return true;
     }
-    size_t read = references == XREFS_ACKED ? count_read_by_all(stream) : reach;
-    return store_may_work(stream->call, 0) && remove_released(stream, references, MIN(reach, read), old.count);
+    size_t read = references == XREFS_ACKED ? count_read_by_all(stream) : old.count;
+    return remove_released(stream, trimming, MIN(reach, read), old.count);
 }
 
 static bool check_entry(struct store_call *call, const struct adding *adding)
@@ -289,13 +295,13 @@ static bool read_deleting(struct store_call *call, size_t at, struct deleting *d
 
 enum deletion { DELETION_ABSENT = -1, DELETION_DONE = 1, DELETION_REFERENCED = 2 }; /* as clients see it */
 
-/* group: that acknowledges the entry first; NULL: none. */
+/* Deletes one entry if its references allow that. If `group` is not NULL, that group first acknowledges the entry. */
 static enum deletion delete_released(struct xstream *stream, const struct xgroup *group, xid id,
-                                     enum xreferences references)
+                                     const struct xreferrers *referrers)
 {
     if (group != NULL && !xpending_remove(group, id))
         return DELETION_ABSENT;
-    if (!xstream_release(stream, id, references))
+    if (!xreferrers_release(referrers, id))
         return DELETION_REFERENCED;
     return delete_entry(stream, id) || group != NULL ? DELETION_DONE : DELETION_ABSENT;
 }
@@ -304,17 +310,21 @@ static enum deletion delete_released(struct xstream *stream, const struct xgroup
 static bool delete_all(struct xstream *stream, const struct deleting *deleting, struct mailraft_buffer *results)
 {
     struct store_call *call = stream->call;
-    struct xgroup named = xgroup_find(stream, call->arguments[1]), *group = call->op == STORE_XACKDEL ? &named : NULL;
-    bool exists = group != NULL ? group->number != 0 : stream->exists;
-    reply_put_array(results, (size_t)deleting->count);
-    for (int64_t i = 0; i < deleting->count; i++) {
-        xid id = 0;
-        if (exists && (!xid_read(call, deleting->ids[i], &id) || !store_may_work(call, 1)))
-            return false;
-        reply_put_integer(results,
-                          exists ? delete_released(stream, group, id, deleting->references.value) : DELETION_ABSENT);
+    struct xgroup named, *group = NULL;
+    if (call->op == STORE_XACKDEL) {
+        named = xgroup_find(stream, call->arguments[1]);
+        group = &named;
     }
-    return store_may_take_bytes(call, results->size);
+    struct xreferrers referrers = xstream_referrers(stream, deleting->references.value, XID_MAX);
+    bool exists = group != NULL ? group->number != 0 : stream->exists, good = true;
+    reply_put_array(results, (size_t)deleting->count);
+    for (int64_t i = 0; good && i < deleting->count; i++) {
+        xid id = 0;
+        good = !exists || (xid_read(call, deleting->ids[i], &id) && store_may_work(call, 1));
+        reply_put_integer(results, exists && good ? delete_released(stream, group, id, &referrers) : DELETION_ABSENT);
+    }
+    memory_free(referrers.groups);
+    return good && store_may_take_bytes(call, results->size);
 }
 
 void store_xdelex(struct store_call *call)

@@ -503,7 +503,7 @@ void store_incrbyfloat(struct store_call *call)
 
 /* ---- INCREX ---- */
 
-/* A number_float holds the sum of two integers exactly, so both kinds of number share this. */
+/* The arguments of INCREX. Integers are kept as number_float, too, which holds their sums exactly. */
 struct increment {
     struct given_options options;
     bool is_float;
@@ -516,7 +516,7 @@ static bool is_infinite(number_float number)
     return number > NUMBER_FLOAT_LARGEST || number < -NUMBER_FLOAT_LARGEST;
 }
 
-/* subject: begins the error. */
+/* Reads an integer or a float. An error begins with the subject. */
 static bool read_number(struct store_call *call, bool is_float, struct text text, const char *subject,
                         number_float *number)
 {
@@ -532,7 +532,7 @@ static bool read_number(struct store_call *call, bool is_float, struct text text
     return true;
 }
 
-/* Unlike SET, INCREX refuses a repeated option. bounds: get the texts of the lower and of the upper one. */
+/* Reads the options, and puts the texts of LBOUND and UBOUND into `bounds`. Unlike SET, refuses a repeated option. */
 static bool read_increment_options(struct store_call *call, struct increment *increment, struct text bounds[2])
 {
     struct given_options *options = &increment->options;

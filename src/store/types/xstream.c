@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/memory.h"
 #include "store/feature.h"
 
 enum { HEAD_ORDER, GROUPS_ORDER };
@@ -296,7 +297,8 @@ void xgroup_remove(const struct xgroup *group)
     side_remove(group->stream, GROUPS_ORDER, group->name);
 }
 
-/* Redis 7.0 miscounts the reads of a group whose unread entries were deleted. Lower levels do as it does. */
+/* Returns whether a group's counts allow for entries that were deleted or trimmed before it read them, as in Redis 8.
+ * Lower levels count as Redis 7.0 does. */
 static bool heeds_unread(const struct xstream *stream)
 {
     return stream->call->feature_level >= FEATURE_REDIS_8;
@@ -539,14 +541,31 @@ bool xpending_remove(const struct xgroup *group, xid id)
     return true;
 }
 
-bool xstream_release(struct xstream *stream, xid id, enum xreferences references)
+struct xreferrers xstream_referrers(struct xstream *stream, enum xreferences references, xid last)
 {
-    struct ranks groups = references != XREFS_KEEP ? xstream_groups(stream) : (struct ranks){0, 0};
+    struct xreferrers referrers = {.references = references};
+    struct ranks groups = xstream_groups(stream);
+    if (references == XREFS_KEEP || groups.count == 0)
+        return referrers;
+    referrers.groups = memory_new(groups.count * sizeof *referrers.groups);
+    store_count_work(stream->call, 2 * groups.count);
     for (size_t i = 0; i < groups.count; i++) {
         struct xgroup group = xgroup_at(stream, groups.first + i);
-        store_count_work(stream->call, references == XREFS_DELETE && xpending_remove(&group, id) ? XPENDING_WORK : 1);
-        if (references == XREFS_ACKED && (group.last_id < id || xpending_find(&group, id).consumer != 0))
+        if ((references == XREFS_ACKED && group.last_id < last) || xgroup_pending(&group, 0, 0, last).count > 0)
+            referrers.groups[referrers.count++] = group;
+    }
+    return referrers;
+}
+
+bool xreferrers_release(const struct xreferrers *referrers, xid id)
+{
+    for (size_t i = 0; i < referrers->count; i++) {
+        const struct xgroup *group = &referrers->groups[i];
+        store_count_work(group->stream->call, 1);
+        if (referrers->references == XREFS_ACKED && (group->last_id < id || xpending_find(group, id).consumer != 0))
             return false;
+        if (referrers->references == XREFS_DELETE && xpending_remove(group, id))
+            store_count_work(group->stream->call, XPENDING_WORK);
     }
     return true;
 }

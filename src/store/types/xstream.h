@@ -128,15 +128,25 @@ struct xpending xpending_find(const struct xgroup *group, xid id);
 void xpending_write(const struct xgroup *group, struct xpending pending); /* takes it from its former consumer */
 bool xpending_remove(const struct xgroup *group, xid id);
 
-/* A group *refers* to an entry that is pending there, or that it has not read yet. These say what a deletion does. */
+/* A group *refers* to an entry that is pending there, or that it has not read yet. */
 enum xreferences {
     XREFS_KEEP,   /* KEEPREF: the entry goes, and stays pending */
     XREFS_DELETE, /* DELREF: it goes, and is no longer pending in any group */
     XREFS_ACKED   /* ACKED: it stays if any group refers to it */
 };
 
-/* Deals with the references to an entry, and counts that work. Returns whether the entry may go. */
-bool xstream_release(struct xstream *stream, xid id, enum xreferences references);
+/* The groups that a deletion must look at. */
+struct xreferrers {
+    enum xreferences references;
+    struct xgroup *groups; /* for memory_free() */
+    size_t count;
+};
+
+/* Finds the groups that matter for the entries up to `last`. This and the next function count their work. */
+struct xreferrers xstream_referrers(struct xstream *stream, enum xreferences references, xid last);
+
+/* Returns whether an entry may be deleted. XREFS_DELETE removes its references, and XREFS_ACKED only checks them. */
+bool xreferrers_release(const struct xreferrers *referrers, xid id);
 
 /* Reads pending entries like xpending_at(), but is faster for neighbours. It is valid until the stream changes. */
 struct xpending_reader {

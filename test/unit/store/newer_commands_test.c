@@ -96,3 +96,12 @@ Test(newer_commands, cursors_survive_the_14_digits_of_lua)
     bare.feature_level = FEATURE_LUA_CURSORS - 1;
     assert_answer("scan 4e+15", "-ERR invalid cursor");
 }
+
+Test(newer_commands, groups_without_pending_entries_cost_nothing_for_each_entry)
+{
+    for (int i = 0; i < 500; i++)
+        bare_ask("xadd x 0-* f v");
+    bare_ask("xgroup create x g $");
+    assert_answer("xtrim x acked maxlen 1", ":499");
+    cr_assert_lt(bare_worked, 10);
+}
