@@ -14,6 +14,7 @@
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
+#include "store/scripts/transcript.h"
 #include "store/users/user_bulletin.h"
 
 #define TOO_MUCH      "-ERR the request goes through too many keys or elements"
@@ -122,9 +123,12 @@ static void add_act(struct twin *twin, struct act act, struct text request, cons
     if (act.hash != 0 && stale_answer_take(&(struct text){answer->bytes, answer->size}))
         act.hash = 0; /* it was not executed, and its node sends it again */
     if (act.hash != 0) {
+        struct mailraft_buffer for_client = *answer;
+
+        transcript_take(&for_client);
         act.request = copy_of(request.bytes, request.size);
         act.request_size = request.size;
-        act.answer = copy_of(answer->bytes, answer->size);
+        act.answer = copy_of(for_client.bytes, for_client.size);
     }
     if (twin->count == twin->room) {
         twin->room = 2 * twin->room + 256;
