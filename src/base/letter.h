@@ -267,6 +267,7 @@ struct letter {
             struct mailraft_trial given;
             struct letter_list tried, untried; /* a LETTER_PROPOSE for each command, in this order */
             struct mailraft_buffer effects;
+            int64_t slice_us; /* the trial takes no more commands after this time */
             int64_t took_us;
         } trial;
         struct status *status;

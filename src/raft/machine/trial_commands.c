@@ -4,8 +4,7 @@
 #include "base/clock.h"
 #include "raft/machine/applier.h"
 
-#define TRIAL_US    5000          /* a trial takes no more commands after this time ... */
-#define TRIAL_BYTES (1024 * 1024) /* ... or after this many bytes of answers */
+#define TRIAL_BYTES (1024 * 1024) /* a trial takes no more commands after this many bytes of answers */
 
 /* Gives up the commands that have waited too long (trials.h). An impatient proposer, or a member that sends no
  * tags, may not know OUTCOME_DROPPED. With OUTCOME_NOT_EXECUTED it would send the command again. */
@@ -62,5 +61,6 @@ void trial_commands_run(const struct mailraft_machine *machine, struct letter *t
     size_t bytes = 0;
     do
         bytes += try_command(machine, trial);
-    while (trial->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < began_us + TRIAL_US);
+    while (trial->trial.untried.first != NULL && bytes < TRIAL_BYTES &&
+           clock_now_us() < began_us + trial->trial.slice_us);
 }

@@ -4,6 +4,7 @@
 #include "raft/machine/trial_log.h"
 
 #define CONFLICTS_MAX 2
+#define SLICE_US      5000 /* a trial takes commands for at least this long */
 #define SLOW_US       20000
 #define USUAL_SHARE   4 /* each time moves its average by a quarter of the difference */
 
@@ -56,6 +57,12 @@ bool trials_are_due(const struct server *server)
            (!trials->exclusive || server->handed_index == raft_log_last_index(&server->raft_log));
 }
 
+/* Among other writes, there is one trial for each commit. So slow commits need longer trials, or commands pile up. */
+static int64_t slice_us(const struct trials *trials)
+{
+    return trials->usual_commit_us / 2 > SLICE_US ? trials->usual_commit_us / 2 : SLICE_US;
+}
+
 void trials_begin(struct server *server)
 {
     if (!trials_are_due(server))
@@ -65,6 +72,7 @@ void trials_begin(struct server *server)
                                                   .wall_offset_us = server->time.wall_offset_us,
                                                   .room = server->room.clients,
                                                   .effects_bytes_max = trial_log_plan(server)};
+    letter->trial.slice_us = slice_us(&server->trials);
     server->trials.first_number = server->trials.waiting.first->number;
     while (is_next_ready(server)) {
         server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;
