@@ -187,7 +187,8 @@ struct mailraft_machine {
 
     /* Applies `count` entries in order, at least one, fills in *standing, and returns true. Called on every node. If
      * the machine does not know a command, because a newer program has logged it, says so in err->message and returns
-     * false. The node then stops with this message, and never skips an entry. */
+     * false. The node then stops with this message, and never skips an entry. A slow machine gets fewer entries at a
+     * time, so that a call stays far below machine_stall_ms. */
     bool (*apply)(void *context, const struct mailraft_entry *const *entries, size_t count,
                   struct mailraft_standing *standing, struct mailraft_error *err);
 
@@ -215,7 +216,8 @@ struct mailraft_machine {
     /* Takes the next portion of a snapshot, as snapshot_write made it. `first` clears the present state, and
      * `last` completes the new one. If the bytes are not what snapshot_write made, sets err->class to
      * &MAILRAFT_DAMAGED_ERROR, describes the problem in err->message, and returns false. The machine can be used again
-     * only after the next first portion. */
+     * only after the next first portion. If your own threads read the state, they must not see it between the first
+     * portion and the last: see mailraft_node_barrier(). */
     bool (*restore)(void *context, const void *bytes, size_t size, bool first, bool last, struct mailraft_error *err);
 
     /* The next functions are for commands that cannot obey the rules for apply, such as scripts. All of them may be

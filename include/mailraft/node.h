@@ -152,14 +152,19 @@ enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void 
 
 /* Waits until this node's own machine has applied all that was committed before the call, at any node. The program may
  * then read its state directly, and the read is linearizable. It needs a lock of its own for that, because apply goes
- * on. Writes nothing to the log. Never UNCERTAIN. REFUSED only at a follower whose leader has a library before 0.4, or
- * a format_max below 4. */
+ * on. A snapshot may be loaded at any time, too, and the read must not see half of it. So restore must build the new
+ * state apart, and swap it in with the last portion, or else readers must wait from the first portion to the last.
+ *
+ * Writes nothing to the log. Never UNCERTAIN. REFUSED only at a follower whose leader has a library before 0.4, or a
+ * format_max below 4. */
 enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int timeout_ms, struct mailraft_error *err);
 
 /* ---- Many proposals from one thread ---- */
 
 /* A submission counts until its receipt is taken, and so do the bytes of its request and its answer. An answer
- * that has not come is taken to be as large as the recent ones. So suddenly larger answers can exceed the bytes. */
+ * that has not come is taken to be as large as the recent ones. If answers turn out larger, submissions wait in this
+ * node while the answers alone fill these bytes. Only those that are already on their way can exceed that, and those
+ * for which a call waits while no receipts are taken. */
 #define MAILRAFT_SUBMITTED_MAX       8192
 #define MAILRAFT_SUBMITTED_BYTES_MAX (16 * 1024 * 1024)
 
@@ -180,7 +185,11 @@ struct mailraft_receipt {
  *            Receipts come in the same order, so a timeout is reported only after all earlier receipts. If a change
  *            of leader lets later ones pass, a submission is NOT_EXECUTED, with TIMEOUT_ERROR, whatever its timeout.
  * Waiting:   a proposal, read, barrier or backup first waits for the outcomes of this node's earlier submissions.
- * Trials:    if the machine has needs_trial, the order allows only one submission at a time to be on its way. */
+ * Pressure:  a submission waits in this node until the leader's machine can probably answer it in time. If its time
+ *            ends there, it is NOT_EXECUTED. Once the machine has been seen to lag, BUSY_ERROR also comes if the
+ *            earlier submissions need more than half of timeout_ms.
+ * Trials:    each change between commands with and without a trial may cost a commit. While a member has version 0.4 or
+ *            a format_max below 5, a follower whose machine has needs_trial sends one submission at a time. */
 bool mailraft_node_submit(struct mailraft_node *node, const void *request, size_t size, int timeout_ms, void *tag,
                           struct mailraft_error *err);
 

@@ -12,6 +12,8 @@
 #include "raft/node.h"
 
 #define PATIENCE_MIN_US  5000000
+#define ABANDONED_MAX 16 /* with this many, calls wait before they send, because the state machine is far behind */
+#define BARRIERS_MAX 8 /* on their way; further calls share the next one */
 #define FLIGHT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* above this, calls wait before they send */
 
 const struct mailraft_error_class MAILRAFT_TIMEOUT_ERROR = {"TIMEOUT_ERROR", &MAILRAFT_ERROR};
@@ -23,7 +25,44 @@ const struct mailraft_error_class MAILRAFT_REQUEST_ERROR = {"REQUEST_ERROR", &MA
 void calls_init(struct mailraft_node *node)
 {
     slots_init(&node->flights, sizeof(struct flight));
+    wake_init(&node->barriers.changed);
     node->patience_us = PATIENCE_MIN_US;
+}
+
+void calls_fini(struct mailraft_node *node)
+{
+    wake_fini(&node->barriers.changed);
+    slots_fini(&node->flights);
+}
+
+void calls_change_view(struct mailraft_node *node)
+{
+    node->abandoned_count = 0;
+    node->barriers.retry_us = 0;
+}
+
+void calls_abandon(struct mailraft_node *node, uint64_t number)
+{
+    struct flight *flight = slots_find(&node->flights, number);
+    flight->call = NULL;
+    flight->submission = NULL;
+    node->abandoned_count += flight->view == node->status.view;
+}
+
+static void end_barrier(struct mailraft_node *node, const struct flight *flight, const struct letter *reply)
+{
+    struct shared_barriers *barriers = &node->barriers;
+    barriers->flying_count--;
+    if (flight->barrier == barriers->awaited)
+        barriers->awaited = 0;
+    if (reply->reply.outcome != OUTCOME_READ && reply->reply.outcome != OUTCOME_REFUSED) {
+        barriers->retry_us = flight->view == node->status.view ? reply->put_us + AGAIN_US : 0;
+    } else if (flight->barrier > barriers->answered) {
+        barriers->answered = flight->barrier;
+        barriers->outcome = reply->reply.outcome;
+        barriers->index = reply->reply.index;
+    }
+    wake_all(&barriers->changed);
 }
 
 /* Returns whether an answer may come from a state that this node has found to be wrong (raft/repair/digest.h). */
@@ -34,24 +73,27 @@ static bool may_be_wrong(const struct mailraft_node *node, enum outcome outcome)
 
 void calls_take_reply(struct mailraft_node *node, struct letter *reply)
 {
-    const struct flight *flight = slots_find(&node->flights, reply->number);
-    if (flight == NULL)
+    const struct flight *found = slots_find(&node->flights, reply->number);
+    if (found == NULL)
         return; /* the server only wants its bytes freed (server_discard) */
-    struct call *call = flight->call;
-    struct submission *submission = flight->submission;
-    node->flight_bytes -= flight->bytes;
+    const struct flight flight = *found;
+    struct call *call = flight.call;
+    node->flight_bytes -= flight.bytes;
     slots_remove(&node->flights, reply->number);
     if (may_be_wrong(node, reply->reply.outcome)) {
         reply->reply.outcome = OUTCOME_UNCERTAIN;
         buffer_fini(&reply->reply.bytes);
     }
-    if (submission != NULL)
-        submissions_answered(node, submission, reply->reply.outcome, &reply->reply.bytes);
+    if (flight.barrier != 0)
+        end_barrier(node, &flight, reply);
+    else if (flight.submission != NULL)
+        submissions_answered(node, flight.submission, reply);
+    else if (call == NULL && flight.view == node->status.view)
+        node->abandoned_count--;
     if (call == NULL)
         return;
     call->has_reply = true;
     call->outcome = reply->reply.outcome;
-    call->index = reply->reply.index;
     call->bytes = reply->reply.bytes;
     reply->reply.bytes = (struct mailraft_buffer){0};
     wake_one(&call->replied);
@@ -63,6 +105,7 @@ void calls_end(struct mailraft_node *node)
     for (uint64_t number = 0; (flight = slots_next(&node->flights, &number)) != NULL;)
         if (flight->call != NULL)
             wake_one(&flight->call->replied);
+    wake_all(&node->barriers.changed);
 }
 
 /* ---- Outcomes ---- */
@@ -140,11 +183,12 @@ struct letter *calls_launch(struct mailraft_node *node, struct flight flight, en
                             const void *request, size_t size)
 {
     struct letter *letter = letter_new(kind);
+    flight.view = node->status.view;
     flight.bytes = sizeof *letter + size;
     node->flight_bytes += flight.bytes;
     mailraft_buffer_put(&letter->request, request, size);
     letter->proposer = (struct proposer){
-        .pile = node->pile, .number = slots_add(&node->flights, &flight), .is_patient = kind == LETTER_BARRIER};
+        .pile = node->pile, .number = slots_add(&node->flights, &flight), .is_patient = kind == LETTER_BARRIER, .is_ordered = flight.submission != NULL};
     letter->view = node->status.view;
     letter->patience_us = node->patience_us;
     return letter;
@@ -204,10 +248,10 @@ static void exchange(struct call *call, enum letter_kind kind, const void *reque
     while (!call->has_reply && !node->has_ended && wake_wait_until(&call->replied, &node->mutex, call->deadline_us))
         continue;
     if (!call->has_reply)
-        ((struct flight *)slots_find(&node->flights, number))->call = NULL;
+        calls_abandon(node, number);
 }
 
-/* ---- Proposals, queries and barriers ---- */
+/* ---- Proposals and queries ---- */
 
 /* Returns whether a request that was just sent certainly had no effect, and may succeed if it is sent again. */
 static bool may_repeat(const struct call *call, enum letter_kind kind)
@@ -217,14 +261,9 @@ static bool may_repeat(const struct call *call, enum letter_kind kind)
     return call->outcome != OUTCOME_READ && call->outcome != OUTCOME_TOO_LARGE && call->outcome != OUTCOME_REFUSED;
 }
 
-/* Otherwise a thread's request could overtake its own submissions. */
-static void await_submissions(struct call *call)
+static bool may_ask_machine(const struct mailraft_node *node)
 {
-    struct submissions *queue = &call->node->submissions;
-    queue->waiter_count++;
-    for (uint64_t made_count = queue->made_count; queue->settled_count < made_count && !call_is_over(call);)
-        call_pause(call);
-    queue->waiter_count--;
+    return calls_may_send(node) && node->abandoned_count < ABANDONED_MAX;
 }
 
 static enum mailraft_outcome persist(struct call *call, enum letter_kind kind, const void *request, size_t size,
@@ -233,26 +272,17 @@ static enum mailraft_outcome persist(struct call *call, enum letter_kind kind, c
     const struct mailraft_node *node = call->node;
     if (calls_admit(node, kind, size, err) != MAILRAFT_OUTCOME_DONE)
         return MAILRAFT_OUTCOME_REFUSED;
-    await_submissions(call);
+    submissions_await(call);
     while (!call_is_over(call)) {
-        if (calls_may_send(node)) {
+        if (may_ask_machine(node)) {
             exchange(call, kind, request, size);
             if (!may_repeat(call, kind))
                 return calls_conclude(node, call->outcome, err);
         }
-        if (!calls_may_send(node) || call->view == node->status.view)
+        if (!may_ask_machine(node) || call->view == node->status.view)
             call_pause(call);
     }
     return calls_give_up(node, false, err);
-}
-
-enum mailraft_outcome call_barrier(struct call *call, struct mailraft_error *err)
-{
-    enum mailraft_outcome outcome = persist(call, LETTER_BARRIER, NULL, 0, err);
-    buffer_fini(&call->bytes);
-    if (outcome == MAILRAFT_OUTCOME_REFUSED)
-        refuse("The leader has a library before 0.4, or a format_max below 4, so call this at the leader", err);
-    return outcome;
 }
 
 static enum mailraft_outcome ask(struct mailraft_node *node, enum letter_kind kind, const void *request, size_t size,
@@ -281,6 +311,40 @@ enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void 
                                          struct mailraft_buffer *answer, struct mailraft_error *err)
 {
     return ask(node, LETTER_READ, query, size, timeout_ms, answer, err);
+}
+
+/* ---- Barriers ---- */
+
+/* Sends a barrier if the call needs one and may send it. Otherwise waits. first: the oldest that the call can use. */
+static void pursue_barrier(struct call *call, uint64_t first)
+{
+    struct mailraft_node *node = call->node;
+    struct shared_barriers *barriers = &node->barriers;
+    if (barriers->awaited >= first || barriers->flying_count >= BARRIERS_MAX) {
+        wake_wait_until(&barriers->changed, &node->mutex, call->deadline_us);
+    } else if (!calls_may_send(node) || clock_now_us() < barriers->retry_us) {
+        call_pause(call);
+    } else {
+        barriers->flying_count++;
+        barriers->awaited = ++barriers->sent;
+        call_send(call, calls_launch(node, (struct flight){.barrier = barriers->sent}, LETTER_BARRIER, NULL, 0));
+    }
+}
+
+enum mailraft_outcome call_barrier(struct call *call, struct mailraft_error *err)
+{
+    const struct shared_barriers *barriers = &call->node->barriers;
+    submissions_await(call);
+    uint64_t first = barriers->sent + 1; /* a barrier that has left already may miss a write from before this call */
+    while (barriers->answered < first) {
+        if (call_is_over(call))
+            return calls_give_up(call->node, false, err);
+        pursue_barrier(call, first);
+    }
+    if (barriers->outcome == OUTCOME_REFUSED)
+        return refuse("The leader has a library before 0.4, or a format_max below 4, so call this at the leader", err);
+    call->index = barriers->index;
+    return MAILRAFT_OUTCOME_DONE;
 }
 
 enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int timeout_ms, struct mailraft_error *err)

@@ -14,16 +14,18 @@ struct call { /* on the stack of its thread */
     int64_t deadline_us;
     uint64_t view; /* in which the request was last sent */
     struct wake replied;
-    bool has_reply; /* the next three are valid */
+    raft_index index; /* see call_barrier() */
+    bool has_reply; /* the next two are valid */
     enum outcome outcome;
-    raft_index index;
     struct mailraft_buffer bytes; /* the caller frees them */
 };
 
-/* A request that has no reply yet. If both pointers are NULL, its owner has given up. */
+/* A request that has no reply yet. One of the first three fields is set, unless its owner has given up. */
 struct flight {
     struct call *call;
     struct submission *submission;
+    uint64_t barrier; /* its number (struct shared_barriers) */
+    uint64_t view;
     size_t bytes;
 };
 
@@ -39,6 +41,9 @@ enum mailraft_outcome call_barrier(struct call *call, struct mailraft_error *err
 /* ---- For any thread that holds the mutex ---- */
 
 void calls_init(struct mailraft_node *node);
+void calls_fini(struct mailraft_node *node);
+void calls_change_view(struct mailraft_node *node);
+void calls_abandon(struct mailraft_node *node, uint64_t number); /* the owner of this flight gives up */
 void calls_take_reply(struct mailraft_node *node, struct letter *reply); /* takes the reply's bytes */
 void calls_end(struct mailraft_node *node);                              /* wakes all that wait for a reply */
 

@@ -155,7 +155,7 @@ static struct mailraft_node *embedded_new(const struct mailraft_options *options
 static void embedded_free(struct mailraft_node *node)
 {
     submissions_fini(&node->submissions);
-    slots_fini(&node->flights);
+    calls_fini(node);
     wake_fini(&node->changed);
     mutex_fini(&node->mutex);
     node_free(node->node);

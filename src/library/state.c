@@ -36,6 +36,8 @@ void state_take_status(struct mailraft_node *node, const struct letter *letter)
 {
     if (letter->status->term != node->status.term || !claims_to_lead(&node->status)) /* it may just have been elected */
         node->trusted_until_us = letter->put_us + node->setup->node.election_timeout_max_us;
+    if (letter->status->view != node->status.view)
+        calls_change_view(node);
     node->status = *letter->status;
     wake_all(&node->changed);
 }

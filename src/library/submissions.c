@@ -7,6 +7,9 @@
 #include "library/calls.h"
 
 #define DELIVERIES_MAX 256 /* receipts that the courier takes at once */
+#define DELIVERY_BYTES (256 * 1024) /* it takes no more after this many bytes */
+#define IDLE_US 1000000 /* after so long a pause, the next commands may be of another kind, with another pace */
+#define NOT_TAKEN_US 100000 /* after this time, a call assumes that its own thread is the one to take receipts */
 #define FADING         64  /* a large answer counts for about this many later ones */
 
 const struct mailraft_error_class MAILRAFT_BUSY_ERROR = {"BUSY_ERROR", &MAILRAFT_ERROR};
@@ -18,7 +21,11 @@ struct submission {
     void *tag;
     int64_t deadline_us;
     enum stage stage;
-    uint64_t flight; /* its number, while it is on its way */
+
+    /* While it is on its way. */
+    uint64_t flight; /* its number */
+    int64_t sent_us;
+    size_t flying_count; /* at that time, including itself */
 
     /* Once it is settled. */
     enum mailraft_outcome outcome;
@@ -53,7 +60,7 @@ void submissions_fini(struct submissions *queue)
 
 /* ---- Submitting ---- */
 
-static bool admit(const struct mailraft_node *node, size_t size, struct mailraft_error *err)
+static bool admit(const struct mailraft_node *node, size_t size, int timeout_ms, struct mailraft_error *err)
 {
     const struct submissions *queue = &node->submissions;
     if (node->is_stopping || node->has_ended) {
@@ -62,11 +69,15 @@ static bool admit(const struct mailraft_node *node, size_t size, struct mailraft
     }
     if (calls_admit(node, LETTER_PROPOSE, size, err) != MAILRAFT_OUTCOME_DONE)
         return false;
-    uint64_t expected = (queue->made_count - queue->settled_count + 1) * queue->answer_bytes;
-    if (queue->count == 0 ||
-        (queue->count < MAILRAFT_SUBMITTED_MAX && queue->bytes + size + expected <= MAILRAFT_SUBMITTED_BYTES_MAX))
+    if (queue->count == 0) /* the program would have no receipt to wait for */
         return true;
-    return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for their receipts; not executed");
+    size_t unsettled_count = (size_t)(queue->made_count - queue->settled_count);
+    size_t bytes = queue->request_bytes + size + queue->answered_bytes + (unsettled_count + 1) * queue->answer_bytes;
+    if (queue->count >= MAILRAFT_SUBMITTED_MAX || bytes > MAILRAFT_SUBMITTED_BYTES_MAX)
+        return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for their receipts; not executed");
+    if (timeout_ms >= 0 && !window_admits(&queue->window, node->abandoned_count + unsettled_count, (int64_t)timeout_ms * 1000))
+        return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for the state machine; not executed");
+    return true;
 }
 
 /* Returns whether the watcher must be woken. Otherwise it has earlier ones to send, and will find this one. */
@@ -80,7 +91,7 @@ static bool enqueue(struct submissions *queue, struct submission *submission)
     if (is_idle)
         queue->unsent = submission;
     queue->count++;
-    queue->bytes += submission->size;
+    queue->request_bytes += submission->size;
     queue->made_count++;
     return is_idle;
 }
@@ -89,7 +100,7 @@ bool mailraft_node_submit(struct mailraft_node *node, const void *request, size_
                           struct mailraft_error *err)
 {
     mutex_lock(&node->mutex);
-    bool is_admitted = admit(node, size, err);
+    bool is_admitted = admit(node, size, timeout_ms, err);
     if (is_admitted) {
         struct submission *submission = memory_resize(NULL, sizeof *submission + size);
         *submission = (struct submission){.tag = tag, .deadline_us = calls_deadline_us(node, timeout_ms), .size = size};
@@ -115,20 +126,33 @@ static void settle(struct submission *submission, enum mailraft_outcome outcome,
     *submission->failure = *err;
 }
 
-void submissions_answered(struct mailraft_node *node, struct submission *submission, enum outcome outcome,
-                          struct mailraft_buffer *answer)
+/* A refusal does not wait for the state machine, and an answer from an earlier view has waited for an election. */
+static void measure(struct mailraft_node *node, const struct submission *submission, int64_t answered_us)
 {
     struct submissions *queue = &node->submissions;
+    if (submission->outcome == MAILRAFT_OUTCOME_REFUSED || queue->view != node->status.view)
+        return;
+    queue->measured_us = answered_us;
+    window_measure(&queue->window, (struct window_sample){.flying_count = submission->flying_count,
+        .left_us = submission->deadline_us - submission->sent_us, .latency_us = answered_us - submission->sent_us,
+        .holds_back = queue->unsent != NULL});
+}
+
+void submissions_answered(struct mailraft_node *node, struct submission *submission, struct letter *reply)
+{
+    struct submissions *queue = &node->submissions;
+    struct mailraft_buffer *answer = &reply->reply.bytes;
     struct mailraft_error err;
     queue->flying_count--;
-    if (outcome == OUTCOME_NOT_EXECUTED) {
+    if (reply->reply.outcome == OUTCOME_NOT_EXECUTED) {
         submission->stage = STAGE_RETURNED;
         queue->has_returned = true;
         return;
     }
-    settle(submission, calls_conclude(node, outcome, &err), &err);
+    settle(submission, calls_conclude(node, reply->reply.outcome, &err), &err);
+    measure(node, submission, reply->put_us);
     submission->answer = *answer;
-    queue->bytes += answer->size;
+    queue->answered_bytes += answer->size;
     size_t faded = queue->answer_bytes - queue->answer_bytes / FADING;
     queue->answer_bytes = answer->size > faded ? answer->size : faded;
     *answer = (struct mailraft_buffer){.bytes = NULL};
@@ -139,7 +163,8 @@ static void give_up(struct mailraft_node *node, struct submission *submission)
     struct mailraft_error err;
     bool is_flying = submission->stage == STAGE_FLYING;
     if (is_flying) {
-        ((struct flight *)slots_find(&node->flights, submission->flight))->submission = NULL;
+        calls_abandon(node, submission->flight);
+        measure(node, submission, clock_now_us());
         node->submissions.flying_count--;
     }
     settle(submission, calls_give_up(node, is_flying, &err), &err);
@@ -195,9 +220,18 @@ static void rewind_queue(struct submissions *queue, int64_t now_us)
 
 /* ---- Sending ---- */
 
-static bool has_trials(const struct mailraft_machine *machine)
+static bool keeps_order(const struct mailraft_node *node)
 {
-    return machine->size > offsetof(struct mailraft_machine, trial_end) && machine->needs_trial != NULL;
+    const struct mailraft_machine *machine = node->options.machine;
+    bool has_trials = machine->size > offsetof(struct mailraft_machine, trial_end) && machine->needs_trial != NULL;
+    return !has_trials || node->status.keeps_order;
+}
+
+static bool has_room_for_answer(const struct submissions *queue)
+{
+    bool is_forced = queue->settled_count + queue->flying_count < queue->forced_count;
+    size_t bytes = (is_forced ? 0 : queue->answered_bytes) + queue->flying_count * queue->answer_bytes;
+    return bytes == 0 || bytes + queue->answer_bytes <= MAILRAFT_SUBMITTED_BYTES_MAX;
 }
 
 static bool may_send(const struct mailraft_node *node, int64_t now_us)
@@ -206,18 +240,26 @@ static bool may_send(const struct mailraft_node *node, int64_t now_us)
     bool is_same_view = queue->view == node->status.view;
     if (queue->has_returned || node->is_stopping || !calls_may_send(node) || (is_same_view && now_us < queue->retry_us))
         return false;
-    return queue->flying_count == 0 || (is_same_view && !has_trials(node->options.machine));
+    return queue->flying_count == 0 || (is_same_view && keeps_order(node));
 }
 
 static void send_all(struct mailraft_node *node, struct letter_list *letters, int64_t now_us)
 {
     struct submissions *queue = &node->submissions;
+    if (queue->flying_count + node->abandoned_count == 0 && now_us - queue->measured_us >= IDLE_US)
+        queue->window.is_current = false;
     for (struct submission *next; (next = queue->unsent) != NULL && may_send(node, now_us);
          queue->unsent = next->next) {
         if (next->stage == STAGE_WAITING && now_us >= next->deadline_us)
             give_up(node, next);
         if (next->stage != STAGE_WAITING)
             continue;
+        size_t flying_count = queue->flying_count + node->abandoned_count;
+        queue->lacks_room = !has_room_for_answer(queue);
+        if (queue->lacks_room || !window_may_send(&queue->window, flying_count, next->deadline_us - now_us))
+            return;
+        next->flying_count = flying_count + 1;
+        next->sent_us = now_us;
         letter_list_add(letters, calls_launch(node, (struct flight){.submission = next}, LETTER_PROPOSE, next->request,
                                               next->size));
         next->flight = letters->last->proposer.number;
@@ -256,6 +298,24 @@ int64_t submissions_go_on(struct mailraft_node *node, struct letter_list *letter
     return clock_earlier(queue->unsettled->deadline_us, queue->retry_us > now_us ? queue->retry_us : CLOCK_NEVER);
 }
 
+void submissions_await(struct call *call)
+{
+    struct submissions *queue = &call->node->submissions;
+    uint64_t made_count = queue->made_count, settled_count = UINT64_MAX;
+    int64_t moved_us = 0;
+    queue->waiter_count++;
+    for (; queue->settled_count < made_count && !call_is_over(call); call_pause(call)) {
+        if (queue->settled_count != settled_count) {
+            settled_count = queue->settled_count;
+            moved_us = clock_now_us();
+        } else if (queue->lacks_room && queue->flying_count == 0 && queue->forced_count < made_count && clock_now_us() - moved_us >= NOT_TAKEN_US) {
+            queue->forced_count = made_count;
+            embedded_wake_watcher(call->node);
+        }
+    }
+    queue->waiter_count--;
+}
+
 /* ---- Receipts ---- */
 
 /* Removes the oldest submission from the queue, if it is ready. */
@@ -266,10 +326,20 @@ static struct submission *take_ready(struct submissions *queue)
         return NULL;
     queue->first = first->next;
     queue->count--;
-    queue->bytes -= first->size + first->answer.size;
+    queue->request_bytes -= first->size;
+    queue->answered_bytes -= first->answer.size;
     if (!has_receipt(queue) && queue->bell.fd >= 0)
         bell_silence(&queue->bell);
     return first;
+}
+
+/* Lets more submissions leave if they have waited for the room of the receipts that were just taken. */
+static void use_room(struct mailraft_node *node)
+{
+    if (!node->submissions.lacks_room || !has_room_for_answer(&node->submissions))
+        return;
+    node->submissions.lacks_room = false;
+    embedded_wake_watcher(node);
 }
 
 /* Frees the submission. */
@@ -291,6 +361,7 @@ bool mailraft_node_take_receipt(struct mailraft_node *node, struct mailraft_rece
 {
     mutex_lock(&node->mutex);
     struct submission *submission = node->options.on_receipt == NULL ? take_ready(&node->submissions) : NULL;
+    use_room(node);
     mutex_unlock(&node->mutex);
     if (submission != NULL)
         fill_receipt(receipt, submission);
@@ -317,8 +388,11 @@ static size_t await_ready(struct mailraft_node *node, struct submission *taken[D
     mutex_lock(&node->mutex);
     while (!has_receipt(&node->submissions) && !node->has_ended)
         wake_wait_until(&node->submissions.ready, &node->mutex, CLOCK_NEVER);
-    while (count < DELIVERIES_MAX && has_receipt(&node->submissions))
-        taken[count++] = take_ready(&node->submissions);
+    for (size_t bytes = 0; count < DELIVERIES_MAX && bytes < DELIVERY_BYTES && has_receipt(&node->submissions); count++) {
+        taken[count] = take_ready(&node->submissions);
+        bytes += taken[count]->size + taken[count]->answer.size;
+    }
+    use_room(node);
     mutex_unlock(&node->mutex);
     return count;
 }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -22,6 +23,9 @@
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define SNAPSHOT_SHARE      8                  /* a snapshot gets an eighth of the time that each letter has taken */
 #define DEFRAGMENT_US_MAX   20000              /* at a time */
+#define RUN_SHARE 32 /* a run should take this part of machine_stall_us at most */
+#define QUICK_RUN_US 1000 /* if a run takes less time than this ... */
+#define QUICK_RUN_MAX 32 /* ... it grows only to this length, because the next entries may be slow */
 #define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
 #define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
@@ -42,12 +46,14 @@ struct applier {
     struct headroom *headroom;
     struct log *log;
     struct thread thread;
+    int64_t run_us; /* how long a run should take at most; 0: there is no limit */
 
     _Atomic uint64_t calls;         /* of the state machine: how many have begun and how many have ended, together */
     _Atomic uint64_t rests;         /* waits for a letter, counted in the same way */
     _Atomic size_t memory_bytes;    /* of the state; up to date before any answer leaves */
     _Atomic uint64_t portions;      /* see applier_portions() */
     _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
+    _Atomic bool is_closed; /* applier_close() was called */
     _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
 
     /* Only for the applier's thread. */
@@ -61,6 +67,7 @@ struct applier {
     bool has_warned;        /* of a deadline of 0 */
     bool ends;              /* it was told to end */
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
+    size_t run_max; /* how many entries the next run may have */
     struct snapshotter *snapshotter;
     struct deferral deferral;
     struct mailraft_standing standing;
@@ -79,55 +86,6 @@ struct applier {
     size_t gathered_bytes; /* of all letters in the bundles */
     int64_t gathered_us;   /* when the work on the first answer in them began */
 };
-
-/* Makes a reply in a letter that owns nothing. Takes over the bytes, which may be NULL. */
-static struct letter *reply_in(struct letter *letter, const struct proposer *proposer, enum outcome outcome,
-                               raft_index index, struct mailraft_buffer *bytes)
-{
-    *letter = (struct letter){.kind = LETTER_REPLY,
-                              .number = proposer->number,
-                              .reply = {.outcome = outcome,
-                                        .index = index,
-                                        .leader_id = NO_ONE,
-                                        .is_tagged = proposer->is_tagged,
-                                        .is_left_out = proposer->is_left_out,
-                                        .link = proposer->link,
-                                        .stopwatch = proposer->stopwatch}};
-    if (bytes != NULL) {
-        letter->reply.bytes = *bytes;
-        *bytes = (struct mailraft_buffer){.bytes = NULL};
-    }
-    return letter;
-}
-
-static struct letter *reply_new(const struct proposer *proposer, enum outcome outcome, raft_index index,
-                                struct mailraft_buffer *bytes)
-{
-    return reply_in(letter_new(LETTER_REPLY), proposer, outcome, index, bytes);
-}
-
-void applier_reply(const struct proposer *proposer, enum outcome outcome, raft_index index, raft_id leader_id,
-                   struct mailraft_buffer *bytes)
-{
-    if (proposer->pile == NULL)
-        return;
-    struct letter *letter = reply_new(proposer, outcome, index, bytes);
-    letter->reply.leader_id = leader_id;
-    pile_put(proposer->pile, LANE_INNER, letter);
-}
-
-void applier_reply_tried(struct letter_list *commands, raft_index index)
-{
-    struct letter_list replies = {0};
-    for (struct letter *command; (command = letter_list_take(commands)) != NULL; letter_free(command)) {
-        struct pile *pile = command->proposer.pile;
-        if (pile == NULL)
-            continue;
-        letter_list_add(&replies, reply_new(&command->proposer, OUTCOME_APPLIED, index, &command->answer));
-        if (commands->first == NULL || commands->first->proposer.pile != pile)
-            pile_put_all(pile, LANE_INNER, &replies);
-    }
-}
 
 /* ---- Sending answers ---- */
 
@@ -302,6 +260,14 @@ static void show_applied(struct applier *applier, raft_index index)
         *applier->shown_index = index;
 }
 
+static void adapt_run_max(struct applier *applier, size_t count, int64_t took_us)
+{
+    if (took_us > applier->run_us)
+        applier->run_max = MAX(1, count * (size_t)applier->run_us / (size_t)took_us);
+    else if (count == applier->run_max && 2 * took_us < applier->run_us && (count < QUICK_RUN_MAX || took_us >= QUICK_RUN_US))
+        applier->run_max *= 2;
+}
+
 /* Applies a run of the batch. False: the state machine does not know one of the entries. */
 static bool run(struct applier *applier, size_t from, size_t to)
 {
@@ -309,6 +275,8 @@ static bool run(struct applier *applier, size_t from, size_t to)
     struct mailraft_error err = {.class = &SERVER_ERROR};
     if (machine == NULL || from == to)
         return true;
+    bool is_timed = applier->run_us != 0 && (to - from > 1 || applier->run_max == 1);
+    int64_t began_us = is_timed ? clock_now_us() : 0;
     applier->calls++;
     bool applied = machine->apply(machine->context, applier->entry_list + from, to - from, &applier->standing, &err);
     applier->calls++;
@@ -316,6 +284,9 @@ static bool run(struct applier *applier, size_t from, size_t to)
         fail(applier, &err);
         return false;
     }
+    if (is_timed)
+        adapt_run_max(applier, to - from, clock_now_us() - began_us);
+    applier->ends |= applier->run_us != 0 && applier->is_closed;
     check_deadline(applier);
     show_applied(applier, applier->entries[to - 1].index);
     return true;
@@ -366,7 +337,7 @@ static void apply(struct applier *applier, struct letter *letter)
         }
         bool awaited = wait < waits_end && wait->index == batch->list[i]->index;
         bool noted = batch->list[i]->time_us / 1000000 > applier->noted_second;
-        if (!awaited && !noted && !joined && i + 1 < batch->count)
+        if (!awaited && !noted && !joined && i + 1 < batch->count && i + 1 - done < applier->run_max)
             continue;
         if (awaited && applier->entries[i].command != NULL)
             applier->entries[i].reply = &applier->answer;
@@ -382,7 +353,7 @@ static void apply(struct applier *applier, struct letter *letter)
             send_reply(applier, wait++, OUTCOME_APPLIED);
     }
     buffer_fini(&effects);
-    for (; wait < waits_end; wait++) /* the state machine has failed */
+    for (; wait < waits_end; wait++) /* the state machine has failed, or the node stops */
         applier_reply(&wait->proposer, OUTCOME_UNCERTAIN, wait->index, NO_ONE, NULL);
     if (applier->news.size > 0)
         send_news(applier);
@@ -787,6 +758,8 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->shortcut = settings->shortcut;
     applier->shown_index = settings->applied_index;
     applier->log = log;
+    applier->run_us = settings->is_embedded ? settings->machine_stall_us / RUN_SHARE : 0;
+    applier->run_max = settings->is_embedded ? 1 : SIZE_MAX;
     applier->standing.deadline_us = DEADLINE_UNSET;
     applier->noted_second = -1;
     if ((settings->is_embedded ? thread_start_roomy : thread_start)(&applier->thread, "applier", applier_main, applier,
@@ -877,6 +850,7 @@ uint64_t applier_rests(const struct applier *applier)
 
 void applier_close(struct applier *applier)
 {
+    applier->is_closed = true;
     applier_cancel_trial(applier);
     pile_put(applier->pile, LANE_CONTROL, letter_new(LETTER_NO_MORE));
     credit_close(applier->credit);

@@ -13,6 +13,8 @@
  *            snapshotter.h does this work, and that of the scrub.
  * Scrub:     a snapshot whose portions are thrown away, one for each LETTER_SCRUB (scrub.h). Entries never wait for it.
  *            The applier gives it up for a real snapshot, and if the state machine keeps 1 MiB for it.
+ * Runs:      a program's own machine shows progress only by returning. So it gets a batch in runs, whose length follows
+ *            from how long the last one took. Otherwise a long batch would look like a command that hangs.
  * Bounds:    up to 16 MiB of large answers and news may be unhandled. Above that, the applier waits. The receivers
  *            must handle them without waiting for the applier. */
 #ifndef RAFT_APPLIER_H
@@ -22,6 +24,7 @@
 #include "base/pile.h"
 #include "mailraft/machine.h"
 #include "raft/settings.h"
+#include "raft/machine/reply.h"
 #include "raft/requests/shortcut.h"
 #include "storage/snapshot_keeper.h"
 
@@ -93,18 +96,9 @@ uint64_t applier_portions(const struct applier *applier); /* counts the saved po
  * the same, the applier works without a break. */
 uint64_t applier_rests(const struct applier *applier);
 
-/* Ends the thread after the batch that it applies. Proposers of later entries learn that their outcome is uncertain. */
+/* Ends the thread after the present batch or run. Proposers of later entries learn that their outcome is uncertain. */
 void applier_close(struct applier *applier);
 void applier_join(struct applier *applier);    /* after LETTER_APPLIER_ENDED; frees the applier */
 void applier_abandon(struct applier *applier); /* the thread is stuck in the state machine: nothing is freed */
-
-/* Puts a LETTER_REPLY on a proposer's pile, if there is a proposer. The applier's thread has no part in this: the
- * server calls the function for requests that never reach the applier. The bytes are moved out of the buffer; NULL:
- * none. */
-void applier_reply(const struct proposer *proposer, enum outcome outcome, raft_index index, raft_id leader_id,
-                   struct mailraft_buffer *bytes);
-
-/* Gives each tried command its answer, and empties the list. */
-void applier_reply_tried(struct letter_list *commands, raft_index index);
 
 #endif

@@ -152,8 +152,32 @@ void trials_fence(struct server *server, const struct proposer *proposer)
     struct letter *fence = letter_new(LETTER_FENCE);
     fence->number = ++server->trials.last_number;
     fence->proposer = *proposer;
-    letter_list_add(&server->trials.fences, fence);
+    letter_list_add(server->trials.ordered.first != NULL ? &server->trials.ordered : &server->trials.fences, fence);
     answer_fences(server);
+}
+
+/* ---- Ordered commands ---- */
+
+bool trials_hold_ordered(const struct server *server)
+{
+    return server->trials.exclusive || oldest_number(&server->trials) <= server->trials.ordered_number;
+}
+
+static void release_ordered(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    if (trials_hold_ordered(server) || !route_may_lead_others(server))
+        return;
+    for (struct letter *first; (first = trials->ordered.first) != NULL;) {
+        if (first->kind == LETTER_FENCE) {
+            first->number = ++trials->last_number; /* the commands before it have got new numbers, too */
+            letter_list_add(&trials->fences, letter_list_take(&trials->ordered));
+        } else if (proposals_try(server, first->request.bytes, first->request.size, &first->proposer)) {
+            letter_free(letter_list_take(&trials->ordered));
+        } else {
+            return;
+        }
+    }
 }
 
 /* ---- After the trial ---- */
@@ -180,6 +204,7 @@ static void release_held(struct server *server)
         else
             reads_take_forwarded(server, &request, &held->proposer);
     }
+    release_ordered(server);
 }
 
 static void try_again(struct trials *trials)
@@ -194,6 +219,7 @@ static void try_again(struct trials *trials)
 static void end_trial(struct server *server)
 {
     server->trials.term = 0;
+    release_ordered(server);
     answer_fences(server);
 }
 
@@ -329,7 +355,10 @@ static void refuse_waiting(struct server *server)
 {
     route_refuse_all(server, &server->trials.waiting);
     route_refuse_all(server, &server->trials.held);
+    route_refuse_all(server, &server->trials.ordered);
     route_refuse_all(server, &server->trials.fences);
+    if (server->role != LEADER)
+        server->trials.ordered_index = 0;
     server->trials.exclusive = false;
     server->trials.look_us = 0;
 }

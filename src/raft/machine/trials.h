@@ -23,6 +23,8 @@
  *            is cancelled instead. The trial after a slow one is exclusive. So a slow command ends only once.
  *            A trial counts as slow, too, if the state machine postpones its first command, to announce a long one.
  *            Holding back costs the others little, because they would have to wait for the applier anyway.
+ * Ordered:   the library's submissions must keep their order. One that needs a trial waits until the earlier ones are
+ *            committed. One that needs none waits until the trials of the earlier ones have ended.
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
@@ -55,11 +57,18 @@ struct trials {
     uint64_t first_number;     /* of the first command of the present trial */
     uint64_t ended;            /* how many trials the applier has run */
     struct trial_log log;
+
+    struct letter_list ordered; /* ordered requests that wait for their turn, and the fences behind them */
+    uint64_t ordered_number; /* of the last ordered command that needed a trial */
+    raft_index ordered_index; /* of the last one that needed none; 0: there was none since we lead */
 };
 
 /* Returns whether trials_begin() would begin a trial. */
 bool trials_are_due(const struct server *server);
 void trials_begin(struct server *server);
+
+/* Returns whether an ordered command that needs no trial must wait. */
+bool trials_hold_ordered(const struct server *server);
 
 /* Takes a LETTER_TRIED, and logs the effects. */
 void trials_tried(struct server *server);

@@ -148,6 +148,12 @@ static bool report_old_data(struct refounding *work, struct mailraft_error *err)
 
 /* ---- Step 2: the new snapshot ---- */
 
+raft_term refound_term(raft_term old_term, int64_t wall_us)
+{
+    int64_t seconds = clock_earlier(wall_us / 1000000 - REFOUND_EPOCH_S, REFOUND_SECONDS_MAX);
+    return (seconds > 0 && (raft_term)seconds > old_term ? (raft_term)seconds : old_term) + REFOUND_TERM_GAP;
+}
+
 static void draw_configuration(struct refounding *work)
 {
     const struct node_settings *settings = work->settings;
@@ -155,7 +161,7 @@ static void draw_configuration(struct refounding *work)
     raft_term voted_term = work->folder.ballot.ballot.term;
     struct data_id data_id;
     founded->index = work->state.head.index + REFOUND_INDEX_GAP;
-    founded->term = (voted_term > work->state.head.term ? voted_term : work->state.head.term) + REFOUND_TERM_GAP;
+    founded->term = refound_term(voted_term > work->state.head.term ? voted_term : work->state.head.term, clock_wall_us());
     founded->feature_level = work->report->former.feature_level;
     memcpy(founded->version, work->report->former.version, sizeof founded->version);
     random_bytes(founded->uuid.bytes, sizeof founded->uuid.bytes);

@@ -158,6 +158,7 @@ static void take_all(struct server *server, bool refuse)
         proposer.number = request.number;
         proposer.must_log = request.kind == REQUEST_TAGGED_LOGGED;
         proposer.is_tagged = request.kind == REQUEST_TAGGED || proposer.must_log;
+        proposer.is_ordered = (request.index & REQUEST_IS_ORDERED) != 0;
         peer->owed++;
         if (!refuse && (request.index & REQUEST_AWAITS_ENTRY) != 0)
             replication_end_rest(server, server_find(server, peer->id));

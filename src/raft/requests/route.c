@@ -26,6 +26,7 @@ static struct route look(const struct server *server)
 {
     struct route route = {.term = server->current_term, .leader_id = server->leader_id};
     if (server->role == LEADER) {
+        route.keeps_order = true;
         route.open = route_may_lead(server) && !server->membership.excluded;
         return route;
     }
@@ -37,6 +38,7 @@ static struct route look(const struct server *server)
     route.reached = peer->reached[CHANNEL_CLIENTS];
     route.connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
     route.has_tags = server->format >= FORMAT_TAGS;
+    route.keeps_order = server->settings.is_embedded && server->format >= FORMAT_SIZES;
     route.open = route.reached != 0 && route.connection != 0 && !server->hint.leader_silent &&
                  server->stop_phase == RUNNING && server->routing.refused_term != server->current_term &&
                  !server->digests.parted && membership_is_born(server) && !links_are_stuck(server, position);
@@ -47,7 +49,7 @@ bool route_is_same(const struct route *left, const struct route *right)
 {
     return left->open == right->open && left->term == right->term && left->leader_id == right->leader_id &&
            left->incarnation == right->incarnation && left->reached == right->reached &&
-           left->connection == right->connection && left->has_tags == right->has_tags;
+           left->connection == right->connection && left->has_tags == right->has_tags && left->keeps_order == right->keeps_order;
 }
 
 static bool is_connected(const struct server *server, int position)
@@ -122,6 +124,7 @@ struct status *route_status(const struct server *server)
         .view = server->routing.view,
         .open = server->routing.route.open,
         .has_tags = server->routing.route.has_tags,
+.keeps_order = server->routing.route.keeps_order,
         .role = ROLE_NAMES[server->role],
         .term = server->current_term,
         .leader_id = server->leader_id,

@@ -1,0 +1,41 @@
+/* window.h - how many submissions may be on their way, and how many may wait, so that they are answered in time.
+ *
+ * A submission that times out on its way is uncertain, and the state machine must still apply it. So only as many leave
+ * as can be answered within a target latency: half of the time that is left, but at most a second.
+ *
+ * Pace:      an answer's latency, divided by the number of requests that were on their way with it (Little's law). This
+ *            includes the load from other nodes. With few requests it is too high, so the window opens step by step.
+ * Fairness:  the window is a little larger than the target allows. Nodes that compete then drift to equal shares.
+ * Source:    Wei, Jin, Low and Hegde, "FAST TCP: Motivation, Architecture, Algorithms, Performance" (2006). */
+#ifndef LIBRARY_WINDOW_H
+#define LIBRARY_WINDOW_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define WINDOW_INITIAL 16 /* while the pace is not known */
+
+struct window {      /* all zeros at first */
+    int64_t pace_ns; /* the time for each request, by the last answer */
+    bool is_current; /* the pace is from the present burst */
+    bool has_lagged; /* an answer has once taken half of its target while submissions were held back */
+};
+
+struct window_sample {
+    size_t flying_count; /* when the submission left, including itself */
+    int64_t left_us;     /* of its timeout, at that moment */
+    int64_t latency_us;
+    bool holds_back; /* other submissions wait to leave now */
+};
+
+void window_measure(struct window *window, struct window_sample sample);
+
+/* Returns whether another submission may leave, which has this much time left. */
+bool window_may_send(const struct window *window, size_t flying_count, int64_t left_us);
+
+/* Returns whether a new submission behind this many others would be answered within half of its timeout. Always true
+ * until the machine has lagged, because a program with a fast one may rely on MAILRAFT_SUBMITTED_MAX. */
+bool window_admits(const struct window *window, size_t ahead_count, int64_t timeout_us);
+
+#endif
