@@ -118,6 +118,17 @@ static const char *execute(struct counter *counter, const void *command, size_t 
     return NULL;
 }
 
+/* Executes "if VALUE COMMAND", which is the effect of a trial (sim/clients/proposer.c). */
+static const char *execute_effect(struct counter *counter, const char *effect, size_t size)
+{
+    char condition[40];
+    size_t length = (size_t)snprintf(condition, sizeof condition, "if %" PRId64 " ", counter->value);
+
+    if (size < length || memcmp(effect, condition, length) != 0)
+        return "the trial does not hold";
+    return execute(counter, effect + length, size - length);
+}
+
 static void add_to_hash(struct counter *counter, const struct mailraft_entry *entry)
 {
     uint8_t bytes[6 * 8];
@@ -134,15 +145,18 @@ static void add_to_hash(struct counter *counter, const struct mailraft_entry *en
 static void apply_one(struct counter *counter, const struct mailraft_entry *entry)
 {
     const char *trouble = NULL;
+    bool is_effect = entry->command != NULL && entry->size > 3 && memcmp(entry->command, "if ", 3) == 0;
 
     pass_time(counter, entry);
-    if (entry->command != NULL)
+    if (is_effect)
+        trouble = execute_effect(counter, entry->command, entry->size);
+    else if (entry->command != NULL)
         trouble = execute(counter, entry->command, entry->size);
     counter->index = entry->index;
     add_to_hash(counter, entry);
     if (trouble != NULL)
         say(entry->reply, trouble);
-    else
+    else if (!is_effect)
         say_number(entry->reply, "", counter->value);
 }
 

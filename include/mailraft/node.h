@@ -186,7 +186,7 @@ struct mailraft_receipt {
  *            of leader lets later ones pass, a submission is NOT_EXECUTED, with TIMEOUT_ERROR, whatever its timeout.
  * Waiting:   a proposal, read, barrier or backup first waits for the outcomes of this node's earlier submissions.
  * Pressure:  a submission waits in this node until the leader's machine can probably answer it in time. If its time
- *            ends there, it is NOT_EXECUTED. Once the machine has been seen to lag, BUSY_ERROR also comes if the
+ *            ends there, it is NOT_EXECUTED. Once the machine is known to be slow, BUSY_ERROR also comes if the
  *            earlier submissions need more than half of timeout_ms.
  * Trials:    each change between commands with and without a trial may cost a commit. While a member has version 0.4 or
  *            a format_max below 5, a follower whose machine has needs_trial sends one submission at a time. */

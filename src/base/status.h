@@ -101,8 +101,8 @@ struct vitals {
 
 /* How a server is, and whether its clients can reach the leader. */
 struct status {
-    uint64_t view; /* see VIEW_HERE in letter.h; counts from 1 */
-    bool open;     /* requests can reach the leader: it is this node, or one that this node is connected to */
+    uint64_t view;    /* see VIEW_HERE in letter.h; counts from 1 */
+    bool open;        /* requests can reach the leader: it is this node, or one that this node is connected to */
     bool keeps_order; /* the leader obeys proposer.is_ordered */
     bool has_tags; /* commands go to another node, and this one finds their outcome in its log (raft/requests/tags.h) */
     const char *role; /* "FOLLOWER", "CANDIDATE" or "LEADER"; a constant */

@@ -12,8 +12,8 @@
 #include "raft/node.h"
 
 #define PATIENCE_MIN_US  5000000
-#define ABANDONED_MAX 16 /* with this many, calls wait before they send, because the state machine is far behind */
-#define BARRIERS_MAX 8 /* on their way; further calls share the next one */
+#define ABANDONED_MAX    16 /* with this many, calls wait before they send, because the state machine is far behind */
+#define BARRIERS_MAX     8  /* on their way; further calls share the next one */
 #define FLIGHT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* above this, calls wait before they send */
 
 const struct mailraft_error_class MAILRAFT_TIMEOUT_ERROR = {"TIMEOUT_ERROR", &MAILRAFT_ERROR};
@@ -187,8 +187,10 @@ struct letter *calls_launch(struct mailraft_node *node, struct flight flight, en
     flight.bytes = sizeof *letter + size;
     node->flight_bytes += flight.bytes;
     mailraft_buffer_put(&letter->request, request, size);
-    letter->proposer = (struct proposer){
-        .pile = node->pile, .number = slots_add(&node->flights, &flight), .is_patient = kind == LETTER_BARRIER, .is_ordered = flight.submission != NULL};
+    letter->proposer = (struct proposer){.pile = node->pile,
+                                         .number = slots_add(&node->flights, &flight),
+                                         .is_patient = kind == LETTER_BARRIER,
+                                         .is_ordered = flight.submission != NULL};
     letter->view = node->status.view;
     letter->patience_us = node->patience_us;
     return letter;

@@ -15,7 +15,7 @@ struct call { /* on the stack of its thread */
     uint64_t view; /* in which the request was last sent */
     struct wake replied;
     raft_index index; /* see call_barrier() */
-    bool has_reply; /* the next two are valid */
+    bool has_reply;   /* the next two are valid */
     enum outcome outcome;
     struct mailraft_buffer bytes; /* the caller frees them */
 };
@@ -43,7 +43,7 @@ enum mailraft_outcome call_barrier(struct call *call, struct mailraft_error *err
 void calls_init(struct mailraft_node *node);
 void calls_fini(struct mailraft_node *node);
 void calls_change_view(struct mailraft_node *node);
-void calls_abandon(struct mailraft_node *node, uint64_t number); /* the owner of this flight gives up */
+void calls_abandon(struct mailraft_node *node, uint64_t number);         /* the owner of this flight gives up */
 void calls_take_reply(struct mailraft_node *node, struct letter *reply); /* takes the reply's bytes */
 void calls_end(struct mailraft_node *node);                              /* wakes all that wait for a reply */
 

@@ -15,13 +15,13 @@
 /* A barrier serves all calls that began before it left. So only a few are on their way, however many calls have timed
  * out. They are numbered from 1, in the order in which they leave. */
 struct shared_barriers {
-    uint64_t sent; /* the newest one */
-    uint64_t awaited; /* the same, until its reply comes; then 0 */
+    uint64_t sent;     /* the newest one */
+    uint64_t awaited;  /* the same, until its reply comes; then 0 */
     uint64_t answered; /* the newest one that has passed or was refused, with the next two */
     enum outcome outcome;
     raft_index index;
     size_t flying_count;
-    int64_t retry_us; /* none leaves before this time, because one has failed in this view */
+    int64_t retry_us;    /* none leaves before this time, because one has failed in this view */
     struct wake changed; /* one has its reply, or the node has ended */
 };
 
@@ -37,7 +37,8 @@ struct mailraft_node {
 
     struct mailraft_error failure; /* no class: none. The server's thread writes it before it closes the pile */
     struct board board;
-    _Atomic raft_index applied_index; /* the applier writes this */
+    _Atomic raft_index applied_index; /* the applier writes these two (raft/settings.h) */
+    _Atomic int64_t command_us;
 
     struct mutex mutex;       /* guards the rest */
     struct wake changed;      /* the status is new, the node stops or has ended, or the last call has returned */
@@ -48,11 +49,11 @@ struct mailraft_node {
     bool is_stopping;
     bool has_ended; /* no more replies come */
 
-    size_t call_count;    /* of the user's threads for which closing must wait */
-    struct slots flights; /* the requests that have no reply yet, even if their callers have given up (calls.h) */
-    size_t flight_bytes;  /* how much memory they take */
+    size_t call_count;      /* of the user's threads for which closing must wait */
+    struct slots flights;   /* the requests that have no reply yet, even if their callers have given up (calls.h) */
+    size_t flight_bytes;    /* how much memory they take */
     size_t abandoned_count; /* how many of them were given up, and are of the present view */
-    int64_t patience_us;  /* the longest timeout so far */
+    int64_t patience_us;    /* the longest timeout so far */
     struct shared_barriers barriers;
     struct submissions submissions;
 };

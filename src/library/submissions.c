@@ -6,11 +6,11 @@
 #include "base/memory.h"
 #include "library/calls.h"
 
-#define DELIVERIES_MAX 256 /* receipts that the courier takes at once */
+#define DELIVERIES_MAX 256          /* receipts that the courier takes at once */
 #define DELIVERY_BYTES (256 * 1024) /* it takes no more after this many bytes */
-#define IDLE_US 1000000 /* after so long a pause, the next commands may be of another kind, with another pace */
-#define NOT_TAKEN_US 100000 /* after this time, a call assumes that its own thread is the one to take receipts */
-#define FADING         64  /* a large answer counts for about this many later ones */
+#define IDLE_US        1000000 /* after so long a pause, the next commands may be of another kind, with another pace */
+#define NOT_TAKEN_US   100000  /* after this time, a call assumes that its own thread is the one to take receipts */
+#define FADING         64      /* a large answer counts for about this many later ones */
 
 const struct mailraft_error_class MAILRAFT_BUSY_ERROR = {"BUSY_ERROR", &MAILRAFT_ERROR};
 
@@ -25,7 +25,7 @@ struct submission {
     /* While it is on its way. */
     uint64_t flight; /* its number */
     int64_t sent_us;
-    size_t flying_count; /* at that time, including itself */
+    size_t ahead_count; /* of the requests that were on their way then */
 
     /* Once it is settled. */
     enum mailraft_outcome outcome;
@@ -75,7 +75,8 @@ static bool admit(const struct mailraft_node *node, size_t size, int timeout_ms,
     size_t bytes = queue->request_bytes + size + queue->answered_bytes + (unsettled_count + 1) * queue->answer_bytes;
     if (queue->count >= MAILRAFT_SUBMITTED_MAX || bytes > MAILRAFT_SUBMITTED_BYTES_MAX)
         return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for their receipts; not executed");
-    if (timeout_ms >= 0 && !window_admits(&queue->window, node->abandoned_count + unsettled_count, (int64_t)timeout_ms * 1000))
+    if (timeout_ms >= 0 && !window_admits(&queue->window, node->command_us, node->abandoned_count + unsettled_count,
+                                          (int64_t)timeout_ms * 1000))
         return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for the state machine; not executed");
     return true;
 }
@@ -126,16 +127,18 @@ static void settle(struct submission *submission, enum mailraft_outcome outcome,
     *submission->failure = *err;
 }
 
-/* A refusal does not wait for the state machine, and an answer from an earlier view has waited for an election. */
+/* An answer from an earlier view does not count, because it may have waited for an election. */
 static void measure(struct mailraft_node *node, const struct submission *submission, int64_t answered_us)
 {
     struct submissions *queue = &node->submissions;
-    if (submission->outcome == MAILRAFT_OUTCOME_REFUSED || queue->view != node->status.view)
+    if (queue->view != node->status.view)
         return;
     queue->measured_us = answered_us;
-    window_measure(&queue->window, (struct window_sample){.flying_count = submission->flying_count,
-        .left_us = submission->deadline_us - submission->sent_us, .latency_us = answered_us - submission->sent_us,
-        .holds_back = queue->unsent != NULL});
+    window_measure(&queue->window, (struct window_sample){.ahead_count = submission->ahead_count,
+                                                          .left_us = submission->deadline_us - submission->sent_us,
+                                                          .latency_us = answered_us - submission->sent_us,
+                                                          .is_done = submission->outcome == MAILRAFT_OUTCOME_DONE,
+                                                          .holds_back = queue->unsent != NULL});
 }
 
 void submissions_answered(struct mailraft_node *node, struct submission *submission, struct letter *reply)
@@ -258,7 +261,7 @@ static void send_all(struct mailraft_node *node, struct letter_list *letters, in
         queue->lacks_room = !has_room_for_answer(queue);
         if (queue->lacks_room || !window_may_send(&queue->window, flying_count, next->deadline_us - now_us))
             return;
-        next->flying_count = flying_count + 1;
+        next->ahead_count = flying_count;
         next->sent_us = now_us;
         letter_list_add(letters, calls_launch(node, (struct flight){.submission = next}, LETTER_PROPOSE, next->request,
                                               next->size));
@@ -308,7 +311,8 @@ void submissions_await(struct call *call)
         if (queue->settled_count != settled_count) {
             settled_count = queue->settled_count;
             moved_us = clock_now_us();
-        } else if (queue->lacks_room && queue->flying_count == 0 && queue->forced_count < made_count && clock_now_us() - moved_us >= NOT_TAKEN_US) {
+        } else if (queue->lacks_room && queue->flying_count == 0 && queue->forced_count < made_count &&
+                   clock_now_us() - moved_us >= NOT_TAKEN_US) {
             queue->forced_count = made_count;
             embedded_wake_watcher(call->node);
         }
@@ -388,7 +392,8 @@ static size_t await_ready(struct mailraft_node *node, struct submission *taken[D
     mutex_lock(&node->mutex);
     while (!has_receipt(&node->submissions) && !node->has_ended)
         wake_wait_until(&node->submissions.ready, &node->mutex, CLOCK_NEVER);
-    for (size_t bytes = 0; count < DELIVERIES_MAX && bytes < DELIVERY_BYTES && has_receipt(&node->submissions); count++) {
+    for (size_t bytes = 0; count < DELIVERIES_MAX && bytes < DELIVERY_BYTES && has_receipt(&node->submissions);
+         count++) {
         taken[count] = take_ready(&node->submissions);
         bytes += taken[count]->size + taken[count]->answer.size;
     }

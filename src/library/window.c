@@ -1,9 +1,11 @@
 #include "library/window.h"
 
+#include <sys/param.h>
+
 #include "base/clock.h"
 
 #define TARGET_US_MAX 1000000 /* other calls and other nodes wait behind the submissions for this long */
-#define EXTRA_COUNT   4       /* on their way beyond the target */
+#define EXTRA_COUNT   4       /* submissions beyond those that fit, for fairness */
 
 static int64_t target_us(int64_t left_us)
 {
@@ -15,9 +17,18 @@ static int64_t expected_us(const struct window *window, size_t count)
     return (int64_t)count * window->pace_ns / 1000;
 }
 
+static bool fits(const struct window *window, size_t ahead_count, int64_t us)
+{
+    return ahead_count <= EXTRA_COUNT || expected_us(window, ahead_count - EXTRA_COUNT) <= us;
+}
+
 void window_measure(struct window *window, struct window_sample sample)
 {
-    window->pace_ns = sample.latency_us * 1000 / (int64_t)sample.flying_count;
+    int64_t pace_ns = sample.latency_us * 1000 / (int64_t)MAX(1, sample.ahead_count);
+    if (!sample.is_done && (pace_ns <= window->pace_ns || !window->is_current))
+        return;
+    window->pace_ns = pace_ns;
+    window->latency_us = sample.latency_us;
     window->is_current = true;
     window->has_lagged |= sample.holds_back && sample.latency_us >= target_us(sample.left_us) / 2;
 }
@@ -26,12 +37,14 @@ bool window_may_send(const struct window *window, size_t flying_count, int64_t l
 {
     if (!window->is_current)
         return flying_count < WINDOW_INITIAL;
-    if (flying_count > 0 && expected_us(window, flying_count + 1) > left_us)
+    int64_t latency_us = MAX(window->latency_us, expected_us(window, flying_count + 1));
+    if (flying_count > 0 && latency_us + latency_us / 4 > left_us)
         return false;
-    return flying_count < EXTRA_COUNT || expected_us(window, flying_count + 1 - EXTRA_COUNT) <= target_us(left_us);
+    return fits(window, flying_count, target_us(left_us));
 }
 
-bool window_admits(const struct window *window, size_t ahead_count, int64_t timeout_us)
+bool window_admits(const struct window *window, int64_t command_us, size_t ahead_count, int64_t timeout_us)
 {
-    return !window->has_lagged || expected_us(window, ahead_count + 1) <= timeout_us / 2;
+    return (int64_t)(ahead_count + 1) * command_us <= timeout_us / 2 &&
+           (!window->has_lagged || fits(window, ahead_count, timeout_us / 2));
 }

@@ -3,7 +3,7 @@
  * A submission that times out on its way is uncertain, and the state machine must still apply it. So only as many leave
  * as can be answered within a target latency: half of the time that is left, but at most a second.
  *
- * Pace:      an answer's latency, divided by the number of requests that were on their way with it (Little's law). This
+ * Pace:      an answer's latency, divided by the number of requests that were ahead of it (Little's law). This
  *            includes the load from other nodes. With few requests it is too high, so the window opens step by step.
  * Fairness:  the window is a little larger than the target allows. Nodes that compete then drift to equal shares.
  * Source:    Wei, Jin, Low and Hegde, "FAST TCP: Motivation, Architecture, Algorithms, Performance" (2006). */
@@ -16,16 +16,18 @@
 
 #define WINDOW_INITIAL 16 /* while the pace is not known */
 
-struct window {      /* all zeros at first */
-    int64_t pace_ns; /* the time for each request, by the last answer */
-    bool is_current; /* the pace is from the present burst */
-    bool has_lagged; /* an answer has once taken half of its target while submissions were held back */
+struct window {         /* all zeros at first */
+    int64_t pace_ns;    /* the time for each request, by the last answer */
+    int64_t latency_us; /* of that answer; sending less does not shorten the part that other nodes cause */
+    bool is_current;    /* the pace is from the present burst */
+    bool has_lagged;    /* an answer has once taken half of its target while submissions were held back */
 };
 
 struct window_sample {
-    size_t flying_count; /* when the submission left, including itself */
-    int64_t left_us;     /* of its timeout, at that moment */
+    size_t ahead_count; /* of the requests that were on their way when the submission left */
+    int64_t left_us;    /* of its timeout, at that moment */
     int64_t latency_us;
+    bool is_done;    /* otherwise an answer might have taken longer */
     bool holds_back; /* other submissions wait to leave now */
 };
 
@@ -34,8 +36,9 @@ void window_measure(struct window *window, struct window_sample sample);
 /* Returns whether another submission may leave, which has this much time left. */
 bool window_may_send(const struct window *window, size_t flying_count, int64_t left_us);
 
-/* Returns whether a new submission behind this many others would be answered within half of its timeout. Always true
- * until the machine has lagged, because a program with a fast one may rely on MAILRAFT_SUBMITTED_MAX. */
-bool window_admits(const struct window *window, size_t ahead_count, int64_t timeout_us);
+/* Returns whether a new submission behind this many others would be answered within half of its timeout. A program
+ * with a fast machine may rely on MAILRAFT_SUBMITTED_MAX, and the pace can be too high. So until has_lagged is set,
+ * only command_us counts: the time that this node's own machine takes for a command. */
+bool window_admits(const struct window *window, int64_t command_us, size_t ahead_count, int64_t timeout_us);
 
 #endif

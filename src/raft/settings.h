@@ -81,6 +81,7 @@ struct node_settings {
     bool (*machine_defragment)(void *context);
     struct headroom *headroom;         /* outlives the node; NULL: the real memory is not measured */
     _Atomic raft_index *applied_index; /* the applier keeps this up to date, before it answers; NULL: none */
+    _Atomic int64_t *command_us;       /* with is_embedded: the applier writes here how long a command takes */
     struct shortcut *shortcut;         /* node_new() sets this, if there is a state machine */
     struct board *board;               /* outlives the node; NULL: none */
 

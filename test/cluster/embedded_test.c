@@ -976,8 +976,10 @@ static bool apply_verbosely(void *context, const struct mailraft_entry *const *e
     static const char answer[1024 * 1024];
     (void)context, (void)failure;
     for (size_t i = 0; i < count; i++)
-        if (entries[i]->command != NULL && entries[i]->reply != NULL)
+        if (entries[i]->command != NULL && entries[i]->reply != NULL) {
             mailraft_buffer_put(entries[i]->reply, answer, sizeof answer);
+            answered++;
+        }
     standing->deadline_us = MAILRAFT_NO_DEADLINE;
     return true;
 }
@@ -997,6 +999,29 @@ Test(embedded, submissions_leave_room_for_answers_as_large_as_the_recent_ones)
     holds_prepare = false;
     assert_error(&MAILRAFT_BUSY_ERROR, "Too many");
     cr_assert(count > 8 && count <= 16, "%d", count);
+    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
+    finish();
+}
+
+Test(embedded, a_first_burst_waits_for_room_for_its_answers_unless_a_call_waits_for_it)
+{
+    char log[CLUSTER_PATH_MAX];
+    struct mailraft_receipt receipt = {.tag = NULL};
+    const struct mailraft_machine machine = {
+        .size = sizeof machine, .prepare = prepare, .apply = apply_verbosely, .read = read_sum};
+    struct mailraft_node *node = open_logging(&machine, NULL, log);
+    holds_prepare = true;
+    for (int i = 0; i < 100; i++)
+        cr_assert(mailraft_node_submit(node, "add", 3, -1, NULL, &err));
+    holds_prepare = false;
+    for (int taken = 0; taken < 60; taken++) {
+        AWAIT(answered >= taken + 16);
+        cr_assert_eq(answered, taken + 16);
+        AWAIT(mailraft_node_take_receipt(node, &receipt));
+    }
+    assert_done(mailraft_node_barrier(node, WAIT_MS, &err));
+    cr_assert_eq(answered, 100);
+    mailraft_buffer_free(&receipt.answer);
     cr_assert(mailraft_node_close(node, &err), "%s", err.message);
     finish();
 }

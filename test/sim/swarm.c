@@ -107,9 +107,6 @@ static void squeeze_memory(struct swarm *swarm)
         rovers_write_at(swarm->rovers, leader);
 }
 
-/* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
- * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive.
- * While a follower lags, workers and publishers hurry, so that its snapshot skips news. */
 /* Rovers hang up instead of waiting, so they can send scripts faster than a slow cluster runs them. The checks after
  * the faults would then measure that backlog. */
 static bool must_spare_leader(const struct swarm *swarm)
@@ -119,6 +116,9 @@ static bool must_spare_leader(const struct swarm *swarm)
     return swarm->is_mended && leader != NO_ONE && sim_server(swarm->sim, leader)->trials.waiting.first != NULL;
 }
 
+/* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
+ * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive.
+ * While a follower lags, workers and publishers hurry, so that its snapshot skips news. */
 static void proposal_fire(struct event *event)
 {
     struct swarm *swarm = (struct swarm *)event;
@@ -152,6 +152,7 @@ static void proposal_fire(struct event *event)
     } else if (ambush_lags(swarm->ambush) && sim_chance(sim, 0.3)) {
         call_with_news(swarm);
     }
+    sim->library.until_us = soon_us;
     event_schedule(sim, event, least(soon_us, swarm->proposal_due_us));
 }
 
@@ -258,7 +259,8 @@ static void mend(struct swarm *swarm)
     swarm->is_mended = true;
     faults_end(swarm->faults);
     sim->network = (struct sim_network){.delay_min_us = 50, .delay_max_us = swarm->delay_mended_us};
-    sim->slow_scripts = false;
+    sim->slow_scripts = sim->library.moves_lead = false;
+    sim->library.apply_us = sim->library.trial_every = 0;
     swarm_draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
         faults_mend(swarm->faults, sim->machines[i]);

@@ -91,7 +91,7 @@ void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
     char request[40];
 
     while (count-- > 0) {
-        if (sim_chance(sim, 0.05))
+        if (sim_chance(sim, 0.05) && !sim->library.has_trials) /* the trials of the counter know no expiry */
             snprintf(request, sizeof request, "%s", OTHERS[sim_draw(sim, 0, LENGTH(OTHERS))]);
         else
             snprintf(request, sizeof request, "add %zu", sim->proposal_count + 1);
@@ -100,8 +100,8 @@ void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
     sim_ask_barrier(sim, sim->machines[sim_draw(sim, 0, swarm->count)]->id);
 }
 
-/* Five traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
- * same, because 2, 5, 7, 11 and 13 have no common divisor. */
+/* Six traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
+ * same, because 2, 5, 7, 11, 13 and 17 have no common divisor. */
 static struct traits draw_traits(struct sim *sim)
 {
     struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2, .priorities = sim->seed % 11 < 2};
@@ -114,6 +114,9 @@ static struct traits draw_traits(struct sim *sim)
     has.old_programs = sim_chance(sim, has.serves || has.leases ? 0.15 : 1); /* a counter needs no level otherwise */
     has.recovery = !has.serves && sim_chance(sim, 0.1);                      /* its checks need the counter */
     has.old_programs &= !has.priorities;                                     /* they know none */
+    has.library = !has.serves && sim->seed % 17 < 4;
+    has.recovery &= !has.library; /* scenarios/embedding.c has the library's own */
+    has.old_programs &= !has.library || sim_flip_coin();
     if (!has.serves)
         return has;
     has.tenants = sim->seed % 5 == 0;
@@ -189,6 +192,21 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     free(settings);
 }
 
+/* The programs call only while swarm.c proposes. */
+static void draw_library(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    struct library_load *load = &sim->library;
+
+    sim_embed(sim);
+    load->until_us = 0;
+    load->pause_us_max = swarm_draw_times(swarm, 0.2, 2);
+    load->long_ms = (int)(10 * swarm->timeout_us / 1000);
+    load->apply_us = sim_flip_coin() ? swarm_draw_times(swarm, 0.001, 0.05) : 0;
+    load->has_trials = sim_flip_coin();
+    load->trial_every = sim_chance(sim, 0.8) ? sim_draw(sim, 3, 30) : 0;
+}
+
 /* Chooses between clients of the service and proposals to a counter. Nodes wait long enough for all messages that a
  * call needs. Some clients give up earlier. */
 static void draw_clients(struct swarm *swarm)
@@ -198,6 +216,8 @@ static void draw_clients(struct swarm *swarm)
     int64_t timeout_us = 20 * swarm->delay_mended_us + swarm_draw_times(swarm, 1, 20),
             longer_us = swarm_draw_times(swarm, 1, 4);
 
+    if (has->library)
+        draw_library(swarm);
     if (!has->serves) {
         sim_count(sim);
         sim->telling = true;
@@ -251,11 +271,11 @@ static void trace_traits(struct sim *sim, const struct traits *has)
     sim_trace(sim,
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
-              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d",
+              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d library=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
               has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
-              has->tenants, has->locked, has->evictions, has->priorities);
+              has->tenants, has->locked, has->evictions, has->priorities, has->library);
 }
 
 static void trace_swarm(const struct swarm *swarm)

@@ -20,8 +20,8 @@
 
 #define SWARM_PREFERENCE_TIMEOUTS 3 /* in a run with priorities, preference_wait_us is this many timeouts */
 
-/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked`, `evictions` and
- * `priorities` exclude others. */
+/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked`, `evictions`,
+ * `priorities` and `library` exclude others. */
 struct traits {
     bool serves;       /* the state machine is the key-value service; otherwise a counter */
     bool leases;       /* each life of a node allows a lease */
@@ -32,6 +32,7 @@ struct traits {
     bool scrub;        /* they read their files again and again */
     bool small_cache;  /* they keep only a few entries in memory */
     bool old_programs; /* they begin with the lowest feature level */
+    bool library;      /* the nodes run inside programs (clients/embedder.c), only with a counter */
     bool recovery;     /* the run ends with one (survivor.h) */
 
     /* These count only with the service. */

@@ -109,6 +109,7 @@ struct life {
     uint64_t receipt_number;  /* of the proposal in the last receipt ... */
     raft_index receipt_index; /* ... and the entry of the last one that was DONE */
     bool has_backup_thread;
+    int64_t tried_addend; /* of the present trial; 0: none yet */
 
     raft_index restored_index; /* of the snapshot that the state machine loads, like the next one */
     int64_t restored_time_us;
@@ -312,8 +313,22 @@ struct chosen {
     bool answered;       /* a proposal was answered with this entry */
 };
 
+/* What the programs with the library do (embedder.c). */
+struct library_load {
+    void (*program)(struct mailraft_node *node); /* runs at each node in the place of the usual calls; NULL: none */
+    int64_t until_us;                            /* no call begins after this time */
+    int64_t pause_us_max;                        /* between two calls of a thread */
+    int long_ms;                                 /* the timeout of most calls */
+    bool moves_lead;
+    int64_t apply_us;    /* how long each command takes */
+    bool has_trials;     /* the machine has needs_trial ... */
+    int64_t trial_every; /* ... and says yes to two commands of this many; 0: to none */
+};
+
 struct proposal {
-    raft_index index; /* the committed entry with this proposal; 0: none yet */
+    uint64_t submitter;   /* the number of the life whose library has taken it as a submission; 0: none */
+    raft_index index_max; /* if it is DONE, because a later call has seen only this far; 0: no limit */
+    raft_index index;     /* the committed entry with this proposal; 0: none yet */
     int64_t made_us;
     bool names_route; /* otherwise it is impatient (base/cargo/proposer.h), and may be answered as uncertain */
     bool answered;
@@ -399,18 +414,19 @@ struct sim {
     uint64_t embedded_reads;                       /* how many of its reads were answered */
     uint64_t embedded_barriers, embedded_receipts; /* likewise */
     bool makes_backups;                            /* the programs do */
-    bool embedding;                                /* new lives run their node through the library */
-    bool counting;                                 /* new lives have a counter machine and a client */
-    bool serving;                                  /* new lives have the key-value service */
-    int64_t client_timeout_us;                     /* for that service */
-    bool guides_clients; /* it presents itself as a Redis Cluster, and has refuse_without_leader */
-    raft_id portless_id; /* this node has no address for clients; 0: all have one */
-    bool flushes;        /* clients flush a database */
-    int64_t refused_us;  /* when a leader last had a reason to leave no entry for a command */
-    bool slow_scripts;   /* a trial may take longer than an election */
-    int64_t script_us;   /* each command of a trial takes this much longer, unless it is cancelled */
-    bool leases;         /* each life of a node draws the lease that it allows */
-    bool suspends;       /* a pause stops the monotonic clock */
+    struct library_load library;
+    bool embedding;            /* new lives run their node through the library */
+    bool counting;             /* new lives have a counter machine and a client */
+    bool serving;              /* new lives have the key-value service */
+    int64_t client_timeout_us; /* for that service */
+    bool guides_clients;       /* it presents itself as a Redis Cluster, and has refuse_without_leader */
+    raft_id portless_id;       /* this node has no address for clients; 0: all have one */
+    bool flushes;              /* clients flush a database */
+    int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
+    bool slow_scripts;         /* a trial may take longer than an election */
+    int64_t script_us;         /* each command of a trial takes this much longer, unless it is cancelled */
+    bool leases;               /* each life of a node draws the lease that it allows */
+    bool suspends;             /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     bool has_large_disks;        /* they report much free space; otherwise they report no size */

@@ -19,7 +19,7 @@ struct proposer {
     bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/requests/tags.h) */
     bool awaits_entry; /* it waits until this node has applied the entry that the reply names */
     bool is_patient;   /* its barrier ends only when the own machine has applied the index (raft/requests/barriers.h) */
-    bool is_ordered; /* trials must not change the order of such commands (raft/machine/trials.h) */
+    bool is_ordered;   /* trials must not change the order of such commands (raft/machine/trials.h) */
     bool is_left_out;  /* the command has only read in its last trial, and leaves no entry (raft/machine/trial_log.h) */
 };
 

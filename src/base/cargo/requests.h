@@ -37,7 +37,7 @@
 
 /* The sender's client waits until its own node has applied the entry, so that node must not rest (replication.h). */
 #define REQUEST_AWAITS_ENTRY (UINT64_C(1) << 62)
-#define REQUEST_IS_ORDERED (UINT64_C(1) << 61) /* proposer.is_ordered */
+#define REQUEST_IS_ORDERED   (UINT64_C(1) << 61) /* proposer.is_ordered */
 
 #define REPLICAS_HOLD_US 10000 /* how long a leader may hold a REQUEST_REPLICAS (raft/requests/replicas.h) */
 

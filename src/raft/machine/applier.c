@@ -23,10 +23,10 @@
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define SNAPSHOT_SHARE      8                  /* a snapshot gets an eighth of the time that each letter has taken */
 #define DEFRAGMENT_US_MAX   20000              /* at a time */
-#define RUN_SHARE 32 /* a run should take this part of machine_stall_us at most */
-#define QUICK_RUN_US 1000 /* if a run takes less time than this ... */
-#define QUICK_RUN_MAX 32 /* ... it grows only to this length, because the next entries may be slow */
-#define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
+#define RUN_SHARE           32                 /* a run should take this part of machine_stall_us at most */
+#define QUICK_RUN_US        1000               /* if a run takes less time than this ... */
+#define QUICK_RUN_MAX       32   /* ... it grows only to this length, because the next entries may be slow */
+#define MACHINE_BYTES_MAX   4095 /* of struct mailraft_machine; no object has so low an address */
 
 #define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
 
@@ -41,6 +41,7 @@ struct applier {
     struct pile *watcher; /* NULL: none */
     struct shortcut *shortcut;
     _Atomic raft_index *shown_index;   /* settings.applied_index */
+    _Atomic int64_t *shown_command_us; /* settings.command_us */
     bool (*defragment)(void *context); /* settings.machine_defragment */
     const _Atomic raft_index *pin;     /* settings.machine_pin */
     struct headroom *headroom;
@@ -53,7 +54,7 @@ struct applier {
     _Atomic size_t memory_bytes;    /* of the state; up to date before any answer leaves */
     _Atomic uint64_t portions;      /* see applier_portions() */
     _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
-    _Atomic bool is_closed; /* applier_close() was called */
+    _Atomic bool is_closed;         /* applier_close() was called */
     _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
 
     /* Only for the applier's thread. */
@@ -67,7 +68,8 @@ struct applier {
     bool has_warned;        /* of a deadline of 0 */
     bool ends;              /* it was told to end */
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
-    size_t run_max; /* how many entries the next run may have */
+    int64_t command_us;     /* for each entry of the last run that ended with a command */
+    size_t run_max;         /* how many entries the next run may have */
     struct snapshotter *snapshotter;
     struct deferral deferral;
     struct mailraft_standing standing;
@@ -264,8 +266,20 @@ static void adapt_run_max(struct applier *applier, size_t count, int64_t took_us
 {
     if (took_us > applier->run_us)
         applier->run_max = MAX(1, count * (size_t)applier->run_us / (size_t)took_us);
-    else if (count == applier->run_max && 2 * took_us < applier->run_us && (count < QUICK_RUN_MAX || took_us >= QUICK_RUN_US))
+    else if (count == applier->run_max && 2 * took_us < applier->run_us &&
+             (count < QUICK_RUN_MAX || took_us >= QUICK_RUN_US))
         applier->run_max *= 2;
+}
+
+/* The faster of the last two runs is shown, because one may have been slow by chance. */
+static void time_run(struct applier *applier, size_t from, size_t to, int64_t took_us)
+{
+    adapt_run_max(applier, to - from, took_us);
+    if (applier->shown_command_us == NULL || applier->entries[to - 1].command == NULL)
+        return;
+    int64_t command_us = took_us / (int64_t)(to - from);
+    atomic_store_explicit(applier->shown_command_us, MIN(command_us, applier->command_us), memory_order_relaxed);
+    applier->command_us = command_us;
 }
 
 /* Applies a run of the batch. False: the state machine does not know one of the entries. */
@@ -275,7 +289,7 @@ static bool run(struct applier *applier, size_t from, size_t to)
     struct mailraft_error err = {.class = &SERVER_ERROR};
     if (machine == NULL || from == to)
         return true;
-    bool is_timed = applier->run_us != 0 && (to - from > 1 || applier->run_max == 1);
+    bool is_timed = applier->run_us != 0;
     int64_t began_us = is_timed ? clock_now_us() : 0;
     applier->calls++;
     bool applied = machine->apply(machine->context, applier->entry_list + from, to - from, &applier->standing, &err);
@@ -285,8 +299,8 @@ static bool run(struct applier *applier, size_t from, size_t to)
         return false;
     }
     if (is_timed)
-        adapt_run_max(applier, to - from, clock_now_us() - began_us);
-    applier->ends |= applier->run_us != 0 && applier->is_closed;
+        time_run(applier, from, to, clock_now_us() - began_us);
+    applier->ends |= is_timed && applier->is_closed;
     check_deadline(applier);
     show_applied(applier, applier->entries[to - 1].index);
     return true;
@@ -757,6 +771,7 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->watcher = settings->watcher;
     applier->shortcut = settings->shortcut;
     applier->shown_index = settings->applied_index;
+    applier->shown_command_us = settings->command_us;
     applier->log = log;
     applier->run_us = settings->is_embedded ? settings->machine_stall_us / RUN_SHARE : 0;
     applier->run_max = settings->is_embedded ? 1 : SIZE_MAX;

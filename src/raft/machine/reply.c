@@ -2,8 +2,8 @@
 
 #include "base/pile.h"
 
-struct letter *reply_in(struct letter *letter, const struct proposer *proposer, enum outcome outcome,
-                               raft_index index, struct mailraft_buffer *bytes)
+struct letter *reply_in(struct letter *letter, const struct proposer *proposer, enum outcome outcome, raft_index index,
+                        struct mailraft_buffer *bytes)
 {
     *letter = (struct letter){.kind = LETTER_REPLY,
                               .number = proposer->number,
@@ -22,7 +22,7 @@ struct letter *reply_in(struct letter *letter, const struct proposer *proposer, 
 }
 
 struct letter *reply_new(const struct proposer *proposer, enum outcome outcome, raft_index index,
-                                struct mailraft_buffer *bytes)
+                         struct mailraft_buffer *bytes)
 {
     return reply_in(letter_new(LETTER_REPLY), proposer, outcome, index, bytes);
 }

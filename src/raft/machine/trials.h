@@ -59,8 +59,8 @@ struct trials {
     struct trial_log log;
 
     struct letter_list ordered; /* ordered requests that wait for their turn, and the fences behind them */
-    uint64_t ordered_number; /* of the last ordered command that needed a trial */
-    raft_index ordered_index; /* of the last one that needed none; 0: there was none since we lead */
+    uint64_t ordered_number;    /* of the last ordered command that needed a trial */
+    raft_index ordered_index;   /* of the last one that needed none; 0: there was none since we lead */
 };
 
 /* Returns whether trials_begin() would begin a trial. */

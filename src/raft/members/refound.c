@@ -161,7 +161,8 @@ static void draw_configuration(struct refounding *work)
     raft_term voted_term = work->folder.ballot.ballot.term;
     struct data_id data_id;
     founded->index = work->state.head.index + REFOUND_INDEX_GAP;
-    founded->term = refound_term(voted_term > work->state.head.term ? voted_term : work->state.head.term, clock_wall_us());
+    founded->term =
+        refound_term(voted_term > work->state.head.term ? voted_term : work->state.head.term, clock_wall_us());
     founded->feature_level = work->report->former.feature_level;
     memcpy(founded->version, work->report->former.version, sizeof founded->version);
     random_bytes(founded->uuid.bytes, sizeof founded->uuid.bytes);

@@ -26,7 +26,7 @@
 #define REFOUND_INDEX_GAP ((raft_index)1 << 40) /* four months of 100,000 entries per second */
 #define REFOUND_TERM_GAP  ((raft_term)1 << 20)
 
-#define REFOUND_EPOCH_S 1767225600 /* 2026-01-01 */
+#define REFOUND_EPOCH_S     1767225600 /* 2026-01-01 */
 #define REFOUND_SECONDS_MAX 2000000000 /* far below TERM_LEAP_MAX, or a wrong clock would keep empty nodes out */
 
 /* Returns the new cluster's term: REFOUND_TERM_GAP above both the old term and the seconds since REFOUND_EPOCH_S. The

@@ -95,7 +95,8 @@ static uint64_t index_for(const struct server *server, const struct letter *lett
     if (server->format < FORMAT_READS || (letter->kind != LETTER_READ && letter->kind != LETTER_PROPOSE))
         return letter->index;
     return (letter->kind == LETTER_READ ? letter->client : 0) |
-           (letter->proposer.awaits_entry ? REQUEST_AWAITS_ENTRY : 0) | (letter->proposer.is_ordered && server->routing.route.keeps_order ? REQUEST_IS_ORDERED : 0);
+           (letter->proposer.awaits_entry ? REQUEST_AWAITS_ENTRY : 0) |
+           (letter->proposer.is_ordered && server->routing.route.keeps_order ? REQUEST_IS_ORDERED : 0);
 }
 
 void forward_ask(struct server *server, enum request_kind kind)

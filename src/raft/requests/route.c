@@ -49,7 +49,8 @@ bool route_is_same(const struct route *left, const struct route *right)
 {
     return left->open == right->open && left->term == right->term && left->leader_id == right->leader_id &&
            left->incarnation == right->incarnation && left->reached == right->reached &&
-           left->connection == right->connection && left->has_tags == right->has_tags && left->keeps_order == right->keeps_order;
+           left->connection == right->connection && left->has_tags == right->has_tags &&
+           left->keeps_order == right->keeps_order;
 }
 
 static bool is_connected(const struct server *server, int position)
@@ -124,7 +125,7 @@ struct status *route_status(const struct server *server)
         .view = server->routing.view,
         .open = server->routing.route.open,
         .has_tags = server->routing.route.has_tags,
-.keeps_order = server->routing.route.keeps_order,
+        .keeps_order = server->routing.route.keeps_order,
         .role = ROLE_NAMES[server->role],
         .term = server->current_term,
         .leader_id = server->leader_id,

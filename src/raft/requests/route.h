@@ -14,8 +14,8 @@ struct server;
 
 /* The route from this node's clients to the leader. */
 struct route {
-    bool open;     /* clients may use it */
-    bool has_tags; /* another node leads, and logs our commands with tags (tags.h) */
+    bool open;        /* clients may use it */
+    bool has_tags;    /* another node leads, and logs our commands with tags (tags.h) */
     bool keeps_order; /* the leader obeys proposer.is_ordered, which only the library sets */
     raft_term term;
     raft_id leader_id; /* ours if we lead; NO_ONE: no leader is known */

@@ -19,6 +19,24 @@
 
 /* ---- The count ---- */
 
+/* Returns the command of an entry. The effect of a trial has none, unless the counter has the value that it names. */
+static const char *command_of(struct count before, const struct known *entry)
+{
+    int64_t value;
+    int length = 0;
+
+    if (sscanf(entry->payload, "if %" SCNd64 " %n", &value, &length) != 1)
+        return entry->payload;
+    return value == before.value ? entry->payload + length : "";
+}
+
+static struct count count_before(const struct sim *sim, const struct known *entry)
+{
+    const struct chosen *before = check_chosen(sim, entry->index - 1);
+
+    return before != NULL ? before->count : (struct count){0, MAILRAFT_NO_DEADLINE};
+}
+
 static void count_command(struct count *count, const char *command)
 {
     int64_t number;
@@ -35,7 +53,7 @@ static struct count count_on(struct count count, const struct known *entry)
     if (entry->time_us >= count.deadline_us)
         count = (struct count){0, MAILRAFT_NO_DEADLINE};
     if (entry->kind == ENTRY_COMMAND)
-        count_command(&count, entry->payload);
+        count_command(&count, command_of(count, entry));
     return count;
 }
 
@@ -76,7 +94,8 @@ static struct proposal *proposal_of(const struct sim *sim, const struct known *e
 {
     uint64_t number;
 
-    if (!sim->telling || entry->kind != ENTRY_COMMAND || sscanf(entry->payload, "add %" SCNu64, &number) != 1)
+    if (!sim->telling || entry->kind != ENTRY_COMMAND ||
+        sscanf(command_of(count_before(sim, entry), entry), "add %" SCNu64, &number) != 1)
         return NULL;
     if (proposal_at(sim, number) == NULL)
         sim_fail("entry %" PRIu64 " is committed, but nobody proposed \"%s\"", entry->index, entry->payload);
@@ -100,10 +119,7 @@ static void check_proposal_chosen(const struct sim *sim, const struct known *ent
 
 void check_command_chosen(struct sim *sim, struct chosen *chosen)
 {
-    const struct chosen *before = check_chosen(sim, chosen->entry->index - 1);
-    struct count count = before != NULL ? before->count : (struct count){0, MAILRAFT_NO_DEADLINE};
-
-    chosen->count = count_on(count, chosen->entry);
+    chosen->count = count_on(count_before(sim, chosen->entry), chosen->entry);
     if (chosen->entry->kind == ENTRY_COMMAND)
         sim->commands++;
     check_proposal_chosen(sim, chosen->entry);

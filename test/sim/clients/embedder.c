@@ -4,6 +4,8 @@
  * - A proposal is checked like any other (check_machine.c). So it is UNCERTAIN only if its time is over, or for the
  *   reasons in check_answers.c.
  * - Submissions are checked likewise. Each gets one receipt, and receipts and effects keep their order.
+ * - A proposal, read, barrier or backup takes effect after all calls that had returned, and after the earlier
+ *   submissions of its node.
  * - A read returns a value that the counter had during the call.
  * - Behind a barrier, the node's own counter has every entry that was committed before the call.
  * - So has a backup. A new cluster on it, or on a survivor, has the value that the counter had at its last entry.
@@ -56,7 +58,7 @@ static void judge(struct life *life, uint64_t number, enum mailraft_outcome outc
                                             [MAILRAFT_OUTCOME_NOT_EXECUTED] = OUTCOME_NOT_EXECUTED,
                                             [MAILRAFT_OUTCOME_UNCERTAIN] = OUTCOME_UNCERTAIN};
     struct proposal *proposal = &the_sim->proposals[number - 1];
-    bool has_given_up = clock_now_us() >= deadline_us || life->machine->ghost.stop_asked;
+    bool has_given_up = clock_now_us() >= deadline_us || life->machine->ghost.stop_asked || life->embedded->has_ended;
     bool may_be_overtaken = life->machine->ghost.excused_us >= proposal->made_us; /* by one that is uncertain */
 
     sim_trace(the_sim, "\"add %" PRIu64 "\" at %d has outcome %d", number, life->machine->id, outcome);
@@ -71,16 +73,53 @@ static void judge(struct life *life, uint64_t number, enum mailraft_outcome outc
         the_sim->embedded_index = proposal->index;
 }
 
+/* The facts at the beginning of a call. */
+struct call_start {
+    raft_index index;                        /* the newest entry that any call had seen */
+    uint64_t receipt_number, proposal_count; /* the node's open submissions lie between these */
+};
+
+static struct call_start start_call(const struct life *life)
+{
+    return (struct call_start){the_sim->embedded_index, life->receipt_number, the_sim->proposal_count};
+}
+
+static void check_not_overtaken(const struct life *life, const struct proposal *submission)
+{
+    if (submission->outcome == OUTCOME_APPLIED && submission->index_max != 0 &&
+        submission->index > submission->index_max)
+        sim_fail("a call at node %d has overtaken the submission in entry %" PRIu64, life->machine->id,
+                 submission->index);
+}
+
+/* Checks a call that is DONE, and has seen the entries up to `index`. */
+static void check_order(const struct life *life, struct call_start start, raft_index index, const char *call)
+{
+    if (index < start.index)
+        sim_fail("%s at node %d lacks entry %" PRIu64, call, life->machine->id, start.index);
+    for (uint64_t i = start.receipt_number; i < start.proposal_count; i++) {
+        struct proposal *earlier = &the_sim->proposals[i];
+
+        if (earlier->submitter == life->number && (earlier->index_max == 0 || index < earlier->index_max)) {
+            earlier->index_max = index;
+            check_not_overtaken(life, earlier);
+        }
+    }
+}
+
 static void propose(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
 {
     struct mailraft_error err;
     char request[30];
+    struct call_start start = start_call(life);
     uint64_t number = check_proposed(the_sim);
     int64_t deadline_us = clock_now_us() + 1000 * (int64_t)timeout_ms;
 
     snprintf(request, sizeof request, "add %" PRIu64, number);
     judge(life, number, mailraft_node_propose(life->embedded, request, strlen(request), timeout_ms, answer, &err),
           deadline_us, answer, &err);
+    if (the_sim->proposals[number - 1].outcome == OUTCOME_APPLIED)
+        check_order(life, start, the_sim->proposals[number - 1].index - 1, "a proposal");
 }
 
 struct submitted {
@@ -98,10 +137,11 @@ static void submit_some(struct life *life, int timeout_ms)
 
         *tag = (struct submitted){check_proposed(the_sim), clock_now_us() + 1000 * (int64_t)timeout_ms};
         snprintf(request, sizeof request, "add %" PRIu64, tag->number);
+        the_sim->proposals[tag->number - 1].submitter = life->number;
         if (!mailraft_node_submit(life->embedded, request, strlen(request), timeout_ms, tag, &err))
             memory_free(tag);
         if (sim_flip_coin()) /* so the route may change in the middle of a burst */
-            thread_work(sim_draw(the_sim, 1, PAUSE_US_MAX / 4));
+            thread_work(sim_draw(the_sim, 1, MIN(PAUSE_US_MAX, the_sim->library.pause_us_max) / 4));
     }
 }
 
@@ -117,6 +157,7 @@ static void on_receipt(void *context, struct mailraft_node *node, const struct m
     if (tag->number < life->receipt_number ||
         (receipt->outcome == MAILRAFT_OUTCOME_DONE && index < life->receipt_index))
         sim_fail("submission %" PRIu64 " of node %d has been overtaken", tag->number, life->machine->id);
+    check_not_overtaken(life, &the_sim->proposals[tag->number - 1]);
     life->receipt_number = tag->number;
     if (receipt->outcome == MAILRAFT_OUTCOME_DONE) {
         life->receipt_index = index;
@@ -128,32 +169,39 @@ static void on_receipt(void *context, struct mailraft_node *node, const struct m
 static void read_counter(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
 {
     struct mailraft_error err;
-    raft_index least = the_sim->embedded_index;
+    struct call_start start = start_call(life);
+    raft_index first = 0, last = 0;
 
     if (mailraft_node_read(life->embedded, "get", 3, timeout_ms, answer, &err) != MAILRAFT_OUTCOME_DONE)
         return;
     mailraft_buffer_put(answer, "", 1);
     int64_t value = strtoll((const char *)answer->bytes, NULL, 10);
-    for (raft_index index = least > 0 ? least : 1; index <= the_sim->chosen_count; index++)
-        if (check_chosen(the_sim, index)->count.value == value) {
-            the_sim->embedded_index = index > the_sim->embedded_index ? index : the_sim->embedded_index;
-            the_sim->embedded_reads++;
-            return;
+    for (raft_index index = MAX(start.index, 1); index <= the_sim->chosen_count; index++) {
+        struct count count = check_chosen(the_sim, index)->count;
+
+        if (count.value == value || (value == 0 && count.deadline_us != MAILRAFT_NO_DEADLINE)) {
+            first = first != 0 ? first : index;
+            last = index;
         }
-    sim_fail("node %d reads %" PRId64 ", which the counter has not had since entry %" PRIu64, life->machine->id, value,
-             least);
+    }
+    if (first == 0)
+        sim_fail("node %d reads %" PRId64 ", which the counter has not had since entry %" PRIu64, life->machine->id,
+                 value, start.index);
+    check_order(life, start, last, "a read");
+    the_sim->embedded_index = MAX(the_sim->embedded_index, first);
+    the_sim->embedded_reads++;
 }
 
 static void pass_barrier(struct life *life, int timeout_ms)
 {
     struct mailraft_error err;
-    raft_index least = the_sim->embedded_index;
+    struct call_start start = start_call(life);
 
     if (mailraft_node_barrier(life->embedded, timeout_ms, &err) != MAILRAFT_OUTCOME_DONE)
         return;
     raft_index applied = life->machine->ghost.applied_index;
-    if (applied < least || mailraft_node_state(life->embedded).applied_index < least)
-        sim_fail("behind a barrier, node %d lacks entry %" PRIu64, life->machine->id, least);
+    check_order(life, start, check_skip_parts(MIN(applied, mailraft_node_state(life->embedded).applied_index)),
+                "the state behind a barrier");
     the_sim->embedded_index = MAX(the_sim->embedded_index, applied);
     the_sim->embedded_barriers++;
 }
@@ -162,15 +210,14 @@ static void back_up(struct life *life, int timeout_ms)
 {
     struct mailraft_error err;
     struct snapshot head = {.index = 0};
-    raft_index least = the_sim->embedded_index;
+    struct call_start start = start_call(life);
 
     if (!mailraft_node_backup(life->embedded, BACKUP, timeout_ms, &err))
         return;
     struct snapshot_reader *reader = memory_new(sizeof *reader);
     if (!snapshot_reader_open(reader, NULL, BACKUP, "", &head, &err) || !snapshot_reader_check(reader, &err))
         sim_fail("the backup of node %d is not whole: %s", life->machine->id, err.message);
-    if (head.index < least)
-        sim_fail("the backup of node %d lacks entry %" PRIu64, life->machine->id, least);
+    check_order(life, start, head.index, "a backup");
     snapshot_reader_close(reader);
     snapshot_fini(&head);
     memory_free(reader);
@@ -187,6 +234,24 @@ static void look_around(struct life *life, int timeout_ms, struct mailraft_buffe
         sim_fail("node %d has nothing to say about its leader", life->machine->id);
 }
 
+static bool has_stopped(const struct life *life)
+{
+    return mailraft_node_state(life->embedded).role == MAILRAFT_ROLE_STOPPED;
+}
+
+/* Waits until the next call is due. Returns false if there will be none. */
+static bool await_turn(const struct life *life)
+{
+    int64_t due_us = the_sim->now_us + sim_draw(the_sim, 1, the_sim->library.pause_us_max);
+
+    while (!life->machine->ghost.stop_asked && !has_stopped(life)) {
+        if (the_sim->now_us >= due_us && the_sim->now_us < the_sim->library.until_us)
+            return true;
+        thread_work(the_sim->now_us < due_us ? MIN(due_us - the_sim->now_us, PAUSE_US_MAX) : PAUSE_US_MAX);
+    }
+    return false;
+}
+
 static void call_again_and_again(void *context)
 {
     struct life *life = context;
@@ -195,10 +260,12 @@ static void call_again_and_again(void *context)
     struct mailraft_error err;
 
     life->has_backup_thread = true;
-    while (!life->machine->ghost.stop_asked) {
-        int timeout_ms = sim_chance(the_sim, 0.2) ? (int)sim_draw(the_sim, 0, SHORT_MS_MAX) : LONG_MS;
+    while (await_turn(life)) {
+        int timeout_ms = sim_chance(the_sim, 0.2)
+                             ? (int)sim_draw(the_sim, 0, MIN(SHORT_MS_MAX, the_sim->library.long_ms / 4))
+                             : the_sim->library.long_ms;
 
-        if (sim_chance(the_sim, 0.003))
+        if (the_sim->library.moves_lead && sim_chance(the_sim, 0.003))
             mailraft_node_transfer(life->embedded, 0, SHORT_MS_MAX, &err);
         else if (makes_backups && the_sim->makes_backups && sim_chance(the_sim, 0.02))
             back_up(life, timeout_ms);
@@ -212,7 +279,6 @@ static void call_again_and_again(void *context)
             read_counter(life, timeout_ms, &answer);
         else
             propose(life, timeout_ms, &answer);
-        thread_work(sim_draw(the_sim, 1, PAUSE_US_MAX));
     }
     buffer_fini(&answer);
 }
@@ -245,6 +311,22 @@ static void find_node(void *context)
     life->node = life->embedded->node;
 }
 
+static void use_node(struct life *life)
+{
+    struct thread callers[CALLERS];
+    struct mailraft_error err;
+    int count = the_sim->library.program == NULL ? CALLERS : 0;
+
+    if (the_sim->library.program != NULL)
+        the_sim->library.program(life->embedded);
+    for (int i = 0; i < count; i++)
+        thread_start(&callers[i], "caller", call_again_and_again, life, &err);
+    for (int i = 0; i < count; i++)
+        thread_join(&callers[i]);
+    while (!has_stopped(life))
+        thread_work(PAUSE_US_MAX);
+}
+
 void embedder_run(struct life *life)
 {
     struct machine *machine = life->machine;
@@ -253,22 +335,21 @@ void embedder_run(struct life *life)
                                              .on_change = on_change,
                                              .context = life,
                                              .tells_caught_up = true,
-                                             .on_receipt = on_receipt};
-    struct thread finder, callers[CALLERS];
+                                             .on_receipt = the_sim->library.program == NULL ? on_receipt : NULL};
+    struct thread finder;
 
     counting_begin(life);
+    client_start(life);
     thread_start(&finder, "finder", find_node, life, &machine->ended_err);
-    if (mailraft_node_open(&options, &machine->ended_err) == NULL)
-        sim_fail("node %d does not open: %s", machine->id, machine->ended_err.message);
-    thread_join(&finder);
-    for (int i = 0; i < CALLERS; i++)
-        thread_start(&callers[i], "caller", call_again_and_again, life, &machine->ended_err);
-    for (int i = 0; i < CALLERS; i++)
-        thread_join(&callers[i]);
-    while (mailraft_node_state(life->embedded).role != MAILRAFT_ROLE_STOPPED)
-        thread_work(PAUSE_US_MAX);
+    machine->ended_err.class = NULL;
+    struct mailraft_node *node = mailraft_node_open(&options, &machine->ended_err);
+    if (node != NULL)
+        use_node(life);
     life->node = NULL;
-    machine->ended_well = mailraft_node_close(life->embedded, &machine->ended_err);
+    machine->ended_well =
+        node != NULL ? mailraft_node_close(node, &machine->ended_err) : machine->ended_err.class == NULL;
+    thread_join(&finder);
+    client_stop(life);
 }
 
 struct refounder {
@@ -327,4 +408,6 @@ void sim_refound_embedded(struct sim *sim, raft_id id, bool restores)
 void sim_embed(struct sim *sim)
 {
     sim->embedding = sim->counting = sim->telling = true;
+    sim->library = (struct library_load){
+        .until_us = CLOCK_NEVER, .pause_us_max = PAUSE_US_MAX, .long_ms = LONG_MS, .moves_lead = true};
 }

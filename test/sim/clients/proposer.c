@@ -1,5 +1,7 @@
 /* proposer.c - the counter machine of each life, and its client: a thread that takes the answers to proposals. */
 #include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -27,6 +29,8 @@ static bool machine_apply(void *context, const struct mailraft_entry *const *ent
     struct mailraft_machine counter = counter_machine(&life->counter);
 
     for (size_t i = 0; i < count; i++) {
+        if (the_sim->library.apply_us > 0 && entries[i]->command != NULL)
+            thread_work(the_sim->library.apply_us);
         check_applying(life->machine, entries[i]);
         counter.apply(counter.context, &entries[i], 1, standing, err);
         check_applied(life->machine, &life->counter);
@@ -77,6 +81,53 @@ static bool machine_restore(void *context, const void *bytes, size_t size, bool 
         check_applied(life->machine, &life->counter);
     }
     return true;
+}
+
+/* ---- Trials, each of one "add" ---- */
+
+static int64_t addend_of(const void *command, size_t size)
+{
+    char text[40];
+
+    snprintf(text, sizeof text, "%.*s", (int)size, (const char *)command);
+    return strncmp(text, "add ", 4) == 0 ? strtoll(text + 4, NULL, 10) : 0;
+}
+
+static bool machine_needs_trial(void *context, const void *command, size_t size)
+{
+    int64_t addend = addend_of(command, size), every = the_sim->library.trial_every;
+
+    (void)context;
+    return every > 0 && addend > 1 && addend % every < 2;
+}
+
+static void machine_trial_begin(void *context, const struct mailraft_trial *trial)
+{
+    (void)trial;
+    ((struct life *)context)->tried_addend = 0;
+}
+
+static enum mailraft_verdict machine_trial_run(void *context, const void *command, size_t size,
+                                               struct mailraft_buffer *answer)
+{
+    struct life *life = context;
+    char text[30];
+
+    if (life->tried_addend != 0)
+        return MAILRAFT_POSTPONED;
+    life->tried_addend = addend_of(command, size);
+    snprintf(text, sizeof text, "%" PRId64, life->counter.value + life->tried_addend);
+    mailraft_buffer_put(answer, text, strlen(text));
+    return MAILRAFT_TRIED;
+}
+
+static void machine_trial_end(void *context, struct mailraft_buffer *effects)
+{
+    const struct life *life = context;
+    char text[60];
+
+    snprintf(text, sizeof text, "if %" PRId64 " add %" PRId64, life->counter.value, life->tried_addend);
+    mailraft_buffer_put(effects, text, strlen(text));
 }
 
 /* ---- The client ---- */
@@ -130,7 +181,11 @@ void counting_begin(struct life *life)
                                                .snapshot_begin = machine_snapshot_begin,
                                                .snapshot_write = machine_snapshot_write,
                                                .snapshot_end = machine_snapshot_end,
-                                               .restore = machine_restore};
+                                               .restore = machine_restore,
+                                               .needs_trial = the_sim->library.has_trials ? machine_needs_trial : NULL,
+                                               .trial_begin = machine_trial_begin,
+                                               .trial_run = machine_trial_run,
+                                               .trial_end = machine_trial_end};
     if (the_sim->refounded)
         life->counting = counter_machine(&life->counter);
     life->machine->settings.machine = &life->counting;

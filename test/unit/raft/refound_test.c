@@ -385,3 +385,12 @@ Test(refound, a_recovery_may_end_at_every_call)
 {
     survives_any_end(true);
 }
+
+Test(refound, a_later_recovery_from_older_data_gets_a_higher_term_and_no_clock_makes_it_too_high)
+{
+    const int64_t second_us = 1000000, now_us = (REFOUND_EPOCH_S + 30000000) * second_us;
+    cr_assert_gt(refound_term(1, now_us + 60 * second_us), refound_term(500, now_us) + 50);
+    cr_assert_eq(refound_term(40000000, now_us), 40000000 + REFOUND_TERM_GAP);
+    cr_assert_eq(refound_term(7, 0), 7 + REFOUND_TERM_GAP);
+    cr_assert_lt(refound_term(7, INT64_MAX), (raft_term)INT32_MAX);
+}
