@@ -169,6 +169,7 @@ void inode_rot(struct inode *inode, size_t offset, enum rot_kind kind)
         fill_with_noise(inode->synced + begin);
     if (kind == ROT_UNREADABLE)
         memset(inode->sectors + begin / DISK_SECTOR, UNREADABLE, BLOCK_SECTORS);
+    inode->is_cut |= kind == ROT_CUT;
     inode->is_rotten = true;
     drop_written(inode);
 }

@@ -23,7 +23,8 @@ struct inode { /* a file or a folder */
     bool folder;
     int handles;
     bool locked;
-    bool is_rotten;            /* inode_rot() has hit it; a folder: its log has lost its end */
+    bool is_cut;               /* by inode_rot() */
+    bool is_rotten;            /* inode_rot() has hit it; a folder: it has had damage that a start removes */
     uint8_t *written, *synced; /* each has `room` bytes; zeros follow the contents */
     uint8_t *sectors;          /* enum sector of each sector */
     size_t written_size, synced_size, room;

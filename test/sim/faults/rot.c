@@ -125,6 +125,8 @@ static bool may_hit_log(struct machine *machine, const char *path, uint64_t file
 
     if (inode == NULL || offset >= inode->synced_size)
         return false;
+    if (kind == ROT_ZEROS && inode->is_cut && offset + 2 * DISK_PAGE > inode->synced_size) /* see may_cut() */
+        return false;
     if (kind == ROT_GROWTH) /* it would hide a cut */
         return !inode->is_rotten && !is_in_a_call(machine);
     if (kind == ROT_CUT)
@@ -259,6 +261,8 @@ static bool rot_snapshot(struct sim *sim, struct machine *machine, enum rot_kind
     if (server != NULL && (server_loads(server) || index > server->compaction.status.index))
         return false;
     rot_at(machine, path, (uint64_t)sim_draw(sim, 0, (int64_t)inode->synced_size), kind);
+    if (machine->life == NULL) /* as in rot_end() */
+        name_lookup(&machine->disk, machine->settings.data_dir)->is_rotten = true;
     sim->tally.rots_in_snapshots++;
     return true;
 }
