@@ -163,8 +163,8 @@ enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int time
 
 /* A submission counts until its receipt is taken, and so do the bytes of its request and its answer. An answer
  * that has not come is taken to be as large as the recent ones. If answers turn out larger, submissions wait in this
- * node while the answers alone fill these bytes. Only those that are already on their way can exceed that, and those
- * for which a call waits while no receipts are taken. */
+ * node until you take receipts. Answers can still exceed the bytes in two cases: they grow suddenly while many are on
+ * their way, or you wait in another call, such as a barrier, and take no receipts. */
 #define MAILRAFT_SUBMITTED_MAX       8192
 #define MAILRAFT_SUBMITTED_BYTES_MAX (16 * 1024 * 1024)
 

@@ -15,10 +15,10 @@
 /* A barrier serves all calls that began before it left. So only a few are on their way, however many calls have timed
  * out. They are numbered from 1, in the order in which they leave. */
 struct shared_barriers {
-    uint64_t sent;     /* the newest one */
-    uint64_t awaited;  /* the same, until its reply comes; then 0 */
-    uint64_t answered; /* the newest one that has passed or was refused, with the next two */
-    enum outcome outcome;
+    uint64_t sent;        /* the newest one */
+    uint64_t awaited;     /* the newest one, if it has no reply yet; otherwise 0 */
+    uint64_t answered;    /* the newest one that has passed or was refused */
+    enum outcome outcome; /* of that one, like the index */
     raft_index index;
     size_t flying_count;
     int64_t retry_us;    /* none leaves before this time, because one has failed in this view */

@@ -9,7 +9,7 @@
 #define DELIVERIES_MAX 256          /* receipts that the courier takes at once */
 #define DELIVERY_BYTES (256 * 1024) /* it takes no more after this many bytes */
 #define IDLE_US        1000000 /* after so long a pause, the next commands may be of another kind, with another pace */
-#define NOT_TAKEN_US   100000  /* after this time, a call assumes that its own thread is the one to take receipts */
+#define NOT_TAKEN_US   100000  /* how long a call waits for other threads to take receipts */
 #define FADING         64      /* a large answer counts for about this many later ones */
 
 const struct mailraft_error_class MAILRAFT_BUSY_ERROR = {"BUSY_ERROR", &MAILRAFT_ERROR};
@@ -72,7 +72,7 @@ static bool admit(const struct mailraft_node *node, size_t size, int timeout_ms,
     if (queue->count == 0) /* the program would have no receipt to wait for */
         return true;
     size_t unsettled_count = (size_t)(queue->made_count - queue->settled_count);
-    size_t bytes = queue->request_bytes + size + queue->answered_bytes + (unsettled_count + 1) * queue->answer_bytes;
+    size_t bytes = queue->request_bytes + size + queue->receipt_bytes + (unsettled_count + 1) * queue->answer_bytes;
     if (queue->count >= MAILRAFT_SUBMITTED_MAX || bytes > MAILRAFT_SUBMITTED_BYTES_MAX)
         return error_raise(err, &MAILRAFT_BUSY_ERROR, "Too many submissions wait for their receipts; not executed");
     if (timeout_ms >= 0 && !window_admits(&queue->window, node->command_us, node->abandoned_count + unsettled_count,
@@ -155,7 +155,7 @@ void submissions_answered(struct mailraft_node *node, struct submission *submiss
     settle(submission, calls_conclude(node, reply->reply.outcome, &err), &err);
     measure(node, submission, reply->put_us);
     submission->answer = *answer;
-    queue->answered_bytes += answer->size;
+    queue->receipt_bytes += answer->size;
     size_t faded = queue->answer_bytes - queue->answer_bytes / FADING;
     queue->answer_bytes = answer->size > faded ? answer->size : faded;
     *answer = (struct mailraft_buffer){.bytes = NULL};
@@ -167,10 +167,14 @@ static void give_up(struct mailraft_node *node, struct submission *submission)
     bool is_flying = submission->stage == STAGE_FLYING;
     if (is_flying) {
         calls_abandon(node, submission->flight);
+        submission->outcome = MAILRAFT_OUTCOME_UNCERTAIN;
         measure(node, submission, clock_now_us());
         node->submissions.flying_count--;
     }
-    settle(submission, calls_give_up(node, is_flying, &err), &err);
+    enum mailraft_outcome outcome = calls_give_up(node, is_flying, &err);
+    if (!is_flying && node->submissions.lacks_room && err.class == &MAILRAFT_TIMEOUT_ERROR)
+        error_raise(&err, err.class, "Receipts that were not taken have left no room for the answer; not executed");
+    settle(submission, outcome, &err);
 }
 
 /* A node that stops still answers what is on its way. */
@@ -233,7 +237,7 @@ static bool keeps_order(const struct mailraft_node *node)
 static bool has_room_for_answer(const struct submissions *queue)
 {
     bool is_forced = queue->settled_count + queue->flying_count < queue->forced_count;
-    size_t bytes = (is_forced ? 0 : queue->answered_bytes) + queue->flying_count * queue->answer_bytes;
+    size_t bytes = (is_forced ? 0 : queue->receipt_bytes) + queue->flying_count * queue->answer_bytes;
     return bytes == 0 || bytes + queue->answer_bytes <= MAILRAFT_SUBMITTED_BYTES_MAX;
 }
 
@@ -250,7 +254,7 @@ static void send_all(struct mailraft_node *node, struct letter_list *letters, in
 {
     struct submissions *queue = &node->submissions;
     if (queue->flying_count + node->abandoned_count == 0 && now_us - queue->measured_us >= IDLE_US)
-        queue->window.is_current = false;
+        queue->window.tested_count = 0;
     for (struct submission *next; (next = queue->unsent) != NULL && may_send(node, now_us);
          queue->unsent = next->next) {
         if (next->stage == STAGE_WAITING && now_us >= next->deadline_us)
@@ -331,7 +335,7 @@ static struct submission *take_ready(struct submissions *queue)
     queue->first = first->next;
     queue->count--;
     queue->request_bytes -= first->size;
-    queue->answered_bytes -= first->answer.size;
+    queue->receipt_bytes -= first->answer.size;
     if (!has_receipt(queue) && queue->bell.fd >= 0)
         bell_silence(&queue->bell);
     return first;

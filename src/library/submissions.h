@@ -30,13 +30,13 @@ struct submission;
 struct submissions {
     struct submission *first, *unsettled, *unsent, *last; /* NULL: there is no such one */
     size_t count;
-    size_t request_bytes, answered_bytes; /* of all requests in the queue, and of all answers */
-    size_t answer_bytes;                  /* the size of the largest recent answer */
-    uint64_t made_count, settled_count;   /* since the start */
-    size_t waiter_count;                  /* of the calls that wait for settled_count to grow */
+    size_t request_bytes, receipt_bytes; /* of all requests in the queue, and of all answers */
+    size_t answer_bytes;                 /* the size of the largest recent answer */
+    uint64_t made_count, settled_count;  /* since the start */
+    size_t waiter_count;                 /* of the calls that wait for settled_count to grow */
 
     bool lacks_room;       /* the next one has not left, because its answer would have no room */
-    uint64_t forced_count; /* this many since the start may leave although receipts take that room */
+    uint64_t forced_count; /* the submissions up to this made_count need no room, because a call waits for them */
     struct window window;
     int64_t measured_us; /* when it got its last sample */
 

@@ -3,8 +3,10 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "mailraft/node.h"
 
 #define TARGET_US_MAX 1000000 /* other calls and other nodes wait behind the submissions for this long */
+#define GROWTH        8       /* the window is at most this many times as large as one that has been tested */
 #define EXTRA_COUNT   4       /* submissions beyond those that fit, for fairness */
 
 static int64_t target_us(int64_t left_us)
@@ -25,18 +27,22 @@ static bool fits(const struct window *window, size_t ahead_count, int64_t us)
 void window_measure(struct window *window, struct window_sample sample)
 {
     int64_t pace_ns = sample.latency_us * 1000 / (int64_t)MAX(1, sample.ahead_count);
-    if (!sample.is_done && (pace_ns <= window->pace_ns || !window->is_current))
+    if (!sample.is_done && (pace_ns <= window->pace_ns || window->tested_count == 0))
         return;
     window->pace_ns = pace_ns;
     window->latency_us = sample.latency_us;
-    window->is_current = true;
+    window->tested_count = MAX(window->tested_count, sample.ahead_count + 1);
     window->has_lagged |= sample.holds_back && sample.latency_us >= target_us(sample.left_us) / 2;
+    if (expected_us(window, MAILRAFT_SUBMITTED_MAX) <= target_us(sample.left_us))
+        window->has_lagged = false;
 }
 
 bool window_may_send(const struct window *window, size_t flying_count, int64_t left_us)
 {
-    if (!window->is_current)
+    if (window->tested_count == 0)
         return flying_count < WINDOW_INITIAL;
+    if (flying_count >= MAX(WINDOW_INITIAL, GROWTH * window->tested_count))
+        return false;
     int64_t latency_us = MAX(window->latency_us, expected_us(window, flying_count + 1));
     if (flying_count > 0 && latency_us + latency_us / 4 > left_us)
         return false;
@@ -45,6 +51,8 @@ bool window_may_send(const struct window *window, size_t flying_count, int64_t l
 
 bool window_admits(const struct window *window, int64_t command_us, size_t ahead_count, int64_t timeout_us)
 {
+    if (window->tested_count > 0) /* the leader may be faster than this node */
+        command_us = MIN(command_us, expected_us(window, 1));
     return (int64_t)(ahead_count + 1) * command_us <= timeout_us / 2 &&
            (!window->has_lagged || fits(window, ahead_count, timeout_us / 2));
 }

@@ -16,18 +16,18 @@
 
 #define WINDOW_INITIAL 16 /* while the pace is not known */
 
-struct window {         /* all zeros at first */
-    int64_t pace_ns;    /* the time for each request, by the last answer */
-    int64_t latency_us; /* of that answer; sending less does not shorten the part that other nodes cause */
-    bool is_current;    /* the pace is from the present burst */
-    bool has_lagged;    /* an answer has once taken half of its target while submissions were held back */
+struct window {          /* all zeros at first */
+    int64_t pace_ns;     /* the time for each request, by the last answer */
+    int64_t latency_us;  /* of the last answer */
+    size_t tested_count; /* the most that were on their way in this burst, and were answered; 0: the pace is old */
+    bool has_lagged;     /* slow answers have held submissions back, and the pace has not recovered since */
 };
 
 struct window_sample {
     size_t ahead_count; /* of the requests that were on their way when the submission left */
     int64_t left_us;    /* of its timeout, at that moment */
     int64_t latency_us;
-    bool is_done;    /* otherwise an answer might have taken longer */
+    bool is_done;    /* false: it has timed out or was refused, so latency_us is only a lower bound */
     bool holds_back; /* other submissions wait to leave now */
 };
 
@@ -36,9 +36,9 @@ void window_measure(struct window *window, struct window_sample sample);
 /* Returns whether another submission may leave, which has this much time left. */
 bool window_may_send(const struct window *window, size_t flying_count, int64_t left_us);
 
-/* Returns whether a new submission behind this many others would be answered within half of its timeout. A program
- * with a fast machine may rely on MAILRAFT_SUBMITTED_MAX, and the pace can be too high. So until has_lagged is set,
- * only command_us counts: the time that this node's own machine takes for a command. */
+/* Returns whether a new submission behind this many others would be answered within half of its timeout. command_us:
+ * how long this node's own machine takes for a command. The pace counts only with has_lagged. Otherwise its error at a
+ * low load would refuse the bursts of a fast machine. */
 bool window_admits(const struct window *window, int64_t command_us, size_t ahead_count, int64_t timeout_us);
 
 #endif

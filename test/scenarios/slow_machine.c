@@ -188,3 +188,19 @@ Test(slow_machine, commands_without_a_trial_share_their_commits_although_the_mac
     cr_assert_eq(run(leader, import, 5 * MS)[MAILRAFT_OUTCOME_DONE], MAILRAFT_SUBMITTED_MAX);
     cr_assert_eq(run(follower, import, 5 * MS)[MAILRAFT_OUTCOME_DONE], MAILRAFT_SUBMITTED_MAX);
 }
+
+static void import_mixed(struct program *program)
+{
+    struct mailraft_error err;
+    for (int i = 0; i < 1000; i++)
+        cr_assert(mailraft_node_submit(program->node, i % 2 == 0 ? "add 1" : "add 3", 5, -1, NULL, &err));
+}
+
+Test(slow_machine, the_trials_of_one_node_do_not_hold_up_the_submissions_of_another)
+{
+    open_programs(0, true);
+    sim->library.trial_every = 3;
+    run(leader, import_mixed, 0);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert_eq(run(follower, import, 5 * MS)[MAILRAFT_OUTCOME_DONE], MAILRAFT_SUBMITTED_MAX);
+}

@@ -23,10 +23,10 @@
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define SNAPSHOT_SHARE      8                  /* a snapshot gets an eighth of the time that each letter has taken */
 #define DEFRAGMENT_US_MAX   20000              /* at a time */
-#define RUN_SHARE           32                 /* a run should take this part of machine_stall_us at most */
-#define QUICK_RUN_US        1000               /* if a run takes less time than this ... */
-#define QUICK_RUN_MAX       32   /* ... it grows only to this length, because the next entries may be slow */
-#define MACHINE_BYTES_MAX   4095 /* of struct mailraft_machine; no object has so low an address */
+#define RUN_SHARE           8                  /* a run should take an eighth of machine_stall_us at most */
+#define QUICK_RUN_US        1000               /* a quicker run would gain little from being longer */
+#define QUICK_RUN_MAX       32                 /* entries in a quick run, because the next ones may be slow */
+#define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
 #define DEADLINE_UNSET (MAILRAFT_NO_DEADLINE - 1) /* the state machine has not written one */
 
@@ -323,8 +323,8 @@ static void note_digest(struct applier *applier, const struct entry *entry)
 }
 
 /* Applies a batch in runs. A run ends with an entry for which a proposer waits, so that at most one large answer is
- * written at a time, with one whose effects were joined, or with one at which the digest is noted. The parts of a trial
- * are left out, because it must hold if only they come between it and its last entry. */
+ * written at a time, with one whose effects were joined, with one at which the digest is noted, or after run_max.
+ * The parts of a trial are left out, because it must hold if only they come between it and its last entry. */
 static void apply(struct applier *applier, struct letter *letter)
 {
     const struct batch *batch = letter->entries;

@@ -1,5 +1,6 @@
 #include "raft/machine/trials.h"
 
+#include "base/memory.h"
 #include "raft/server.h"
 #include "raft/machine/trial_log.h"
 
@@ -152,32 +153,56 @@ void trials_fence(struct server *server, const struct proposer *proposer)
     struct letter *fence = letter_new(LETTER_FENCE);
     fence->number = ++server->trials.last_number;
     fence->proposer = *proposer;
-    letter_list_add(server->trials.ordered.first != NULL ? &server->trials.ordered : &server->trials.fences, fence);
+    struct letter_list *queued = &trials_sender(server, proposer)->queued;
+    letter_list_add(queued->first != NULL ? queued : &server->trials.fences, fence);
     answer_fences(server);
 }
 
 /* ---- Ordered commands ---- */
 
-bool trials_hold_ordered(const struct server *server)
+struct sender *trials_sender(struct server *server, const struct proposer *proposer)
 {
-    return server->trials.exclusive || oldest_number(&server->trials) <= server->trials.ordered_number;
+    struct sender **place = &server->trials.senders;
+    while (*place != NULL && (*place)->id != proposer->link.peer)
+        place = &(*place)->next;
+    if (*place == NULL) {
+        *place = memory_new(sizeof **place);
+        (*place)->id = proposer->link.peer;
+    }
+    return *place;
 }
 
-static void release_ordered(struct server *server)
+static void forget_senders(struct trials *trials)
+{
+    for (struct sender *sender; (sender = trials->senders) != NULL; memory_free(sender))
+        trials->senders = sender->next;
+}
+
+bool trials_hold_ordered(const struct server *server, const struct sender *sender)
+{
+    return server->trials.exclusive || oldest_number(&server->trials) <= sender->tried_number;
+}
+
+static void release_queued(struct server *server, struct sender *sender)
 {
     struct trials *trials = &server->trials;
-    if (trials_hold_ordered(server) || !route_may_lead_others(server))
-        return;
-    for (struct letter *first; (first = trials->ordered.first) != NULL;) {
+    for (struct letter *first; (first = sender->queued.first) != NULL;) {
         if (first->kind == LETTER_FENCE) {
             first->number = ++trials->last_number; /* the commands before it have got new numbers, too */
-            letter_list_add(&trials->fences, letter_list_take(&trials->ordered));
-        } else if (proposals_try(server, first->request.bytes, first->request.size, &first->proposer)) {
-            letter_free(letter_list_take(&trials->ordered));
+            letter_list_add(&trials->fences, letter_list_take(&sender->queued));
+        } else if (proposals_take_next(server, first->request.bytes, first->request.size, &first->proposer)) {
+            letter_free(letter_list_take(&sender->queued));
         } else {
             return;
         }
     }
+}
+
+static void release_ordered(struct server *server)
+{
+    for (struct sender *sender = server->trials.senders; sender != NULL; sender = sender->next)
+        if (!trials_hold_ordered(server, sender) && route_may_lead_others(server))
+            release_queued(server, sender);
 }
 
 /* ---- After the trial ---- */
@@ -355,10 +380,11 @@ static void refuse_waiting(struct server *server)
 {
     route_refuse_all(server, &server->trials.waiting);
     route_refuse_all(server, &server->trials.held);
-    route_refuse_all(server, &server->trials.ordered);
+    for (struct sender *sender = server->trials.senders; sender != NULL; sender = sender->next)
+        route_refuse_all(server, &sender->queued);
     route_refuse_all(server, &server->trials.fences);
     if (server->role != LEADER)
-        server->trials.ordered_index = 0;
+        forget_senders(&server->trials);
     server->trials.exclusive = false;
     server->trials.look_us = 0;
 }
@@ -393,4 +419,5 @@ void trials_fini(struct server *server)
     refuse_unfinished(server);
     tell_uncertain(&server->trials.tried, 0);
     refuse_waiting(server);
+    forget_senders(&server->trials);
 }

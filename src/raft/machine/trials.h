@@ -23,7 +23,7 @@
  *            is cancelled instead. The trial after a slow one is exclusive. So a slow command ends only once.
  *            A trial counts as slow, too, if the state machine postpones its first command, to announce a long one.
  *            Holding back costs the others little, because they would have to wait for the applier anyway.
- * Ordered:   the library's submissions must keep their order. One that needs a trial waits until the earlier ones are
+ * Ordered:   one node's submissions must keep their order. One that needs a trial waits until the earlier ones are
  *            committed. One that needs none waits until the trials of the earlier ones have ended.
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
@@ -37,6 +37,15 @@
 #include "raft/machine/trial_log.h"
 
 struct server;
+
+/* A node that sends ordered commands. */
+struct sender {
+    struct sender *next;
+    raft_id id;                /* 0: this node */
+    struct letter_list queued; /* its requests that wait for their turn, and its fences behind them */
+    uint64_t tried_number;     /* of its last command that needed a trial */
+    raft_index logged_index;   /* of its last command that needed none */
+};
 
 /* Commands that need a trial. The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
 struct trials {
@@ -57,18 +66,18 @@ struct trials {
     uint64_t first_number;     /* of the first command of the present trial */
     uint64_t ended;            /* how many trials the applier has run */
     struct trial_log log;
-
-    struct letter_list ordered; /* ordered requests that wait for their turn, and the fences behind them */
-    uint64_t ordered_number;    /* of the last ordered command that needed a trial */
-    raft_index ordered_index;   /* of the last one that needed none; 0: there was none since we lead */
+    struct sender *senders; /* a list of those since we lead */
 };
 
 /* Returns whether trials_begin() would begin a trial. */
 bool trials_are_due(const struct server *server);
 void trials_begin(struct server *server);
 
+/* Finds or adds the sender of a request. */
+struct sender *trials_sender(struct server *server, const struct proposer *proposer);
+
 /* Returns whether an ordered command that needs no trial must wait. */
-bool trials_hold_ordered(const struct server *server);
+bool trials_hold_ordered(const struct server *server, const struct sender *sender);
 
 /* Takes a LETTER_TRIED, and logs the effects. */
 void trials_tried(struct server *server);

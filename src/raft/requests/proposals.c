@@ -121,7 +121,7 @@ static void log_command(struct server *server, struct mailraft_buffer *command, 
         tag_put(command, (struct tag){proposer->link.incarnation, proposer->number});
     proposals_log(server, proposer->is_tagged ? ENTRY_TAGGED : ENTRY_COMMAND, command, proposer);
     if (proposer->is_ordered)
-        server->trials.ordered_index = raft_log_last_index(&server->raft_log);
+        trials_sender(server, proposer)->logged_index = raft_log_last_index(&server->raft_log);
     if (proposer->link.peer != 0)
         pending_at(server, server->proposals.pending_count - 1)->request = spare_letter();
 }
@@ -142,8 +142,8 @@ static void keep(struct server *server, struct letter_list *list, const void *by
     letter->number = ++server->trials.last_number;
     letter->proposer = *proposer;
     letter->index = reads_index(server);
-    if (proposer->is_ordered && server->trials.ordered_index > letter->index)
-        letter->index = server->trials.ordered_index;
+    if (proposer->is_ordered && trials_sender(server, proposer)->logged_index > letter->index)
+        letter->index = trials_sender(server, proposer)->logged_index;
     letter->time_us = cluster_time_now(&server->time, server->now_us) + server->settings.machine_stall_us;
     letter_list_add(list, letter);
 }
@@ -152,10 +152,10 @@ static void await_trial(struct server *server, const struct mailraft_buffer *com
 {
     keep(server, &server->trials.waiting, command->bytes, command->size, proposer);
     if (proposer->is_ordered)
-        server->trials.ordered_number = server->trials.last_number;
+        trials_sender(server, proposer)->tried_number = server->trials.last_number;
 }
 
-bool proposals_try(struct server *server, const void *request, size_t size, const struct proposer *proposer)
+bool proposals_take_next(struct server *server, const void *request, size_t size, const struct proposer *proposer)
 {
     bool is_taken = true;
     struct mailraft_buffer command = server->proposals.command;
@@ -166,7 +166,7 @@ bool proposals_try(struct server *server, const void *request, size_t size, cons
         applier_reply(proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL);
     else if (needs_trial(server, &command))
         await_trial(server, &command, proposer);
-    else if (proposer->is_ordered && trials_hold_ordered(server))
+    else if (proposer->is_ordered && trials_hold_ordered(server, trials_sender(server, proposer)))
         is_taken = false;
     else if (server->trials.exclusive) /* the request is prepared again when its turn has come */
         keep(server, &server->trials.held, request, size, proposer);
@@ -180,9 +180,9 @@ bool proposals_try(struct server *server, const void *request, size_t size, cons
 
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer)
 {
-    bool must_queue = proposer->is_ordered && server->trials.ordered.first != NULL;
-    if (must_queue || !proposals_try(server, request, size, proposer))
-        keep(server, &server->trials.ordered, request, size, proposer);
+    bool must_queue = proposer->is_ordered && trials_sender(server, proposer)->queued.first != NULL;
+    if (must_queue || !proposals_take_next(server, request, size, proposer))
+        keep(server, &trials_sender(server, proposer)->queued, request, size, proposer);
 }
 
 /* Keeps the letter of a small request, so that the applier can use it for the reply. Otherwise the applier would

@@ -38,8 +38,8 @@ void proposals_take(struct server *server);
 /* Does the same with a command that another member has forwarded. proposals_take() calls it, too. */
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer);
 
-/* Does the same with a request whose turn has come. Returns false if it is ordered, and must wait for a trial. */
-bool proposals_try(struct server *server, const void *request, size_t size, const struct proposer *proposer);
+/* Takes a request that no earlier one holds up. Returns false, and keeps nothing, if it is ordered and must wait. */
+bool proposals_take_next(struct server *server, const void *request, size_t size, const struct proposer *proposer);
 
 /* Logs a payload that fits into an entry, and lets the proposer wait for it. */
 void proposals_log(struct server *server, enum entry_kind kind, const struct mailraft_buffer *payload,
