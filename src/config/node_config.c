@@ -8,7 +8,7 @@
 #include <json-c/json.h>
 
 #include "config/address.h"
-#include "raft/preference.h"
+#include "raft/succession.h"
 #include "storage/segment.h"
 
 #define ENTRY_BYTES_USUAL (16 * CONFIG_MIB) /* room for a transaction of 100,000 small commands, and more */

@@ -159,7 +159,7 @@ static bool must_insist(const struct server *server)
 {
     int position = server_find(server, server->message->server_id);
     return server->message->refusal == REFUSAL_LEADER_LIVES && server->campaign.rounds_failed == 0 &&
-           preference_priority(server, position) < preference_priority(server, server->self);
+           succession_priority(server, position) < succession_priority(server, server->self);
 }
 
 static void handle_pre_vote(struct server *server)

@@ -155,7 +155,8 @@ void commit_applied(struct server *server)
     if (server->machine.loads > 0) /* what was applied until now will be replaced by a snapshot */
         return;
     assert(letter->applied.index > server->applied_index && letter->applied.index <= server->handed_index);
-    if (server->settings.is_embedded && server->role == LEADER && server->applied_index < server->term_begin_index && letter->applied.index >= server->term_begin_index)
+    if (server->settings.is_embedded && server->role == LEADER && server->applied_index < server->term_begin_index &&
+        letter->applied.index >= server->term_begin_index)
         server->routing.members_changed = true; /* the program waits for a status, to learn that we have caught up */
     server->applied_index = letter->applied.index;
     server->machine.deadline_us = letter->applied.deadline_us;

@@ -80,9 +80,9 @@ static bool may_stand(struct server *server)
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
     else if (must_stand_back(server))
         log_info(server->log, "Not standing cause=\"our data is wrong\"");
-    else if (links_forbid_standing(server) && loss_denies_majority(server))
+    else if (succession_forbids_standing(server) && loss_denies_majority(server))
         log_info(server->log, "Not standing cause=\"our links lose packets\"");
-    else if (links_forbid_standing(server))
+    else if (succession_forbids_standing(server))
         log_info(server->log, "Not standing cause=\"too many of our links are stuck\"");
     else
         return membership_obstacle(server) == NULL && !namesakes_forbid_standing(server);
@@ -96,7 +96,7 @@ static void take_over(struct server *server)
         return;
     server->campaign.transfer = true;
     if (server->message->is_chosen)
-        server->preference.chosen_term = server->current_term + 1;
+        server->succession.chosen_term = server->current_term + 1;
     server_transition(server, CANDIDATE, "leader %d hands over", server->leader_id);
 }
 

@@ -45,7 +45,7 @@ int64_t housekeeping_before_wait(struct server *server)
 {
     /* 1. Judge our standing: who leads, whether there is a second cluster, whether we keep up, which links work. */
     evidence_review(server);
-    preference_watch(server);
+    succession_watch(server);
     namesakes_go_on(server);
     catchup_go_on(server);
     int64_t probe_us = links_go_on(server);

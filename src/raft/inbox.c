@@ -246,7 +246,7 @@ static void note_saved(struct server *server)
     }
     replication_count(server);
     if (server->handover.successor_id != 0)
-        transfer_go_on(server);
+        succession_answered(server);
 }
 
 /* A leader hands leadership over first. A second request stops the node at once. */
@@ -260,7 +260,7 @@ static void stop(struct server *server)
     }
     server->stop_deadline_us = server->now_us + SERVER_STOP_WAIT_US;
     inbox_flush(server);
-    if (server->role != LEADER || !transfer_begin(server))
+    if (server->role != LEADER || !succession_stop(server))
         server_finish(server, 0);
 }
 

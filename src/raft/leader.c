@@ -64,7 +64,7 @@ static void handle_answer(struct server *server)
     replicas_check(server);
     install_heal(server);
     joining_answered(server);
-    transfer_go_on(server);
+    succession_answered(server);
 }
 
 static void handle_snapshot_answer(struct server *server)
@@ -192,8 +192,7 @@ static int64_t next_deadline_us(const struct server *server)
  * seems to be missing. */
 static void meet_deadlines(struct server *server)
 {
-    if (!check_quorum(server) || !links_check(server) || !check_disk(server) || !check_machine(server) ||
-        !transfer_check(server))
+    if (!check_quorum(server) || !succession_check(server) || !check_disk(server) || !check_machine(server))
         return;
     append_time(server);
     replicas_check(server);
@@ -202,7 +201,7 @@ static void meet_deadlines(struct server *server)
         room_decide(server);
         growth_decide(server);
         downtime_watch_clock(server);
-        preference_check(server);
+        succession_prefer(server);
         heartbeat_send(server);
     }
 }

@@ -16,7 +16,7 @@ static void begin_incarnation(struct server *server, struct peer *peer, uint64_t
     peer->probed_us = 0;
     peer->unreached = 0;
     peer->credentials = (struct credential_check){.refused = 0};
-    peer->aspirant.fit_term = 0;
+    peer->record.fit_term = 0;
     peer->digest = (struct digest){.index = 0};
     peer->install = (struct install){.sending = false}; /* it has lost the parts that had arrived */
     for (int channel = 0; channel < CHANNEL_COUNT; channel++) {

@@ -10,7 +10,7 @@
 #include "raft/machine/install.h"
 #include "raft/repair/links.h"
 #include "raft/repair/loss.h"
-#include "raft/preference.h"
+#include "raft/succession.h"
 #include "raft/progress.h"
 #include "raft/quorum.h"
 
@@ -39,7 +39,7 @@ struct peer {
 
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;
-    struct aspirant aspirant;
+    struct voter_record record;
     bool is_down; /* liveness.h */
 
     /* About its present process, for operators (tolerance.h). */

@@ -52,7 +52,7 @@
 #include "raft/members/membership.h"
 #include "raft/members/namesakes.h"
 #include "raft/peers.h"
-#include "raft/preference.h"
+#include "raft/succession.h"
 #include "raft/progress.h"
 #include "raft/quorum.h"
 #include "raft/raft_log.h"
@@ -170,7 +170,7 @@ struct server {
     int64_t heard_us;             /* when leader_id last spoke to us */
     int64_t led_us;               /* when we last led: until when a majority followed us */
     int64_t election_deadline_us; /* follower, candidate: when to stand (again) */
-    struct preference preference; /* preference.h */
+    struct succession succession; /* succession.h */
 
     /* The message that the role handles. */
     struct letter *letter; /* freed by the next inbox_take() unless server_keep_mail() put it back */

@@ -38,7 +38,7 @@ struct node_settings {
     int64_t disk_stall_us;      /* a leader steps down if its disk has not answered for this long */
     bool fast_failover;         /* stand before the timeout if the leader's connection closes */
     bool counts_downtime;       /* the cluster's time goes on through an outage (requests/downtime.h) */
-    int64_t preference_wait_us; /* how long a voter with a higher priority must be fit before it leads (preference.h) */
+    int64_t preference_wait_us; /* how long a voter with a higher priority must be fit before it leads (succession.h) */
     uint32_t lease_us;          /* the longest lease that this node allows (lease.h); 0: none */
 
     uint64_t segment_bytes;   /* largest size of a log file */

@@ -113,7 +113,7 @@ void timer_yield(struct server *server)
 
 bool timer_give_way(struct server *server)
 {
-    if (server->hint.has_given_way || !preference_has_superior(server))
+    if (server->hint.has_given_way || !succession_has_superior(server))
         return false;
     int64_t span_us = server->hint.span_us;
     if (span_us == 0)

@@ -53,7 +53,7 @@ void timer_await_promise(struct server *server, int64_t left_us);
  * that can still be won keeps an earlier deadline. */
 void timer_voter_promised(struct server *server, int64_t left_ms);
 
-/* Waits one more span, and returns true, if a voter with a higher priority should stand first (preference.h). Without a
+/* Waits one more span, and returns true, if a voter with a higher priority should stand first (succession.h). Without a
  * hint, the span is that of the election timeout. Does so once in each timeout. */
 bool timer_give_way(struct server *server);
 

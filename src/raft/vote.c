@@ -134,7 +134,7 @@ bool vote_answer(struct server *server)
     int64_t detail = 0;
     raft_id candidate = server->message->server_id;
     if (server->message->transfer)
-        preference_note_successor(server, candidate);
+        succession_note_successor(server, candidate);
     enum refusal refusal = vote_refusal(server, server->voted_for, &detail);
     if (refusal != REFUSAL_NONE) {
         vote_refuse(server, refusal, detail);

@@ -326,7 +326,7 @@ Test(archives, a_half_repacked_file_goes_if_the_setting_is_removed)
 }
 
 /* An archivist hangs, and is abandoned. Its successor has begun a temporary file when it goes on. */
-struct succession {
+struct two_archivists {
     struct sim *sim;
     int checks_left;     /* until the archivist finds that it was abandoned */
     size_t written_size; /* of its own temporary file at that time */
@@ -335,7 +335,7 @@ struct succession {
 
 static bool is_succeeded(void *context)
 {
-    struct succession *succession = context;
+    struct two_archivists *succession = context;
     struct mailraft_error err;
     if (--succession->checks_left == 0) {
         succession->written_size = size_of(succession->sim, RETIRED("log/repacking.tmp"));
@@ -349,7 +349,7 @@ static bool is_succeeded(void *context)
 
 static void repack_until_succeeded(void *context)
 {
-    struct succession *succession = context;
+    struct two_archivists *succession = context;
     struct archive archive;
     struct mailraft_error err;
     cr_assert(archive_list(&archive, SIM_DATA_DIR, &err));
@@ -359,7 +359,7 @@ static void repack_until_succeeded(void *context)
 
 Test(archives, an_abandoned_archivist_leaves_the_file_of_its_successor_alone)
 {
-    struct succession succession = {.sim = open_padded_history()};
+    struct two_archivists succession = {.sim = open_padded_history()};
     for (int nth = 1; succession.written_size < REPACKED; nth++) {
         succession.checks_left = nth;
         cr_assert(sim_run_on(succession.sim, 1, repack_until_succeeded, &succession));

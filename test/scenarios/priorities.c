@@ -1,4 +1,4 @@
-/* Scenarios with voters of different priorities (raft/preference.h). */
+/* Scenarios with voters of different priorities (raft/succession.h). */
 #include <string.h>
 
 #include "check.h"
@@ -234,7 +234,7 @@ Test(priorities, a_successor_that_dies_during_the_hand_over_has_failed)
     sim_kill(sim, 1);
     assert_answers(sim, 3, "SET k v", "OK");
     served_settle(sim);
-    cr_assert_eq(sim_server(sim, 2)->peers[0].aspirant.failures, 1);
+    cr_assert_eq(sim_server(sim, 2)->peers[0].record.failures, 1);
     assert_answers(sim, 3, "RAFT WHY", "because a hand-over to a voter with a higher priority failed.");
     sim_free(sim);
 }
@@ -336,7 +336,7 @@ Test(priorities, no_proof_is_tried_while_a_member_takes_no_probes)
     cr_assert(comes_to_lead(sim, 2, WAIT_US));
     add_node(sim, 1, 3, 100);
     assert_leader_stays(sim, 2 * WAIT_US);
-    cr_assert_not(sim_server(sim, 1)->probing.has_doubt);
+    cr_assert_not(sim_server(sim, 1)->probing.wants_padding);
     sim_kill(sim, 3);
     cr_assert(comes_to_lead(sim, 1, PROOF_US));
     sim_free(sim);
@@ -389,4 +389,88 @@ Test(priorities, commands_cost_the_round_trips_that_the_manual_names)
         }
         sim_free(sim);
     }
+}
+
+/* ---- Two reasons that pull in different directions ---- */
+
+/* Lets the leader's links lose packets under a large write, and returns who leads next. */
+static raft_id lose_packets(struct sim *sim)
+{
+    raft_id leader = sim_leader(sim);
+    raft_term term = sim->led_term;
+    struct caller *caller = caller_open(sim, leader);
+    for (raft_id id = 1; id <= 3; id++)
+        if (id != leader)
+            sim_add_hop(sim, leader, id, 30000, 20);
+    for (int i = 0; i < 500; i++)
+        caller_say(caller, "SET k %02000d", 0);
+    sim_run_us(sim, INT64_C(5) * SECOND);
+    caller_close(caller);
+    cr_assert_eq(sim->led_term, term + 1);
+    return sim_leader(sim);
+}
+
+Test(priorities, lossy_links_move_the_lead_to_the_next_priority_and_it_does_not_come_back)
+{
+    for (raft_id second = 2; second <= 3; second++) {
+        struct sim *sim = open_scene(1, 100, second == 2 ? 60 : 30, 40);
+        cr_assert_eq(lose_packets(sim), second);
+        assert_leader_stays(sim, TRIAL_US);
+        sim_free(sim);
+    }
+}
+
+static void fill_disk(struct sim *sim, raft_id id)
+{
+    sim_disk_fill(sim, id, true);
+    while (sim_server(sim, id)->room.own == MAILRAFT_ROOM_ENOUGH)
+        assert_answers(sim, 3, "SET k v", "OK");
+    sim_run_us(sim, SECOND);
+}
+
+Test(priorities, room_on_the_disk_counts_before_the_priority_whatever_the_reason)
+{
+    for (int reason = 0; reason < 3; reason++) {
+        struct sim *sim = open_scene(1, 100, 60, 40);
+        raft_term term = sim->led_term;
+        fill_disk(sim, 2);
+        if (reason == 0)
+            sim_stop(sim, 1);
+        else if (reason == 1)
+            assert_answers(sim, 1, "RAFT TRANSFER", "OK");
+        else
+            lose_packets(sim);
+        cr_assert(comes_to_lead(sim, 3, SECOND), "reason %d", reason);
+        cr_assert_eq(sim->led_term, term + 1);
+        sim_free(sim);
+    }
+}
+
+Test(priorities, an_urgent_hand_over_does_not_wait_for_the_back_off_of_a_preferred_voter)
+{
+    for (int reason = 0; reason < 3; reason++) {
+        struct sim *sim = open_scene(1, 100, 50, 0);
+        for (int i = 0; i < 3; i++)
+            fail_as_leader(sim);
+        restart_preferred(sim);
+        assert_leader_stays(sim, WAIT_US + PROOF_US);
+        if (reason == 0)
+            sim_stop(sim, 2);
+        else if (reason == 1)
+            fill_disk(sim, 2);
+        else
+            lose_packets(sim);
+        cr_assert(comes_to_lead(sim, 1, 10 * (int64_t)MS), "reason %d", reason);
+        sim_free(sim);
+    }
+}
+
+Test(priorities, the_choice_of_an_operator_does_not_hold_against_lossy_links)
+{
+    struct sim *sim = open_scene(1, 100, 50, 0);
+    assert_answers(sim, 1, "RAFT TRANSFER 3", "OK");
+    assert_leader_stays(sim, WAIT_US);
+    cr_assert_neq(lose_packets(sim), 3); /* the first voter that can win, which need not be the best */
+    cr_assert(comes_to_lead(sim, 1, TRIAL_US));
+    sim_free(sim);
 }

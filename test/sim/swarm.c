@@ -333,7 +333,7 @@ static bool all_follow_the_best(struct sim *sim, void *context)
         return false;
     const struct server *leader = sim_server(sim, sim_leader(sim));
 
-    return !is_leader_outranked(context, false) || leader->preference.chosen_term == leader->current_term;
+    return !is_leader_outranked(context, false) || leader->succession.chosen_term == leader->current_term;
 }
 
 /* Each hand-over must raise the leader's priority, so there are fewer of them than nodes. Only if messages take

@@ -1,4 +1,4 @@
-/* placement.h - where a member runs, and how much it is wanted as the leader (raft/preference.h).
+/* placement.h - where a member runs, and how much it is wanted as the leader (raft/succession.h).
  *
  * Both come from the member's config, and travel in its hellos. No entry and no file has them. */
 #ifndef BASE_PLACEMENT_H

@@ -236,7 +236,7 @@ static bool check_successor(const struct server *server, struct inquiry *inquiry
         return object(inquiry, NOT_NOW, "no other voter is ready to lead: see %s", wording_get()->members);
     if (!configuration_has_voter(&server->configuration, id))
         return object(inquiry, NEVER, "node %d is not a voter", id);
-    return transfer_is_fit(server, server_find(server, id)) ||
+    return succession_is_ready(server, server_find(server, id)) ||
            object(inquiry, NOT_NOW, "node %d is not ready to lead: see %s", id, wording_get()->members);
 }
 
@@ -244,9 +244,9 @@ static void transfer(struct server *server, struct inquiry *inquiry)
 {
     struct admin *admin = &inquiry->admin;
     if (admin->id == 0)
-        admin->id = transfer_best(server);
+        admin->id = succession_best(server);
     if (admin->id == server->settings.id) {
-        server->preference.chosen_term = server->current_term;
+        server->succession.chosen_term = server->current_term;
         admin->stage = ADMIN_DONE;
     } else if (server->handover.successor_id == 0 && check_successor(server, inquiry) && pass(inquiry)) {
         transfer_plan(server, admin->id, RESIGNATION_TRANSFER);

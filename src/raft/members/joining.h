@@ -26,7 +26,7 @@
  *                1 2 3 4                        2           4 has caught up
  *                1 3 4                                      a majority of 1, 3 and 4 has the previous CONFIG entry
  *
- *            A leader never proposes its own removal. It hands over, and its successor goes on (transfer.h). */
+ *            A leader never proposes its own removal. It hands over, and its successor goes on (succession.h). */
 #ifndef RAFT_JOINING_H
 #define RAFT_JOINING_H
 

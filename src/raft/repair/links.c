@@ -5,6 +5,7 @@
 #define STILL_US     (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
 #define PAD_EVERY_US 1000000
 #define PROVEN_US    (2 * PAD_EVERY_US)
+#define PROVE_ROUNDS 4 /* how long a leader's request for a proof lasts */
 #define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
 
 #define RECOVERY_PATIENCES 4 /* after a silence, stuck links are not logged for this long */
@@ -12,11 +13,6 @@
 /* A look counts at most this many new rounds. It finds two if one came just too late for the look before. More than two
  * have been held up together, for example by a pause, so the lagging link may be about to deliver them, too. */
 #define ROUNDS_PER_LOOK_MAX 2
-
-/* How often the waits double: before a node stands again, and before one that can commit steps down again. */
-#define STAND_DOUBLINGS_MAX  5
-#define RESIGN_DOUBLINGS_MAX 11
-#define WARY_US              60000000
 
 int64_t links_patience_us(const struct server *server)
 {
@@ -39,11 +35,20 @@ static channel_set proven_from(const struct server *server, const struct links *
     return proven;
 }
 
-bool links_are_proven(const struct server *server, int position)
+static bool is_proven(const struct server *server, int position)
 {
     const struct links *links = &server->peers[position].links;
     channel_set large = channels_of(CHANNEL_BULK) | channels_of(CHANNEL_CLIENTS);
     return (proven_from(server, links) & links->proven_to & large) == large;
+}
+
+/* Counts the members with which padded probes have passed. Returns 0 if our leader is not one of them. */
+static uint32_t count_proven(const struct server *server)
+{
+    uint32_t count = 0;
+    for (int i = 0; i < server->peer_count; i++)
+        count += server->peers[i].place >= 0 && is_proven(server, i);
+    return is_proven(server, server_find(server, server->leader_id)) ? count : 0;
 }
 
 /* Logs which links from one node to another have become stuck, or work again. */
@@ -111,7 +116,10 @@ void links_take(struct server *server)
     links->still_to = probe->still_channels;
     links->proven_to = probe->proven_channels;
     links->wants_padding = probe->wants_padding;
-    preference_take(server, peer);
+    links->declines_lead = probe->declines_lead;
+    links->proven_members = probe->proven_members;
+    if (probe->wants_proof && peer->id == server->leader_id)
+        server->probing.prove_until_us = server->now_us + PROVE_ROUNDS * (int64_t)LINKS_ROUND_US;
     tolerance_take(server, peer);
     liveness_take(server);
     credential_check_ask(server, peer);
@@ -176,7 +184,7 @@ static channel_set still_from(const struct links *links)
  * links. */
 static bool look_at_all(struct server *server)
 {
-    bool hears = false, has_stuck = false, has_doubt = false;
+    bool hears = false, has_stuck = false, wants_padding = false;
     for (int i = 0; i < server->peer_count; i++) {
         const struct links *links = &server->peers[i].links;
         if (links->heard_round > 0 && server->now_us - links->heard_us >= 2 * links_patience_us(server))
@@ -184,13 +192,11 @@ static bool look_at_all(struct server *server)
         look_at(server, &server->peers[i]);
         hears |= links->heard_round > 0;
         has_stuck |= links_are_stuck(server, i);
-        has_doubt |= ((still_from(links) & ~links->stuck_from) | (links->still_to & ~links->stuck_to)) != 0;
+        wants_padding |= ((still_from(links) & ~links->stuck_from) | (links->still_to & ~links->stuck_to)) != 0;
     }
     loss_look(server);
-    server->probing.has_doubt = has_doubt || preference_wants_padding(server);
+    server->probing.wants_padding = wants_padding || server->now_us < server->probing.prove_until_us;
     server->probing.has_stuck = has_stuck;
-    if (!has_stuck && !loss_has_lossy(server) && server->now_us >= server->link_survey.wary_until_us)
-        server->probing.resignations = 0;
     return hears;
 }
 
@@ -210,13 +216,17 @@ static void send_probe(struct server *server, const struct peer *peer, enum chan
                             .stuck_channels = peer->links.stuck_from,
                             .still_channels = still_from(&peer->links),
                             .proven_channels = proven_from(server, &peer->links),
-                            .wants_padding = server->probing.has_doubt,
+                            .wants_padding = server->probing.wants_padding,
+                            .wants_proof = server->role == LEADER && peer->id == server->probing.asked_id,
                             .credential_loads = credential_check_loads(server),
                             .is_padded = pads && channel != CHANNEL_URGENT};
     tolerance_describe(server, &probe);
     liveness_describe(server, &probe);
     loss_describe(server, &probe);
-    preference_describe(server, peer, &probe);
+    if (peer->id == server->leader_id) {
+        probe.declines_lead = succession_declines(server);
+        probe.proven_members = server->now_us < server->probing.prove_until_us ? count_proven(server) : 0;
+    }
     server_send_over(server, peer->id, channel, &probe, NULL);
 }
 
@@ -250,11 +260,12 @@ static void reconnect_stuck(struct server *server, struct peer *peer)
 static bool send_round(struct server *server, struct peer *peer)
 {
     struct links *links = &peer->links;
-    bool has_doubt = server->probing.has_doubt || links->wants_padding || links->stuck_to != 0;
-    bool is_quiet = server->role == FOLLOWER && server->leader_id != peer->id && !has_doubt && links->stuck_from == 0;
+    bool wants_padding = server->probing.wants_padding || links->wants_padding || links->stuck_to != 0;
+    bool is_quiet =
+        server->role == FOLLOWER && server->leader_id != peer->id && !wants_padding && links->stuck_from == 0;
     int padded_probes = loss_padded_probes(server, (int)(peer - server->peers));
     bool is_due = !is_quiet || padded_probes > 0 || server->probing.round % QUIET_ROUNDS == 0;
-    bool pads = has_doubt && server->now_us - links->padded_us >= PAD_EVERY_US;
+    bool pads = wants_padding && server->now_us - links->padded_us >= PAD_EVERY_US;
     bool takes_any = false;
     if (is_due)
         links->sent_round = server->probing.round;
@@ -288,15 +299,30 @@ int64_t links_go_on(struct server *server)
     return probing->due_us;
 }
 
-/* ---- Leading ---- */
+/* ---- For the choice of a leader ---- */
 
-/* A prospect says what this node could do as a leader. */
-enum prospect {
-    PROSPECT_LEADS,   /* stuck links do not keep it from a majority, or the others could not do better */
-    PROSPECT_SUSPECT, /* it has a majority, but several voters have stuck links with it, so the fault may be its own */
-    PROSPECT_COMMITS, /* it could commit, but only a minority could serve clients */
-    PROSPECT_STANDSTILL
-};
+static bool is_reached_member(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    return position != server->self && peer->place >= 0 && peer->connected[CHANNEL_URGENT] &&
+           server_is_answered(server, position) && !links_are_stuck(server, position);
+}
+
+bool links_can_be_proven(const struct server *server)
+{
+    for (int i = 0; i < server->peer_count; i++)
+        if (is_reached_member(server, i) && !message_type_is_known(LINK_PROBE, server->peers[i].hello.version_highest))
+            return false;
+    return true;
+}
+
+bool links_are_proven(const struct server *server, int position)
+{
+    uint32_t reached = 0;
+    for (int i = 0; i < server->peer_count; i++)
+        reached += is_reached_member(server, i);
+    return is_proven(server, position) && server->peers[position].links.proven_members >= reached;
+}
 
 static bool carries_entries(const struct links *links)
 {
@@ -304,7 +330,7 @@ static bool carries_entries(const struct links *links)
            !channels_have(links->stuck_to | links->stuck_from, CHANNEL_URGENT);
 }
 
-static enum prospect prospect_of(const struct server *server)
+enum stuck_links links_summarize(const struct server *server)
 {
     peer_set self = 1ULL << server->self, alive = 0, stuck = 0, without_entries = 0;
     for (int i = 0; i < server->peer_count; i++) {
@@ -317,72 +343,10 @@ static enum prospect prospect_of(const struct server *server)
         without_entries |= (peer_set)!carries_entries(&peer->links) << i;
     }
     if (stuck == 0 || quorum_has(server, alive & ~stuck))
-        return __builtin_popcountll(stuck) > 1 ? PROSPECT_SUSPECT : PROSPECT_LEADS;
+        return __builtin_popcountll(stuck) > 1 ? STUCK_SEVERAL : STUCK_HARMLESS;
     if (!quorum_has(server, alive & ~without_entries))
-        return PROSPECT_STANDSTILL;
-    return quorum_has(server, alive & ~self) ? PROSPECT_COMMITS : PROSPECT_LEADS;
-}
-
-static int64_t doubled_wait_us(const struct server *server, unsigned doublings_max)
-{
-    unsigned count = server->probing.resignations;
-    return links_patience_us(server) << (count < doublings_max ? count : doublings_max);
-}
-
-static void note_resignation(struct server *server)
-{
-    server->probing.resignations++;
-    server->probing.resigned_us = server->now_us;
-    server->probing.resigned_term = server->current_term;
-}
-
-/* Hands over only once, because the fault may lie with those voters after all. */
-static void try_another_leader(struct server *server)
-{
-    raft_id successor_id = transfer_best(server);
-    if (server->probing.resignations > 0 || server->handover.successor_id != 0 || server->stop_phase != RUNNING ||
-        successor_id == 0)
-        return;
-    note_resignation(server);
-    transfer_plan(server, successor_id, RESIGNATION_LINKS);
-}
-
-/* Hands over if lossy links stall our commits. The successor cannot get our whole log first. */
-static bool check_loss(struct server *server, bool is_too_soon)
-{
-    raft_id successor_id = is_too_soon || server->stop_phase != RUNNING ? 0 : loss_find_successor(server);
-    if (successor_id == 0)
-        return true;
-    note_resignation(server);
-    server->link_survey.wary_until_us = server->now_us + WARY_US + 4 * doubled_wait_us(server, RESIGN_DOUBLINGS_MAX);
-    transfer_tell_to_stand(server, successor_id);
-    server_transition(server, FOLLOWER, "our links lose packets, and those of %d do not", successor_id);
-    return false;
-}
-
-bool links_check(struct server *server)
-{
-    const struct probing *probing = &server->probing;
-    enum prospect prospect = probing->has_stuck ? prospect_of(server) : PROSPECT_LEADS;
-    bool is_too_soon = probing->resignations > 0 &&
-                       server->now_us - probing->resigned_us < doubled_wait_us(server, RESIGN_DOUBLINGS_MAX);
-    if (prospect == PROSPECT_SUSPECT)
-        try_another_leader(server);
-    if (prospect <= PROSPECT_SUSPECT || (prospect == PROSPECT_COMMITS && is_too_soon))
-        return check_loss(server, is_too_soon);
-    note_resignation(server);
-    server_transition(server, FOLLOWER, "too many of our links are stuck");
-    return false;
-}
-
-bool links_forbid_standing(const struct server *server)
-{
-    enum prospect prospect = prospect_of(server);
-    int64_t leaderless_us = server->now_us - (server->led_us > server->heard_us ? server->led_us : server->heard_us);
-    if (prospect <= PROSPECT_SUSPECT && loss_denies_majority(server))
-        prospect = PROSPECT_COMMITS;
-    return prospect > PROSPECT_SUSPECT &&
-           leaderless_us < doubled_wait_us(server, prospect == PROSPECT_COMMITS ? 0 : STAND_DOUBLINGS_MAX);
+        return STUCK_COMMITS;
+    return quorum_has(server, alive & ~self) ? STUCK_CLIENTS : STUCK_HARMLESS;
 }
 
 /* ---- For operators ---- */

@@ -10,17 +10,10 @@
  *            *stuck*. The receiver decides that, and tells the sender in its own probes. The sender opens the
  *            connection anew, again and again. The link is stuck until a *padded* probe has passed, which is larger
  *            than a packet. The urgent channel carries only small messages, so its probes are never padded.
- * Doubt:     a link that carries only small messages hides its fault. So each connection begins with a padded probe.
- *            And a node with a still link that is not stuck yet has a *doubt*: the probes on all its links are
- *            padded, once a second. So has a node that is about to get the lead (preference.h).
- * Proven:    a link is *proven* for a short while after a padded probe has passed. Its receiver says so in its probes.
- * Following: a follower with a stuck link to or from its leader has no route (route.h). It cannot take over, either.
- * Leading:   a node *yields* if it has no majority without the voters with whom it has a stuck link. As a leader, it
- *            steps down. Its log is probably the longest, so it then stands back, or it would win again. It stands
- *            again after a wait, because it may be the only node that can win. The wait doubles each time, so that
- *            terms do not race if all links are bad. A node that can still commit yields only if the others are a
- *            majority without it, and steps down at most once in such a wait. A leader that keeps its majority, but
- *            has stuck links with several voters, hands over once (transfer.h).
+ * Padding:   a link that carries only small messages hides its fault. So each connection begins with a padded probe.
+ *            And a node with a still link that is not stuck yet pads the probes on all its links, once a second.
+ *            So does a voter whose leader asks it to prove its links before it gets the lead.
+ * Effects:   a follower with a stuck link to or from its leader has no route (route.h). For leaders, see succession.h.
  * Threads:   the server's thread. */
 #ifndef RAFT_LINKS_H
 #define RAFT_LINKS_H
@@ -36,9 +29,10 @@ struct server;
 /* The links between this node and one peer. */
 struct links {
     channel_set stuck_from; /* as we have found */
-    channel_set stuck_to;   /* these four: as its newest probe says */
+    channel_set stuck_to;   /* these six: as its newest probe says */
     channel_set still_to, proven_to;
-    bool wants_padding;
+    bool wants_padding, declines_lead;
+    uint32_t proven_members; /* with how many its padded probes have passed lately */
 
     channel_set logged_from, logged_to; /* the stuck links of which we have warned */
     int64_t recovers_until_us;          /* the peer was silent, so until then we do not warn */
@@ -64,29 +58,36 @@ struct links {
 /* This node's own part in it. */
 struct probing {
     uint64_t round;
-    int64_t due_us; /* of the next round; CLOCK_NEVER: no peer takes or sends probes */
-    bool has_doubt; /* these two: at the last look */
+    int64_t due_us;     /* of the next round; CLOCK_NEVER: no peer takes or sends probes */
+    bool wants_padding; /* these two: at the last look */
     bool has_stuck;
-    unsigned resignations;   /* how often we have given up the lead since no link was stuck ... */
-    int64_t resigned_us;     /* ... when we last did ... */
-    raft_term resigned_term; /* ... and in which term; 0: never */
+    raft_id asked_id;       /* leader: the voter that is to prove its links; 0: none */
+    int64_t prove_until_us; /* follower: our leader wants that until then */
+};
+
+/* What stuck links would cost this node as the leader, from least to most. */
+enum stuck_links {
+    STUCK_HARMLESS, /* they do not keep it from a majority, or the others could not do better */
+    STUCK_SEVERAL,  /* it has a majority, but several voters have stuck links with it, so the fault may be its own */
+    STUCK_CLIENTS,  /* it could commit, but only a minority could serve clients */
+    STUCK_COMMITS
 };
 
 /* Looks at all links and sends a round of probes, if that is due. Called between any two letters. Returns when it is
  * due next. */
 int64_t links_go_on(struct server *server);
 
-void links_take(struct server *server);                           /* the present message is a LINK_PROBE */
-void links_reached(struct server *server, int position);          /* the present letter is a LETTER_REACHED */
-void links_forget(struct server *server, int position);           /* the peer has a new process */
-bool links_are_stuck(const struct server *server, int position);  /* any of the six with this peer */
-bool links_are_proven(const struct server *server, int position); /* all that carry large messages */
+void links_take(struct server *server);                          /* the present message is a LINK_PROBE */
+void links_reached(struct server *server, int position);         /* the present letter is a LETTER_REACHED */
+void links_forget(struct server *server, int position);          /* the peer has a new process */
+bool links_are_stuck(const struct server *server, int position); /* any of the six with this peer */
+int64_t links_patience_us(const struct server *server);          /* how long a link takes to be stuck */
 
-int64_t links_patience_us(const struct server *server); /* how long a link takes to be stuck */
+enum stuck_links links_summarize(const struct server *server);
 
-/* Steps down, and returns false, if this leader must yield, also for lossy links (loss.h). May plan a hand-over. */
-bool links_check(struct server *server);
-bool links_forbid_standing(const struct server *server);
+/* Returns whether a follower's padded probes pass, in both directions, with as many members as answer this leader. */
+bool links_are_proven(const struct server *server, int position);
+bool links_can_be_proven(const struct server *server); /* all of these members take probes */
 
 /* Adds a copy of the note for each stuck link with a peer, with a text that names the link. peer_id 0: with any. */
 void links_note(const struct server *server, raft_id peer_id, struct note note, struct diary *diary);

@@ -4,18 +4,18 @@
 
 #include "raft/server.h"
 
-#define LOSS_SHARE     16
-#define SUSPECT_ROUNDS 2
-#define FADING_SHARE   8          /* of the counts, in each round */
-#define EVIDENCE_BYTES (8 * 1024) /* a link over which less gets through may be stuck instead */
-#define SILENT_ROUNDS  3          /* then the peer is paused or cut off, and repetitions say nothing about the link */
-#define SURVEY_ROUNDS  4          /* a survey lasts this long after the last request for it */
-#define SURVEY_PROBES  2          /* padded ones in a round */
-#define RECHECK_ROUNDS 4          /* a lossy link gets padded probes this seldom, because they delay its entries */
-#define CLEAN_PACKETS  90         /* with one packet in ten lost, one run in 10,000 is this long */
-#define USUAL_BYTES    1448       /* of a packet */
-#define JUMBO_FACTOR   6          /* the most by which a real network's packets are larger */
-#define STALL_SHARE    3          /* of a link's patience: commits stall if one takes this long */
+#define LOSS_SHARE       16
+#define BUSY_ROUNDS_MIN  2
+#define FADING_SHARE     8          /* of the counts, in each round */
+#define EVIDENCE_BYTES   (8 * 1024) /* a link over which less gets through may be stuck instead */
+#define SILENT_ROUNDS    3          /* then the peer is paused or cut off, and repetitions say nothing about the link */
+#define SURVEY_ROUNDS    4          /* a survey lasts this long after the last request for it */
+#define SURVEY_PROBES    2          /* padded ones in a round */
+#define RECHECK_ROUNDS   4          /* a lossy link gets padded probes this seldom, because they delay its entries */
+#define LOSSLESS_PACKETS 90         /* with one packet in ten lost, one run in 10,000 is this long */
+#define USUAL_BYTES      1448       /* of a packet */
+#define JUMBO_FACTOR     6          /* the most by which a real network's packets are larger */
+#define STALL_SHARE      3          /* of a link's patience: commits stall if one takes this long */
 
 /* ---- Measuring ---- */
 
@@ -24,14 +24,14 @@ static int packet_factor(const struct link_loss *loss)
     return (int)MIN(JUMBO_FACTOR, MAX(1, loss->seen.packet_bytes / USUAL_BYTES));
 }
 
-static bool is_clean(const struct link_loss *loss)
+static bool loses_nothing(const struct link_loss *loss)
 {
-    return loss->clean_bytes >= (uint64_t)packet_factor(loss) * CLEAN_PACKETS * USUAL_BYTES;
+    return loss->lossless_bytes >= (uint64_t)packet_factor(loss) * LOSSLESS_PACKETS * USUAL_BYTES;
 }
 
-static bool is_suspect(const struct link_loss *loss)
+static bool loses_much(const struct link_loss *loss)
 {
-    return loss->busy_rounds >= SUSPECT_ROUNDS && loss->acked_bytes >= EVIDENCE_BYTES &&
+    return loss->busy_rounds >= BUSY_ROUNDS_MIN && loss->acked_bytes >= EVIDENCE_BYTES &&
            loss->lost_bytes * LOSS_SHARE >= loss->acked_bytes;
 }
 
@@ -53,7 +53,8 @@ static void count(struct server *server, int position)
     bool is_busy = has_work && is_heard(server, peer) && !links_are_stuck(server, position);
     loss->connection = peer->reached[CHANNEL_BULK];
     loss->seen = now;
-    loss->clean_bytes = lost == 0 ? loss->clean_bytes + acked : 0;
+    loss->has_good_links &= is_heard(server, peer);
+    loss->lossless_bytes = lost == 0 ? loss->lossless_bytes + acked : 0;
     loss->busy_rounds = is_busy ? loss->busy_rounds + (loss->busy_rounds < INT16_MAX) : 0;
     loss->acked_bytes = is_busy ? loss->acked_bytes - loss->acked_bytes / FADING_SHARE + acked : 0;
     loss->lost_bytes = is_busy ? loss->lost_bytes - loss->lost_bytes / FADING_SHARE + lost : 0;
@@ -62,10 +63,10 @@ static void count(struct server *server, int position)
 static void judge(struct server *server, struct peer *peer)
 {
     struct link_loss *loss = &peer->loss;
-    if (loss->is_lossy && is_clean(loss)) {
+    if (loss->is_lossy && loses_nothing(loss)) {
         log_info(server->log, "A link works again from=%d to=%d channel=bulk", server->settings.id, peer->id);
-        *loss = (struct link_loss){loss->connection, loss->seen, .clean_bytes = loss->clean_bytes};
-    } else if (!loss->is_lossy && server->role == LEADER && is_suspect(loss) && !is_clean(loss) &&
+        *loss = (struct link_loss){loss->connection, loss->seen, .lossless_bytes = loss->lossless_bytes};
+    } else if (!loss->is_lossy && server->role == LEADER && loses_much(loss) && !loses_nothing(loss) &&
                loss->busy_rounds * (int64_t)LINKS_ROUND_US >= links_patience_us(server)) {
         log_warn(server->log, "A link loses packets: check the cables and the ports from=%d to=%d percent=%" PRIu64,
                  server->settings.id, peer->id, 100 * loss->lost_bytes / (loss->acked_bytes + loss->lost_bytes));
@@ -110,13 +111,14 @@ int loss_padded_probes(const struct server *server, int position)
     return is_due && loss->seen.unacked_bytes < PROBE_PADDING_BYTES ? SURVEY_PROBES * packet_factor(loss) : 0;
 }
 
-/* Returns whether this node has a majority with the voters whose links pass a test. */
+/* Returns whether this node has a majority with the voters whose links pass a test. NULL: there is no test. */
 static bool has_majority(const struct server *server, bool (*passes)(const struct link_loss *loss))
 {
     peer_set good = 0;
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
-        bool works = peer->connected[CHANNEL_URGENT] && !links_are_stuck(server, i) && passes(&peer->loss);
+        bool works =
+            peer->connected[CHANNEL_URGENT] && !links_are_stuck(server, i) && (passes == NULL || passes(&peer->loss));
         good |= (peer_set)(quorum_counts(server, i) && (i == server->self || works)) << i;
     }
     return quorum_has(server, good);
@@ -127,56 +129,36 @@ static bool is_not_lossy(const struct link_loss *loss)
     return !loss->is_lossy;
 }
 
-static bool is_any(const struct link_loss *loss)
+static bool loses_little(const struct link_loss *loss)
 {
-    (void)loss;
-    return true;
-}
-
-static bool is_not_suspect(const struct link_loss *loss)
-{
-    return !is_suspect(loss);
+    return !loses_much(loss);
 }
 
 void loss_describe(const struct server *server, struct message *probe)
 {
-    probe->wants_survey =
-        server->role == LEADER && !has_majority(server, is_not_suspect) && has_majority(server, is_any);
-    probe->is_sound = surveys(server) && has_majority(server, is_clean);
+    probe->wants_survey = server->role == LEADER && !has_majority(server, loses_little) && has_majority(server, NULL);
+    probe->is_sound = surveys(server) && has_majority(server, loses_nothing);
 }
 
 void loss_take(struct server *server, int position)
 {
     const struct message *probe = server->message;
-    server->peers[position].loss.is_sound = probe->is_sound;
+    server->peers[position].loss.has_good_links = probe->is_sound;
     if (!probe->wants_survey || !quorum_is_voter(server, server->self))
         return;
     for (int i = 0; i < server->peer_count && !surveys(server); i++)
-        server->peers[i].loss.clean_bytes = 0;
+        server->peers[i].loss.lossless_bytes = 0;
     server->link_survey.until_us = server->now_us + SURVEY_ROUNDS * LINKS_ROUND_US;
 }
-
-/* ---- Leading ---- */
 
 bool loss_denies_majority(const struct server *server)
 {
     return loss_has_lossy(server) && !has_majority(server, is_not_lossy);
 }
 
-raft_id loss_find_successor(const struct server *server)
+bool loss_stalls_commits(const struct server *server)
 {
-    const struct peer *best = NULL;
-    peer_set electors = 0; /* our own vote is not to be had, because our log is longer */
-    if (server->commit_index >= server->link_survey.stall_index ||
-        server->now_us - server->link_survey.stall_us < links_patience_us(server) / STALL_SHARE ||
-        !loss_denies_majority(server))
-        return 0;
-    for (int i = 0; i < server->peer_count; i++) {
-        const struct peer *peer = &server->peers[i];
-        electors |= (peer_set)(i != server->self && quorum_counts(server, i) && server_is_answered(server, i)) << i;
-        if (peer->loss.is_sound && is_heard(server, peer) && transfer_may_take_over(server, i) &&
-            (best == NULL || peer->progress.match_index > best->progress.match_index))
-            best = peer;
-    }
-    return best != NULL && quorum_has(server, electors) ? best->id : 0;
+    return server->commit_index < server->link_survey.stall_index &&
+           server->now_us - server->link_survey.stall_us >= links_patience_us(server) / STALL_SHARE &&
+           loss_denies_majority(server);
 }

@@ -1,20 +1,13 @@
-/* loss.h - tells links that lose packets from links that are only slow, and moves the lead away from the former.
+/* loss.h - tells links that lose packets from links that are only slow. succession.h acts on that.
  *
  * Bytes do get through a link that loses one packet in five, so it is not stuck (links.h). But TCP keeps waiting for
  * its time-outs there, and one large entry holds up all commits. The kernel counts what it had to send again.
  *
- * Lossy:     a leader's bulk link is *suspect* while bytes have been waiting on it for two rounds of probes, and a
- *            sixteenth of them had to be sent again. If that lasts as long as a link takes to be stuck, it is *lossy*,
- *            and is named. A slow link loses next to nothing, because its sender does not fill the buffers
- *            (mail/pacer.h).
- * Clean:     a link is *clean* if its last 90 packets needed no repetition. That ends its being lossy. Padded
+ * Lossy:     a leader's bulk link is *lossy* if bytes wait on it for as long as a link takes to be stuck, and a
+ *            sixteenth of them has to be sent again. A slow link loses next to nothing, because its sender does not
+ *            fill the buffers (mail/pacer.h). The link works again when 90 packets in a row need no repetition. Padded
  *            probes supply these packets.
- * Survey:    a leader with a suspect link asks the other voters to pad their probes to all voters. A voter is *sound*
- *            if its clean links give it a majority, and says so in its probes.
- * Leading:   a leader hands over if its commits stall, it has no majority without its lossy links, and the others can
- *            elect a sound voter. So the lead stays where it is if all links are equally bad. The old leader's log is
- *            the longest, so it stands back for a while. Links may lose packets only under a leader's load, so each
- *            further hand-over waits twice as long.
+ * Survey:    a leader that begins to lose packets asks the other voters to test their own links in the same way.
  * Threads:   the server's thread. */
 #ifndef RAFT_LOSS_H
 #define RAFT_LOSS_H
@@ -30,15 +23,14 @@ struct link_loss {
     struct outflow seen;              /* ... and its counts */
     int busy_rounds;                  /* looks in a row at which bytes were waiting ... */
     uint64_t acked_bytes, lost_bytes; /* ... and the counts since, in which the older rounds fade */
-    uint64_t clean_bytes;             /* acknowledged since the last repetition, or since the survey began */
+    uint64_t lossless_bytes;          /* acknowledged since the last repetition, or since the survey began */
     bool is_lossy;
-    bool is_sound; /* the peer, as its newest probe says */
+    bool has_good_links; /* the peer reaches a majority without losses, as its newest probe says (is_sound) */
 };
 
 /* This node's own part in it. */
 struct link_survey {
     int64_t until_us;       /* a leader has asked for a survey that lasts until then */
-    int64_t wary_until_us;  /* until then, our last hand-over counts although our links are clean */
     raft_index stall_index; /* the leader's last entry ... */
     int64_t stall_us;       /* ... at this time, which is not committed */
 };
@@ -51,9 +43,7 @@ int loss_padded_probes(const struct server *server, int position); /* how many m
 void loss_describe(const struct server *server, struct message *probe);
 void loss_take(struct server *server, int position); /* the present message is the first of a new round */
 
-/* ---- Leading ---- */
-
-bool loss_denies_majority(const struct server *server);   /* this node has none without its lossy links */
-raft_id loss_find_successor(const struct server *server); /* to whom the leader must hand over now; 0: to nobody */
+bool loss_denies_majority(const struct server *server); /* this node has none without its lossy links */
+bool loss_stalls_commits(const struct server *server);  /* that holds, and this leader's entries wait for long */
 
 #endif

@@ -5,7 +5,7 @@
  *
  * The majority's room counts, because without a majority nothing is committed. If it is short, the leader refuses what
  * makes the state grow, and later everything, so that the last of the room is left for elections. A leader that is
- * short alone hands over to a member with more room (transfer.h). It refuses everything only if it has nearly no room
+ * short alone hands over to a member with more room (succession.h). It refuses everything only if it has nearly no room
  * left and has found no successor. A follower that is short alone is no reason to refuse anything: it keeps voting, and
  * catches up later. */
 #ifndef RAFT_ROOM_H

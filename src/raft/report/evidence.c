@@ -240,7 +240,7 @@ static enum resignation own_reason(const struct server *server, bool hands_over)
     bool stalled = server->now_us - server->evidence.stall_ended_us < server->settings.election_timeout_max_us;
     if (hands_over && server->stop_phase != RUNNING)
         return RESIGNATION_STOP;
-    if (server->probing.resigned_term == server->current_term)
+    if (server->succession.resigned_term == server->current_term)
         return RESIGNATION_LINKS;
     if (server->handover.successor_id != 0 && (hands_over || server->now_us >= server->handover.due_us))
         return leaves ? RESIGNATION_REMOVED : server->handover.reason;
@@ -331,7 +331,7 @@ void evidence_tell(const struct server *server, struct message *message)
     const struct note *note = find(server, NOTE_RESIGNED, server->settings.id);
     if (note == NULL)
         return;
-    message->resignation = server->probing.resigned_term == note->term ? RESIGNATION_LINKS : note->resignation;
+    message->resignation = server->succession.resigned_term == note->term ? RESIGNATION_LINKS : note->resignation;
     if (find(server, NOTE_GAVE_WAY, server->settings.id) != NULL)
         message->resignation = RESIGNATION_PRIORITY;
     message->prev_term = note->term;

@@ -54,7 +54,7 @@ bool narrows_are_forgotten(struct sim *sim, void *unused)
         const struct server *server = sim_server(sim, sim->machines[i]->id);
 
         if (server != NULL && ids_have(sim->lineup.members, server->settings.id) &&
-            (server->probing.has_doubt || server->probing.has_stuck))
+            (server->probing.wants_padding || server->probing.has_stuck))
             return false;
     }
     return true;

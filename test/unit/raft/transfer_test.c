@@ -64,8 +64,8 @@ Test(transfer, passes_over_a_damaged_follower)
     answer.is_damaged = true;
     sim_deliver(sim, 1, &answer);
     peer_answers_round(sim, 3, 1);
-    cr_assert(transfer_is_fit(stage_server(sim), 2));
-    cr_assert_not(transfer_is_fit(stage_server(sim), 1));
+    cr_assert(succession_is_ready(stage_server(sim), 2));
+    cr_assert_not(succession_is_ready(stage_server(sim), 1));
     cr_assert_not(quorum_may_rely_on(stage_server(sim), 1, 1));
     sim_forget_sent(sim, 1);
     sim_stop(sim, 1);
