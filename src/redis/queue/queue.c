@@ -565,6 +565,17 @@ static bool is_forsaken(const struct exchange *exchange)
     return session->closing && (exchange->has_slept || exchange->is_repeatable);
 }
 
+/* Sends the messages behind a command that may block. They came while it still had earlier answers before it. */
+static void let_messages_pass(struct exchange *first)
+{
+    struct session *session = first->session;
+    for (struct exchange *next; (next = STAILQ_NEXT(first, in_queue)) != NULL && next->is_message; pop(session)) {
+        STAILQ_REMOVE(&session->queue.exchanges, next, exchange, in_queue);
+        STAILQ_INSERT_HEAD(&session->queue.exchanges, next, in_queue);
+        send_answer(session, false, &next->bytes);
+    }
+}
+
 void queue_flush(struct session *session)
 {
     struct exchange *first;
@@ -581,6 +592,8 @@ void queue_flush(struct session *session)
         queue_finish(first, NULL, 0); /* calls queue_flush() again */
         return;
     }
+    if (first != NULL && first->state != EXCHANGE_ANSWERED && queue_may_block(first))
+        let_messages_pass(first);
     if (first == NULL && session->closing)
         session->sessions->connection.close(session->connection);
     read_on(session);
