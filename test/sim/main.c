@@ -88,7 +88,7 @@ static void add_result(struct swarm_result *sum, const struct swarm_result *resu
     sum->calls += result->calls;
     sum->simulated_us += result->simulated_us;
     sum->faults += result->faults;
-    disk_tally_add(&sum->tally, &result->tally);
+    rare_tally_add(&sum->tally, &result->tally);
 }
 
 static void job_main(const struct runs *runs, struct job *job, FILE *said)
@@ -293,7 +293,7 @@ static void tell_progress(const struct runs *runs)
             sum.passed + sum.failed, runs->seeds->count, sum.failed, 60 * (double)(sum.passed + sum.failed) / took);
 }
 
-static void tell_tally(const struct disk_tally *tally)
+static void tell_tally(const struct rare_tally *tally)
 {
     printf("damage:");
     for (int i = 0; i < ROT_KIND_COUNT; i++)
@@ -306,6 +306,28 @@ static void tell_tally(const struct disk_tally *tally)
            tally->garbled_blocks, tally->starts, tally->starts_with_removals, tally->cuts_in_removals);
 }
 
+/* Returns false if a situation is too rare. Few seeds may lack one by chance, so they are not judged. */
+static bool tell_situations(const struct rare_tally *tally, uint64_t seeds)
+{
+    static const char *const NAMES[SITUATION_COUNT] = {
+        [SITUATION_CUT_OFF_READ] = "a read at a follower that was cut off with its replaced leader",
+        [SITUATION_TWO_READS] = "a write between a slow and a fast read of one pipeline",
+        [SITUATION_BLOCKED_SUBSCRIBER] = "a message for a subscriber with a blocking command",
+        [SITUATION_REMOVAL] = "an order to remove a living voter while another was down",
+        [SITUATION_LEADS_TWICE] = "a node that led again after its follower's log was replaced",
+        [SITUATION_DAMAGE] = "a running node that gave up damaged entries beyond its commit index"};
+    bool are_common = true;
+
+    for (int i = 0; i < SITUATION_COUNT; i++) {
+        bool is_rare = seeds >= 1000 && 50 * tally->situations[i] < seeds;
+
+        printf("%" PRIu64 " seeds had %s%s\n", tally->situations[i], NAMES[i],
+               is_rare ? ": FAILED, less than 1 in 50" : "");
+        are_common &= !is_rare;
+    }
+    return are_common;
+}
+
 static int tell(const struct runs *runs)
 {
     struct job sum = sum_of(runs);
@@ -316,10 +338,12 @@ static int tell(const struct runs *runs)
            took, 60 * (double)sum.passed / took, simulated / took, simulated / 3600, sum.sum.faults,
            (double)sum.sum.faults / (simulated / 3600), sum.sum.elections);
     tell_tally(&sum.sum.tally);
+    bool are_common = tell_situations(&sum.sum.tally, sum.passed);
+
     printf("%" PRIu64 " passed, %" PRIu64 " failed, %" PRIu64 " commands committed, %" PRIu64
            " linearizable calls of clients\n",
            sum.passed, sum.failed, sum.sum.commands, sum.sum.calls);
-    return sum.failed > 0 || sum.passed < runs->seeds->count; /* a job may have ended early */
+    return !are_common || sum.failed > 0 || sum.passed < runs->seeds->count; /* a job may have ended early */
 }
 
 /* Waits for the next job that ends, and reports the progress from time to time. Returns 0 if all jobs have ended. */

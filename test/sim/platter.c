@@ -289,14 +289,16 @@ bool path_is_in(const char *path, const char *folder)
     return path_folder_length(path) == length && strncmp(path, folder, length) == 0;
 }
 
-static bool is_used(const struct disk *disk, const struct inode *inode)
+static void mark_used(const struct disk *disk)
 {
-    if (inode->handles > 0)
-        return true;
-    for (const struct name *name = disk->names; name != NULL; name = name->next)
-        if (name->written == inode || name->synced == inode)
-            return true;
-    return false;
+    for (struct inode *inode = disk->inodes; inode != NULL; inode = inode->next)
+        inode->is_used = inode->handles > 0;
+    for (const struct name *name = disk->names; name != NULL; name = name->next) {
+        if (name->written != NULL)
+            name->written->is_used = true;
+        if (name->synced != NULL)
+            name->synced->is_used = true;
+    }
 }
 
 void disk_sweep(struct disk *disk)
@@ -311,10 +313,11 @@ void disk_sweep(struct disk *disk)
             link = &name->next;
         }
     }
+    mark_used(disk);
     for (struct inode **link = &disk->inodes; *link != NULL;) {
         struct inode *inode = *link;
 
-        if (!is_used(disk, inode)) {
+        if (!inode->is_used) {
             *link = inode->next;
             inode_free(inode);
         } else {

@@ -11,6 +11,7 @@
 #include "sim/faults/narrows.h"
 #include "sim/faults/operators.h"
 #include "sim/faults/rot.h"
+#include "sim/faults/situations.h"
 #include "sim/checks/check_archive.h"
 #include "sim/checks/evictions.h"
 #include "sim/faults/survivor.h"
@@ -786,6 +787,20 @@ static void check_lost_folder(struct swarm *swarm)
     check_all_are_ok(swarm);
 }
 
+static void check_situations(struct swarm *swarm)
+{
+    situations_read_around_writes(swarm);
+    if (swarm->has.small_cache) {
+        situations_damage_uncommitted(swarm);
+        check_leader_comes(swarm);
+    }
+    if (swarm->has.changes && sim_flip_coin()) {
+        situations_remove_living_voter(swarm);
+        check_changes_end(swarm);
+        check_leader_comes(swarm);
+    }
+}
+
 static void check_liveness(struct swarm *swarm)
 {
     if (swarm->sim->operators != NULL)
@@ -810,6 +825,7 @@ static void check_liveness(struct swarm *swarm)
     check_all_count(swarm);
     check_all_are_ok(swarm); /* before a new leader forgets what this one believes */
     check_serves(swarm);
+    check_situations(swarm);
     check_hand_over(swarm, 0);
     check_agreement(swarm);
     check_hand_over(swarm, RUSH_CALLS);

@@ -37,7 +37,7 @@ struct swarm_result {
     uint64_t faults;         /* how many happened */
     uint64_t faults_number;  /* number of the last fault (faults.h) */
     bool kinds[FAULT_COUNT]; /* the kinds that happened */
-    struct disk_tally tally;
+    struct rare_tally tally;
 };
 
 /* Runs a seed. trace: a stream for sim_trace_to(), or NULL. The process aborts if an invariant is violated (sim.h). */

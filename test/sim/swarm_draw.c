@@ -241,7 +241,7 @@ static void draw_clients(struct swarm *swarm)
     if (has->workers)
         swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
     if (has->broadcast)
-        swarm->broadcast = broadcast_new(sim);
+        swarm->broadcast = broadcast_new(sim, !has->workers);
     if (has->restorer)
         swarm->restorer = restorer_new(sim, 20 * swarm->delay_mended_us + 5 * swarm->timeout_us);
     if (has->cachers)

@@ -442,7 +442,7 @@ struct sim {
     /* Proposal n is "add n", and nothing else adds. So the checker can match committed entries with proposals. */
     bool telling;
 
-    struct disk_tally tally;
+    struct rare_tally tally;
     FILE *trace;
     bool keep_logs;
     enum log_level log_level;

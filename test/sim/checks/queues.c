@@ -376,6 +376,8 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
     struct call *call = &queues->calls[read_digits(timeout.bytes + timeout.size - QUEUES_TAG_WIDTH, QUEUES_TAG_WIDTH)];
     struct waiter_id id = {text_u64(head, AWAIT_PROCESS), text_u64(head, AWAIT_NUMBER), text_u64(head, AWAIT_SEQUENCE)};
 
+    if (call == queues->calls) /* a subscriber's */
+        return;
     call->woken_index = 0;
     if (call->stage == UNLOGGED && !is_given_up(queues, id)) {
         close_earlier(queues, id);

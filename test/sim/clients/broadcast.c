@@ -21,7 +21,20 @@
 
 #define SCRIPT "local function p(i) return redis.call('PUBLISH', ARGV[i], ARGV[i + 1]) end local n = {p(1), p(3)} "
 
-enum verb { SUBSCRIBE, UNSUBSCRIBE, SWITCH, PING, RESET, READ, WRITE, PUBLISH, TRANSACT, EVALUATE, EVALUATE_AND_FAIL };
+enum verb {
+    SUBSCRIBE,
+    UNSUBSCRIBE,
+    SWITCH,
+    PING,
+    RESET,
+    READ,
+    WRITE,
+    BLOCK,
+    PUBLISH,
+    TRANSACT,
+    EVALUATE,
+    EVALUATE_AND_FAIL
+};
 
 struct asked {
     enum verb verb;
@@ -30,7 +43,7 @@ struct asked {
     int chaser;              /* a message that follows a SUBSCRIBE at once; 0: none */
     int first, count;        /* the numbers of a publisher's messages */
     int queued;              /* replies to MULTI and its commands that have come */
-    int value;               /* that WRITE writes; for READ, the newest one at that time */
+    int value;               /* that WRITE writes; for READ, the newest one at that time; BLOCK: its timeout */
 };
 
 struct client {
@@ -56,6 +69,7 @@ struct broadcast {
     uint64_t heard_bytes; /* by all clients */
     struct sim *sim;
     struct messages *messages;
+    bool may_block;
     bool is_calm; /* there are no faults, and subscriptions do not change while a PUBLISH is under way */
     struct client list[CLIENTS];
     int last_value;                  /* each write has the next number as its value */
@@ -112,6 +126,8 @@ static bool take_message(struct client *client, const char *reply)
         sim_fail("a subscriber hears message %d in a protocol that it does not speak", number);
     if (number == client->own_before[topic])
         sim_fail("a subscriber hears message %d, which it has published before it subscribed", number);
+    the_sim->tally.situations[SITUATION_BLOCKED_SUBSCRIBER] |=
+        client->request_count > 0 && client->requests[0].verb == BLOCK;
     messages_heard(client->broadcast->messages, &client->hearer, topic, channel, number);
     return true;
 }
@@ -175,6 +191,8 @@ static bool take_talk(struct client *client, const struct asked *request, const 
     case RESET:
         take_reset(client, request);
         return strcmp(reply, "+RESET\r\n") == 0;
+    case BLOCK:
+        return request->value > 0 && strcmp(reply, client->is_resp3 ? "_\r\n" : "*-1\r\n") == 0;
     case WRITE:
         client->broadcast->written[number_of(client)] = request->value;
         client->broadcast->is_settled[request->value] = true;
@@ -239,7 +257,7 @@ static bool take_error(struct client *client, const struct asked *request, const
     if (cable_begins(error, "-MASTERDOWN ") || cable_begins(error, "-LOADING ")) /* outage.h, startup.h */
         return request->verb == PING && !broadcast->is_calm;
     if (cable_begins(error, "-OOM ")) /* messages need no memory */
-        return request->verb == WRITE && the_sim->memory_bytes_max != 0;
+        return (request->verb == WRITE || request->verb == BLOCK) && the_sim->memory_bytes_max != 0;
     if (cable_begins(error, "-UNDONE "))
         return request->verb == EVALUATE_AND_FAIL;
     return !broadcast->is_calm &&
@@ -404,11 +422,30 @@ static enum verb draw_talk(const struct client *client)
         return count_confirmed(client) == 0 || sim_chance(the_sim, 0.2) ? SWITCH
                : sim_chance(the_sim, 0.8)                               ? PING
                                                                         : READ;
+    if (client->broadcast->may_block && sim_chance(the_sim, 0.3))
+        return BLOCK;
     enum verb verb = VERBS[sim_draw(the_sim, 0, sizeof VERBS / sizeof *VERBS)];
     bool is_possible =
         verb == WRITE ? client->broadcast->last_value < WRITES_MAX : verb != PUBLISH || !client->broadcast->is_calm;
 
     return is_possible ? verb : READ;
+}
+
+/* Nobody fills this list. The timeout ends with the call number 0, which queues.h passes over. */
+static struct asked put_block(const struct client *client, struct mailraft_buffer *out)
+{
+    int timeout_ms = !client->broadcast->is_calm && sim_flip_coin() ? 0 : (int)sim_draw(the_sim, 1, 100);
+
+    buffer_print(out, "BLPOP subscribers 0.%03d%0*d\r\n", timeout_ms, QUEUES_TAG_WIDTH, 0);
+    return (struct asked){.verb = BLOCK, .sent_us = the_sim->now_us, .value = timeout_ms};
+}
+
+/* Returns whether a client's last request will never be answered. The client must still hear its messages. */
+static bool blocks_for_ever(const struct client *client)
+{
+    int last = client->request_count - 1;
+
+    return last >= 0 && client->requests[last].verb == BLOCK && client->requests[last].value == 0;
 }
 
 static struct asked put_talk(struct client *client, enum verb verb, struct mailraft_buffer *out)
@@ -417,6 +454,8 @@ static struct asked put_talk(struct client *client, enum verb verb, struct mailr
 
     if (verb == PUBLISH)
         return put_drawn_publishing(client, out);
+    if (verb == BLOCK)
+        return put_block(client, out);
     if (verb == WRITE)
         buffer_print(out, "SET " OWN_KEY " %d\r\n", number_of(client), ++broadcast->last_value);
     else if (verb == READ)
@@ -459,7 +498,8 @@ static void send_some(struct client *client)
     struct mailraft_buffer out = {.bytes = NULL};
     int64_t count = sim_flip_coin() ? 1 : sim_draw(the_sim, 1, BATCH_MAX + 1);
 
-    while (count-- > 0 && client->request_count < REQUESTS_MAX && messages_have_room(client->broadcast->messages, 2)) {
+    while (count-- > 0 && !blocks_for_ever(client) && client->request_count < REQUESTS_MAX &&
+           messages_have_room(client->broadcast->messages, 2)) {
         struct asked request = put_request(client, &out);
 
         client->requests[client->request_count++] = request;
@@ -520,7 +560,7 @@ void broadcast_call(struct broadcast *broadcast)
 static const struct client *find_waiting(const struct broadcast *broadcast)
 {
     for (const struct client *client = broadcast->list; client < broadcast->list + CLIENTS; client++)
-        if (client->request_count > 0 || client->has_failed ||
+        if (client->request_count > blocks_for_ever(client) || client->has_failed ||
             messages_find_unheard(broadcast->messages, &client->hearer) != 0)
             return client;
     return NULL;
@@ -545,7 +585,7 @@ static void await_all(struct broadcast *broadcast, int64_t within_us)
 
     if (client->has_failed)
         sim_fail("node %d keeps a subscriber whose request has failed", client->node);
-    if (client->request_count > 0)
+    if (client->request_count > blocks_for_ever(client))
         sim_fail("without a fault, a publisher or subscriber of node %d gets no reply", client->node);
     sim_fail("a subscriber of node %d neither hears message %d nor is disconnected", client->node,
              messages_find_unheard(broadcast->messages, &client->hearer));
@@ -603,12 +643,13 @@ static void follow(void *messages, struct text news)
     messages_follow(messages, news);
 }
 
-struct broadcast *broadcast_new(struct sim *sim)
+struct broadcast *broadcast_new(struct sim *sim, bool may_block)
 {
     struct broadcast *broadcast = calloc(1, sizeof *broadcast);
 
     assert(broadcast != NULL);
     broadcast->sim = sim;
+    broadcast->may_block = may_block;
     broadcast->messages = messages_new(sim);
     for (int i = 0; i < CLIENTS; i++)
         broadcast->list[i].broadcast = broadcast;

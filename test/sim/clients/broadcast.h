@@ -13,8 +13,9 @@
 
 #include "sim/sim.h"
 
-/* Makes the clients. sim->queues must exist, because it passes on the news of each entry. */
-struct broadcast *broadcast_new(struct sim *sim);
+/* Makes the clients. sim->queues must exist, because it passes on the news of each entry. may_block:
+ * talkative subscribers also send BLPOP. The model of the workers would not expect the leases that this renews. */
+struct broadcast *broadcast_new(struct sim *sim, bool may_block);
 void broadcast_free(struct broadcast *broadcast); /* NULL is fine */
 
 void broadcast_call(struct broadcast *broadcast); /* some clients send requests, or hang up */

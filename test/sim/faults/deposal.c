@@ -1,5 +1,7 @@
 #include "sim/faults/deposal.h"
 
+#include "sim/checks/twin.h"
+
 #define PROPOSALS_MAX 60
 #define WRITES_MAX    8 /* together they may be larger than the cache of a log */
 
@@ -9,6 +11,7 @@ struct deposal {
     raft_term term;
     uint64_t life_number;
     struct ballast ballast;
+    id_set side; /* the leader, and the nodes that are cut off with it */
 };
 
 static raft_term committed_term(const struct sim *sim)
@@ -124,7 +127,8 @@ static void strand(struct deposal *deposal)
         sim_run_us(sim, sim_draw(sim, 0, 10 * swarm->delay_mended_us));
     }
     sim_trace(sim, "node %d is to be deposed", deposal->leader->id);
-    cut(sim, draw_side(sim, deposal->leader->id));
+    deposal->side = draw_side(sim, deposal->leader->id);
+    cut(sim, deposal->side);
     if (sim_chance(sim, 0.3))
         sim_disk_delay(sim, deposal->leader->id, swarm_draw_times(swarm, 0, 2));
     load(deposal);
@@ -132,6 +136,67 @@ static void strand(struct deposal *deposal)
     if (sim->operators != NULL)
         order_change(deposal);
     load(deposal);
+}
+
+/* ---- The leader's side ---- */
+
+static bool has_applied_successor(struct sim *sim, void *deposal)
+{
+    return twin_index(sim->twin) > 0 &&
+           check_chosen(sim, twin_index(sim->twin))->entry->term > ((const struct deposal *)deposal)->term;
+}
+
+/* Returns a voter that is cut off with the leader, or NULL. */
+static struct machine *find_follower(const struct deposal *deposal)
+{
+    for (int i = 0; i < the_sim->machine_count; i++)
+        if (the_sim->machines[i] != deposal->leader &&
+            ids_have(deposal->side & the_sim->lineup.voters, the_sim->machines[i]->id))
+            return the_sim->machines[i];
+    return NULL;
+}
+
+/* Any answer would be stale, because the successor has committed an entry. */
+static void read_at(struct deposal *deposal, raft_id follower)
+{
+    struct swarm *swarm = deposal->swarm;
+    struct sim *sim = swarm->sim;
+
+    if (swarm->users == NULL)
+        sim_ask_barrier(sim, follower);
+    else if (swarm->rovers != NULL && sim_run_until(sim, swarm->timeout_us, has_applied_successor, deposal))
+        rovers_read_at(swarm->rovers, follower);
+    else
+        return;
+    sim->tally.situations[SITUATION_CUT_OFF_READ] |= deposal->leader->ghost.leads;
+    sim_run_us(sim, 4 * swarm->delay_mended_us);
+}
+
+static bool has_lost_entries(const struct machine *follower)
+{
+    const struct known *last = durable_at(follower, durable_last_index(follower));
+
+    return last != NULL && (last->index > the_sim->chosen_count || check_chosen(the_sim, last->index)->entry != last);
+}
+
+static bool leads_again(struct sim *sim, void *context)
+{
+    const struct deposal *deposal = context;
+
+    return server_of(deposal) != NULL && sim_leader(sim) == deposal->leader->id;
+}
+
+/* The leader must have forgotten what its follower had acknowledged in the earlier term. */
+static void reinstate(struct deposal *deposal)
+{
+    struct sim *sim = the_sim;
+    const struct admin transfer = {ADMIN_TRANSFER, ADMIN_CHECKED, deposal->leader->id, 0, 0};
+
+    if (sim_leader(sim) == NO_ONE || !sim_may_propose(sim, sim_leader(sim)))
+        return;
+    sim_order(sim, sim_leader(sim), &transfer);
+    sim->tally.situations[SITUATION_LEADS_TWICE] |=
+        sim_run_until(sim, deposal->swarm->timeout_us, leads_again, deposal);
 }
 
 void deposal_run(struct swarm *swarm)
@@ -144,10 +209,17 @@ void deposal_run(struct swarm *swarm)
     struct deposal deposal = {swarm, leader, leader->ghost.term, .life_number = leader->life->number};
 
     strand(&deposal);
-    sim_run_until(sim, 5 * swarm->timeout_us, is_replaced, &deposal);
+    const struct machine *follower =
+        sim_run_until(sim, 5 * swarm->timeout_us, is_replaced, &deposal) ? find_follower(&deposal) : NULL;
+    bool will_be_replaced = follower != NULL && has_lost_entries(follower);
+
+    if (follower != NULL)
+        read_at(&deposal, follower->id);
     sim_heal(sim);
     if (sim_run_until(sim, 3 * swarm->timeout_us, has_given_up, &deposal))
         sim_trace(sim, "node %d has taken the log of its successor", leader->id);
     sim_run_us(sim, swarm_draw_times(swarm, 0, 1));
+    if (will_be_replaced)
+        reinstate(&deposal);
     ballast_hang_up(&deposal.ballast);
 }

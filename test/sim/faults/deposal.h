@@ -3,6 +3,7 @@
  * The leader is cut off, sometimes with a minority, and gets commands, scripts and an operator's order. As soon as its
  * successor has committed an entry, the links work again. So running nodes must give up entries for which proposers
  * wait, entries that have left the cache or are not saved yet, CONFIG entries, and parts of trials.
+ * A follower on the leader's side gets a read before the cut ends. If it loses entries, its old leader leads again.
  *
  * Faults at random times (faults.h) seldom do all that, because a cluster is then seldom well enough. */
 #ifndef SIM_DEPOSAL_H

@@ -1,4 +1,4 @@
-/* tally.h - counts how often the rare faults of disks have happened, to show that a run of seeds has covered them. */
+/* tally.h - counts how often rare faults and situations have happened, to show that a run of seeds has covered them. */
 #ifndef SIM_TALLY_H
 #define SIM_TALLY_H
 
@@ -16,7 +16,18 @@ enum rot_kind { /* see rot.h */
                 ROT_KIND_COUNT
 };
 
-struct disk_tally {
+enum situation {
+    SITUATION_CUT_OFF_READ,
+    SITUATION_TWO_READS,
+    SITUATION_BLOCKED_SUBSCRIBER,
+    SITUATION_REMOVAL,
+    SITUATION_LEADS_TWICE,
+    SITUATION_DAMAGE,
+    SITUATION_COUNT
+};
+
+struct rare_tally {
+    uint64_t situations[SITUATION_COUNT]; /* in how many runs each has occurred */
     uint64_t rots[ROT_KIND_COUNT];
     uint64_t rots_while_running, rots_in_snapshots;
     uint64_t rots_beyond_minority; /* they left no sound majority */
@@ -27,10 +38,12 @@ struct disk_tally {
     uint64_t cuts_in_removals;     /* ... and lost power after they had begun with it */
 };
 
-static inline void disk_tally_add(struct disk_tally *sum, const struct disk_tally *tally)
+static inline void rare_tally_add(struct rare_tally *sum, const struct rare_tally *tally)
 {
     for (int i = 0; i < ROT_KIND_COUNT; i++)
         sum->rots[i] += tally->rots[i];
+    for (int i = 0; i < SITUATION_COUNT; i++)
+        sum->situations[i] += tally->situations[i];
     sum->rots_while_running += tally->rots_while_running;
     sum->rots_in_snapshots += tally->rots_in_snapshots;
     sum->rots_beyond_minority += tally->rots_beyond_minority;
