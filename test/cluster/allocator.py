@@ -2,21 +2,10 @@
 import resource
 from pathlib import Path
 
-from eviction import error_of
-from lone import client, main, run, start, stop, stop_by_pidfile
+from lib.daemon import client, main, run, start, stop, stop_by_pidfile
+from lib.memory import MIB, bytes_of, fill
+from lib.nodes import error_of
 from processes import wait_for
-
-MIB = 1 << 20
-
-
-def bytes_of(pid, field, file="status"):
-    return next(int(line.split()[1]) << 10 for line in open(f"/proc/{pid}/{file}") if line.startswith(field))
-
-
-def fill(user, count, size):
-    per_batch = max(1, MIB // size)
-    for first in range(0, count, per_batch):
-        user.mset(dict.fromkeys(range(first, first + per_batch), "v" * size))
 
 
 def a_node_has_no_huge_pages_even_if_they_are_asked_for():

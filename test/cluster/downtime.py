@@ -3,7 +3,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from lone import MAILRAFT, client, main, start, stop
+from lib.daemon import MAILRAFT, client, main, start, stop
 from processes import WAIT_S, wait_for
 
 

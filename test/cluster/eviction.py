@@ -1,46 +1,23 @@
 """eviction.py TEST - tests of nodes that evict keys, and of the tools around them. It is run as lone.py is."""
-import itertools
-import json
 import re
 import shutil
 import subprocess
 import threading
-import urllib.request
 from pathlib import Path
 
 import redis
-
-from lone import (MAILRAFT, MAILRAFTD, MOVER, WAIT_S, client, main, meaning, refused, run, start, start_redis, stop,
-                  stop_redis)
-from processes import end, error_text, spawn, wait_for
-from slips import start_alone, tool
+from lib.daemon import (MAILRAFT, MAILRAFTD, MOVER, client, main, meaning, refused, run, start, start_redis, stop,
+                        stop_redis)
+from lib.nodes import (BOOKMARK, LIMIT, SOURCE_URL, VALUE, await_agreement, configure, error_of, flood, follower, kill,
+                       leader, member, metric, move, nodes, page, policy_of, run_nodes, serials, start_source, url)
+from lib.tool import start_alone, tool
+from processes import WAIT_S, end, error_text, spawn, wait_for
 
 POLICIES = ["noeviction", "volatile-ttl", *(f"{keys}-{rule}" for keys in ("allkeys", "volatile")
                                             for rule in ("lru", "lfu", "lrm", "random"))]
-LIMIT = 2 << 20
-VALUE = "v" * 1000
-SOURCE_URL = "redis://127.0.0.1:6379"
-BOOKMARK = "mailraft-move:bookmark"
-serials = itertools.count()
-nodes = {}
 
 
 # ---- Tools ----
-
-def flood(server, count=5000, **options):
-    """Writes new keys, by default more than twice the limit. Any error fails the test."""
-    pipeline = server.pipeline(transaction=False)
-    for _ in range(count):
-        pipeline.set(f"flood:{next(serials)}", VALUE, **options)
-    pipeline.execute()
-
-
-def error_of(call, *arguments, **options):
-    try:
-        call(*arguments, **options)
-    except redis.ResponseError as error:
-        return error_text(error)
-    raise AssertionError("there was no error")
 
 
 def settled(server):
@@ -57,93 +34,17 @@ def evict_all(server):
     server.config_set("maxmemory", 0)
 
 
-def policy_of(server):
-    return server.config_get("maxmemory-policy")["maxmemory-policy"]
-
-
 def start_cache(policy, *flags):
     return start_alone("--maxmemory", str(LIMIT), "--maxmemory-policy", policy, *flags)
 
 
-def start_source():
-    start_redis("--save", "", "--repl-backlog-size", "32mb", "--repl-diskless-sync-delay", "0")
-
-
-def move(*words, status=0):
-    done = subprocess.run([MOVER, *words], capture_output=True, text=True, timeout=WAIT_S)
-    assert done.returncode == status, done
-    return done.stdout + done.stderr
-
-
 # ---- Clusters ----
-
-def member(id, **options):
-    return client(7000 + id, **options)
-
-
-def url(id):
-    return f"redis://127.0.0.1:{7000 + id}"
-
-
-def configure(count, **settings):
-    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}",
-                "admin": f"127.0.0.1:{7200 + id}"} for id in range(1, count + 1)]
-    for id in range(1, count + 1):
-        config = {
-            "id": id, "data_dir": f"data{id}", "max_memory_bytes": LIMIT, "disk_stall_ms": 60000, "busy_poll_us": 0,
-            "client_timeout_ms": 60000, "election_timeout_ms": {"min": 500, "max": 900},
-            "cluster": {"name": "cache", "secret": "a secret of this cluster", "members": members}} | settings
-        Path(f"{id}.json").write_text(json.dumps({key: value for key, value in config.items() if value is not None}))
-
-
-def run_nodes(*ids):
-    for id in ids:
-        nodes[id] = spawn(MAILRAFTD, f"{id}.json", log=f"log{id}")
-    for id in ids:
-        wait_for("a node", lambda id=id: nodes[id].poll() is not None or member(id).dbsize() >= 0)
-        assert nodes[id].poll() is None, Path(f"log{id}").read_text()
 
 
 def start_cluster(count, policy):
     configure(count, max_memory_policy=policy)
     run_nodes(*range(1, count + 1))
     wait_for("the policy", lambda: all(f"policy={policy}" in Path(f"log{id}").read_text() for id in nodes))
-
-
-def kill(*ids):
-    for id in ids:
-        end(nodes.pop(id))
-
-
-def leader():
-    found = []
-    wait_for("a leader", lambda: found.extend(id for id in nodes if member(id).info("raft")["raft_role"] == "LEADER")
-             or found)
-    return found[0]
-
-
-def follower():
-    return min(set(nodes) - {leader()})
-
-
-def page(id, path):
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{7200 + id}/{path}", timeout=WAIT_S) as answer:
-        return answer.read().decode()
-
-
-def metric(id, name):
-    return next(int(line.split()[1]) for line in page(id, "metrics").splitlines() if line.startswith(name + " "))
-
-
-def await_agreement():
-    """Waits until all nodes have applied the same entries, and have the same data and count of evictions."""
-    def state(id):
-        raft = member(id).info("raft")
-        return str(raft["raft_state_digest"]), raft["raft_applied_index"], metric(id, "mailraft_evicted_keys_total")
-
-    member(leader()).set("barrier", 1)
-    wait_for("equal data", lambda: len({state(id) for id in nodes}) == 1)
 
 
 # ---- Settings ----

@@ -5,8 +5,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from lone import SOURCE, WAIT_S, main, run
-from processes import end, spawn, wait_for
+from lib.daemon import SOURCE, main, run
+from processes import WAIT_S, end, spawn, wait_for
 
 PREFIX = SOURCE / os.environ["MAILRAFT_PREFIX"]
 KEYS = 900

@@ -1,10 +1,10 @@
 """invalidations.py TEST - compares the invalidations for drawn commands with those of Redis. It is run as lone.py is."""
 import os
 import random
-import socket
 
-from eviction import configure, follower, leader, run_nodes
-from lone import CLIENTS, WAIT_S, main, start_redis
+from lib.daemon import CLIENTS, main, start_redis
+from lib.nodes import configure, follower, leader, run_nodes
+from lib.talker import Talker
 
 STEPS = 400
 KEYS = {"S": ["a:s", "a:t", "b:s"], "L": ["a:l", "b:l"], "H": ["b:h"], "E": ["a:e", "c:e"], "Z": ["a:z", "c:z"],
@@ -24,36 +24,6 @@ WRITES = ["SET S N", "SET S N NX", "SET S N XX GET", "MSET S N S N", "MSETNX S N
           "INCR L"]
 SCRIPT = "for _, line in ipairs(ARGV) do local words = {} for word in line:gmatch('%S+') do words[#words + 1] = word " \
          "end redis.pcall(unpack(words)) end"
-
-
-class Talker:
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
-        self.file = self.socket.makefile("rb")
-        self.ask(["HELLO", "3"])
-
-    def read(self):
-        """Returns the kind of the next reply, and its value."""
-        line = self.file.readline()
-        kind, text = line[:1].decode(), line[1:-2].decode()
-        if kind in "$=":
-            return kind, self.file.read(int(text) + 2)[:-2]
-        if kind in "*~>%":
-            return kind, [self.read()[1] for _ in range(int(text) * (2 if kind == "%" else 1))]
-        return kind, text
-
-    def send(self, *commands):
-        self.socket.sendall("".join(f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
-                                    for words in commands).encode())
-
-    def ask(self, *commands):
-        """Sends commands in one piece. Returns the pushes up to the last answer, and a dot for each answer."""
-        self.send(*commands)
-        heard = []
-        while heard.count(".") < len(commands):
-            kind, value = self.read()
-            heard.append(value[1] if kind == ">" else ".")
-        return heard
 
 
 def draw_plain(chance):

@@ -6,9 +6,9 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from eviction import configure, error_of, follower, kill, leader, member, nodes, page, run_nodes
-from lone import CLIENTS, MAILRAFTD, SOURCE, WAIT_S, main
-from processes import spawn, wait_for
+from lib.daemon import CLIENTS, MAILRAFTD, SOURCE, main
+from lib.nodes import configure, error_of, follower, kill, leader, member, nodes, page, run_nodes
+from processes import WAIT_S, spawn, wait_for
 
 KEPT_JOBS = 300000
 

@@ -13,9 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import redis
-from allocator import MIB, bytes_of
-from eviction import configure, error_of, follower, kill, leader, member, metric, nodes
-from lone import MAILRAFTD, main
+from lib.daemon import MAILRAFTD, main
+from lib.memory import MIB, bytes_of
+from lib.nodes import configure, error_of, follower, kill, leader, member, metric, nodes
 from processes import WAIT_S, error_text, spawn, wait_for
 
 SHORT = "A member of the cluster is short of memory"

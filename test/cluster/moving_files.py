@@ -5,8 +5,9 @@ import socket
 import subprocess
 from pathlib import Path
 
-from moving import (FAR_MS, FOLDER, MORTAL, NODE, SPARE, WAIT_S, Server, assert_holds, await_end, draw, fill, library,
-                    main, move, node, picture, start_following, start_mover, start_server, wait_for)
+from lib.mover import (FAR_MS, FOLDER, NODE, SPARE, WAIT_S, Server, assert_holds, await_end, draw, fill, library, main,
+                       move, node, picture, start_following, start_mover, start_server, wait_for)
+from processes import MORTAL
 
 KINDS = ("redis7", "redis8", "valkey9")
 DISPUTED = 16378  # with its tag, such a value has 2^14 - 1 bytes in a listpack

@@ -7,16 +7,12 @@ import subprocess
 import threading
 
 import redis
-
-from moving import (BOOKMARK, FAR_MS, FOLDER, SERVERS, SPARE, Gate, Server, assert_holds, await_end, await_followed,
-                    codes, draw, fill, library, main, move, node, picture, spawn, start_following, start_mover,
-                    start_server, step, values, wait_for, write)
+from lib.mover import (BOOKMARK, FAR_MS, FOLDER, SERVERS, SPARE, Gate, Server, as_user, assert_holds, await_end,
+                       await_followed, codes, draw, fill, info, library, main, move, node, picture, start_following,
+                       start_mover, start_server, step, values, wait_for, write)
+from processes import spawn
 
 KINDS = ("redis7", "redis8", "valkey9")
-
-
-def info(server, name):
-    return dict(line.split(":", 1) for line in server("INFO").decode().splitlines() if ":" in line).get(name)
 
 
 def start_replica(kind, primary):
@@ -29,10 +25,6 @@ def shut_down(server, *options):
     """Uses a new connection. Redis crashes if SHUTDOWN must wait on one that has ever run WAIT with a timeout."""
     with contextlib.suppress(redis.ConnectionError):
         Server(server.port)("SHUTDOWN", *options)
-
-
-def as_user(server, name):
-    return server.url.replace("//", f"//{name}:secret@")
 
 
 @contextlib.contextmanager

@@ -6,9 +6,9 @@ import socket
 import time
 from pathlib import Path
 
-from moving import (BOOKMARK, FAR_MS, FOLDER, Gate, assert_holds, await_end, await_followed, codes, draw, library, main,
-                    move, node, picture, start_following, start_mover, start_server, values, wait_for, write)
-from moving_live import as_user, info
+from lib.mover import (BOOKMARK, FAR_MS, FOLDER, Gate, as_user, assert_holds, await_end, await_followed, codes, draw,
+                       info, library, main, move, node, picture, start_following, start_mover, start_server, values,
+                       wait_for, write)
 
 HUGE = b"x" * 9_000_000  # beyond the default backlog of Redis
 

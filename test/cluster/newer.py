@@ -4,7 +4,7 @@ import itertools
 import re
 import socket
 
-from moving import NODE, draw, main, start_server, step, wait_for
+from lib.mover import NODE, draw, main, start_server, step, wait_for
 
 
 class Raw:

@@ -2,8 +2,8 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from eviction import await_agreement, configure, kill, leader, member, nodes, run_nodes
-from lone import main
+from lib.daemon import main
+from lib.nodes import await_agreement, configure, kill, leader, member, nodes, run_nodes
 from processes import wait_for
 
 ROUNDS = 200

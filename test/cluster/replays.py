@@ -9,10 +9,9 @@ import subprocess
 from pathlib import Path
 
 import redis
-
-from eviction import configure, follower, kill, leader, member, nodes, run_nodes
-from lone import CLIENTS, MAILRAFT, MAILRAFTD, WAIT_S, client, error_of, listens, main
-from processes import error_text, spawn, wait_for
+from lib.daemon import CLIENTS, MAILRAFT, MAILRAFTD, client, error_of, listens, main
+from lib.nodes import configure, follower, kill, leader, member, nodes, run_nodes
+from processes import WAIT_S, error_text, spawn, wait_for
 
 NAME = "cache"
 

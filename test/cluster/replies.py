@@ -7,14 +7,15 @@ import subprocess
 from fnmatch import fnmatch
 from pathlib import Path
 
-from eviction import configure, follower, leader, member, run_nodes
-from invalidations import Talker
-from lone import CLIENTS, SOURCE, WAIT_S, client, error_of, main, start, start_redis
-from processes import spawn, wait_for
+from lib.daemon import CLIENTS, SOURCE, client, error_of, main, start, start_redis
+from lib.nodes import configure, follower, leader, member, run_nodes
+from lib.talker import Talker
+from processes import WAIT_S, spawn, wait_for
 
 REDIS = str(CLIENTS / "redis/bin/redis-server")
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 SLOW = "local began = os.clock() while os.clock() < began + 0.02 do end"
+
 
 # ---- Fields ----
 

@@ -10,49 +10,11 @@ import subprocess
 import time
 from pathlib import Path
 
-from lone import MAILRAFT, MAILRAFTD, SOURCE, WAIT_S, client, main, start, start_redis, stop
-from processes import end, spawn, wait_for
+from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main, start_redis, stop
+from lib.tool import config, init, kill, nodes, run_nodes, start_alone, tool
+from processes import WAIT_S, wait_for
 
 MOVER = str(SOURCE / os.environ["MAILRAFT_MOVE"])
-nodes = {}
-
-
-def tool(*words, status=0):
-    """Returns the result of --json."""
-    done = subprocess.run([MAILRAFT, "--json", *words], capture_output=True, timeout=WAIT_S)
-    result = json.loads((done.stdout or done.stderr).splitlines()[-1])
-    assert done.returncode == result["exit_status"] and status in (None, done.returncode), done
-    return result
-
-
-def start_alone(*words):
-    node = start(*words)
-    wait_for("the first election", lambda: "The cluster is born" in Path("out").read_text())
-    return node
-
-
-def config(id):
-    return "--config", f"my cluster/node{id}/mailraft.json"
-
-
-def init(*words):
-    """Returns the ids of the new nodes."""
-    made = tool("init", "--dir", "my cluster", *words)
-    for node in made["nodes"]:
-        path = Path(config(node["id"])[1])
-        patient = {"election_timeout_ms": {"min": 1500, "max": 2500}, "disk_stall_ms": 60000, "busy_poll_us": 0}
-        path.write_text(json.dumps(json.loads(path.read_text()) | patient))
-    return [node["id"] for node in made["nodes"]]
-
-
-def run_nodes(*ids):
-    for id in ids:
-        nodes[id] = spawn(MAILRAFTD, config(id)[1], log=f"log{id}")
-
-
-def kill(*ids):
-    for id in ids:
-        end(nodes.pop(id))
 
 
 @contextlib.contextmanager

@@ -13,9 +13,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from lone import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, SOURCE, WAIT_S, client, listens, main, meaning, refused, run,
-                  start, start_redis, stop, stop_redis)
-from processes import end, spawn, wait_for
+from lib.daemon import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, SOURCE, client, listens, main, meaning, refused, run, start,
+                        start_redis, stop, stop_redis)
+from processes import WAIT_S, end, spawn, wait_for
 
 NEWER_SERVERS = str(CLIENTS / "redis/bin/redis-server"), str(CLIENTS / "valkey/bin/valkey-server")
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"

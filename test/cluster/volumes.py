@@ -8,9 +8,9 @@ import socket
 import subprocess
 from pathlib import Path
 
-from allocator import MIB, fill
-from eviction import configure, kill, member, nodes, run_nodes
-from lone import main
+from lib.daemon import main
+from lib.memory import MIB, fill
+from lib.nodes import configure, kill, member, nodes, run_nodes
 from processes import WAIT_S, poll, wait_for
 
 

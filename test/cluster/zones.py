@@ -6,11 +6,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import slips
-from eviction import configure, kill, leader, member, nodes, run_nodes
-from lone import MAILRAFT, MAILRAFTD, SOURCE, WAIT_S, client, main, meaning, refused, run, start, stop
-from processes import spawn, wait_for
-from slips import config, init, tool
+from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main, meaning, refused, run, start, stop
+from lib.nodes import configure, kill, leader, member, nodes, run_nodes
+from lib.tool import config, init, kill as kill_made, run_nodes as run_made, tool
+from processes import WAIT_S, spawn, wait_for
 
 PAGE = (SOURCE / "conf/manual/zones.md").read_text()
 HOSTS = ["127.0.0.1"] * 3
@@ -37,14 +36,14 @@ def the_cluster_of_the_manual_is_led_by_its_first_node():
         add_settings(config(id)[1], election_timeout_ms={"min": int(least), "max": int(most)},
                      heartbeat_ms=int(heartbeat))
     add_settings(config(2)[1], **keys)
-    slips.run_nodes(*ids)
+    run_made(*ids)
     wait_for("node 1", lambda: tool(*config(3), "status", status=None).get("leader") == 1)
     status = tool(*config(3), "status", "--wait", "60")
     assert placements(status) == [("eu-1a", 100), ("eu-1b", 80), ("eu-1c", 0)], status
     text = subprocess.run([MAILRAFT, *config(1), "status"], capture_output=True, text=True, timeout=WAIT_S).stdout
     assert re.search(r"ZONE +PRIORITY +ADDRESS\n1 +leader .* eu-1a +100 ", text), text
     assert zone_findings(*config(1)) == []
-    slips.kill(*ids)
+    kill_made(*ids)
 
 
 def a_hand_over_costs_no_client_an_error():

@@ -10,7 +10,7 @@ SUBJECTS = {
     "crowd": ["src/net/clients.*"],
     "embedded": ["src/library/*"],
     "first_pages": ["conf/manual/install.md", "conf/manual/members.md", "conf/manual/security.md"],
-    "half_broken": ["src/raft/heartbeat.*", "src/raft/progress.*"],
+    "half_broken": ["src/raft/heartbeat.*", "src/raft/succession.*", "src/raft/progress.*"],
     "http": ["src/admin/*"],
     "examples": ["include/*", "src/library/*", "conf/install.mk"],
     "installed": ["include/*", "src/library/*", "conf/install.mk"],

@@ -790,7 +790,7 @@ static void check_lost_folder(struct swarm *swarm)
 static void check_situations(struct swarm *swarm)
 {
     situations_read_around_writes(swarm);
-    if (swarm->has.small_cache) {
+    for (int i = 0; i < 2 && swarm->has.small_cache; i++) {
         situations_damage_uncommitted(swarm);
         check_leader_comes(swarm);
     }

@@ -1,0 +1,110 @@
+"""Configures, runs and asks the nodes of a cluster, for tests that are run as lone.py is."""
+import itertools
+import json
+import subprocess
+import urllib.request
+from pathlib import Path
+
+import redis
+from lib.daemon import MAILRAFTD, MOVER, client, start_redis
+from processes import WAIT_S, end, error_text, spawn, wait_for
+
+LIMIT = 2 << 20
+VALUE = "v" * 1000
+SOURCE_URL = "redis://127.0.0.1:6379"
+BOOKMARK = "mailraft-move:bookmark"
+serials = itertools.count()
+nodes = {}
+
+
+def flood(server, count=5000, **options):
+    """Writes new keys, by default more than twice the limit. Any error fails the test."""
+    pipeline = server.pipeline(transaction=False)
+    for _ in range(count):
+        pipeline.set(f"flood:{next(serials)}", VALUE, **options)
+    pipeline.execute()
+
+
+def error_of(call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+    except redis.ResponseError as error:
+        return error_text(error)
+    raise AssertionError("there was no error")
+
+
+def policy_of(server):
+    return server.config_get("maxmemory-policy")["maxmemory-policy"]
+
+
+def start_source():
+    start_redis("--save", "", "--repl-backlog-size", "32mb", "--repl-diskless-sync-delay", "0")
+
+
+def move(*words, status=0):
+    done = subprocess.run([MOVER, *words], capture_output=True, text=True, timeout=WAIT_S)
+    assert done.returncode == status, done
+    return done.stdout + done.stderr
+
+
+def member(id, **options):
+    return client(7000 + id, **options)
+
+
+def url(id):
+    return f"redis://127.0.0.1:{7000 + id}"
+
+
+def configure(count, **settings):
+    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}",
+                "admin": f"127.0.0.1:{7200 + id}"} for id in range(1, count + 1)]
+    for id in range(1, count + 1):
+        config = {
+            "id": id, "data_dir": f"data{id}", "max_memory_bytes": LIMIT, "disk_stall_ms": 60000, "busy_poll_us": 0,
+            "client_timeout_ms": 60000, "election_timeout_ms": {"min": 500, "max": 900},
+            "cluster": {"name": "cache", "secret": "a secret of this cluster", "members": members}} | settings
+        Path(f"{id}.json").write_text(json.dumps({key: value for key, value in config.items() if value is not None}))
+
+
+def run_nodes(*ids):
+    for id in ids:
+        nodes[id] = spawn(MAILRAFTD, f"{id}.json", log=f"log{id}")
+    for id in ids:
+        wait_for("a node", lambda id=id: nodes[id].poll() is not None or member(id).dbsize() >= 0)
+        assert nodes[id].poll() is None, Path(f"log{id}").read_text()
+
+
+def kill(*ids):
+    for id in ids:
+        end(nodes.pop(id))
+
+
+def leader():
+    found = []
+    wait_for("a leader", lambda: found.extend(id for id in nodes if member(id).info("raft")["raft_role"] == "LEADER")
+             or found)
+    return found[0]
+
+
+def follower():
+    return min(set(nodes) - {leader()})
+
+
+def page(id, path):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{7200 + id}/{path}", timeout=WAIT_S) as answer:
+        return answer.read().decode()
+
+
+def metric(id, name):
+    return next(int(line.split()[1]) for line in page(id, "metrics").splitlines() if line.startswith(name + " "))
+
+
+def await_agreement():
+    """Waits until all nodes have applied the same entries, and have the same data and count of evictions."""
+    def state(id):
+        raft = member(id).info("raft")
+        return str(raft["raft_state_digest"]), raft["raft_applied_index"], metric(id, "mailraft_evicted_keys_total")
+
+    member(leader()).set("barrier", 1)
+    wait_for("equal data", lambda: len({state(id) for id in nodes}) == 1)
