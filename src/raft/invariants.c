@@ -70,11 +70,11 @@ static void check_barriers(const struct server *server)
 {
     const struct barriers *barriers = &server->barriers;
     if (barriers->waiting.first != NULL) {
-        assert(barriers->waiting.last->proposer.link.peer == 0); /* another member's barrier waits there */
+        assert(barriers->waiting.last->proposer.link.peer == 0); /* only our own barriers wait here */
         assert(!barriers->waiting.last->proposer.is_patient || barriers->waiting.last->due_us == CLOCK_NEVER);
     }
-    if (barriers->queries.first != NULL)
-        assert(barriers->queries.last->index <= server->handed_index);
+    assert(barriers->queries.first ==
+           NULL); /* a snapshot could otherwise replace the state that they have waited for */
 }
 
 static void check_lease(const struct server *server)

@@ -192,7 +192,7 @@ static int64_t next_deadline_us(const struct server *server)
  * seems to be missing. */
 static void meet_deadlines(struct server *server)
 {
-    if (!check_quorum(server) || !succession_check(server) || !check_disk(server) || !check_machine(server))
+    if (!check_quorum(server) || !check_disk(server) || !check_machine(server) || !succession_check(server))
         return;
     append_time(server);
     replicas_check(server);

@@ -8,7 +8,7 @@
 #define LASTING_WAITS        6 /* a minute */
 #define STAND_DOUBLINGS_MAX  5
 #define RESIGN_DOUBLINGS_MAX 11
-#define LOSS_MEMORY_US       60000000 /* links may lose packets only under a leader's load, and then seem to work */
+#define LOSS_MEMORY_US       60000000 /* failures count this long, because links may lose packets only under load */
 #define GRACE_SHARE          10       /* of a wait: a better voter that is due this much later is worth waiting for */
 #define LAG_TIMEOUTS         2  /* a voter declines while its state machine is this many election timeouts behind */
 #define PROOF_PATIENCES      2  /* how long a leader waits for a proof, in times that a link takes to be stuck */
@@ -18,11 +18,11 @@
 
 enum rank {
     RANK_NONE,       /* it has no vote, or we do not reach it */
-    RANK_WRONG_DATA, /* with these three, it probably would not stand (follower.c) */
+    RANK_WRONG_DATA, /* up to RANK_DAMAGED, it may refuse to stand (follower.c) */
     RANK_LOADING,
     RANK_DAMAGED,
     RANK_UNREADY, /* it lags, has less room than the cluster, or is to be removed */
-    RANK_READY,   /* it could take over at once, but might not last */
+    RANK_READY,   /* its log keeps up, but it declines, or answers too late */
     RANK_FIT
 };
 
@@ -37,10 +37,7 @@ static enum rank rank_of(const struct server *server, int position)
     if (!server_keeps_up(server, position) || peer->room > server->room.clients ||
         peer->id == server->configuration.leaving_id)
         return RANK_UNREADY;
-    if (!server_is_answered(server, position)) /* it keeps up with an idle log, but could not win in time */
-        return RANK_READY;
-    return peer->room != MAILRAFT_ROOM_ENOUGH || peer->links.declines_lead || peer->loss.is_lossy ? RANK_READY
-                                                                                                  : RANK_FIT;
+    return server_is_answered(server, position) && !peer->links.declines_lead ? RANK_FIT : RANK_READY;
 }
 
 int succession_priority(const struct server *server, int position)
@@ -58,6 +55,8 @@ static bool is_better(const struct server *server, int position, int other)
         return rank > rank_of(server, other);
     if (left->room != right->room)
         return left->room < right->room;
+    if (left->loss.is_lossy != right->loss.is_lossy)
+        return right->loss.is_lossy;
     if (succession_priority(server, position) != succession_priority(server, other) &&
         (rank >= RANK_READY || !logs_differ))
         return succession_priority(server, position) > succession_priority(server, other);
@@ -187,20 +186,20 @@ bool succession_declines(const struct server *server)
 
 /* ---- Reasons in the leader itself ---- */
 
-/* Equal logs fill equal disks at almost the same time. So an answer counts only if we asked after our disk was full. */
 static bool has_more_room(const struct server *server, int position)
 {
-    const struct peer *peer = &server->peers[position];
-    return answers(server, position) && rank_of(server, position) > RANK_DAMAGED && peer->room < server->room.own &&
-           peer->answered_sent_us > server->room.own_since_us;
+    return answers(server, position) && rank_of(server, position) >= RANK_DAMAGED &&
+           server->peers[position].room < server->room.own;
 }
 
+/* Equal logs fill equal disks at almost the same time. So room counts only if we asked after our disk was full. */
 static void hand_over_if_urgent(struct server *server)
 {
     bool must_go = server->stop_phase == HANDING_OVER || server->digests.parted;
     int next =
         must_go || server->room.own != MAILRAFT_ROOM_ENOUGH ? choose(server, must_go ? answers : has_more_room) : -1;
-    if (next < 0 || !has_our_log(server, next))
+    if (next < 0 || !has_our_log(server, next) ||
+        (!must_go && server->peers[next].answered_sent_us <= server->room.own_since_us))
         return;
     transfer_tell_to_stand(server, server->peers[next].id);
     if (server->digests.parted)
@@ -242,7 +241,7 @@ void succession_answered(struct server *server)
 
 /* ---- Reasons in its links ---- */
 
-/* The successor cannot get our whole log over a lossy link, so it does not get our vote either. */
+/* Our own log stays longer than the successor's. So it needs a majority of other voters whose logs are no longer. */
 static bool escapes_loss(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
@@ -308,8 +307,10 @@ static int64_t wait_us(const struct server *server, int position)
 
 static void note_fitness(struct server *server, int position)
 {
-    struct voter_record *record = &server->peers[position].record;
-    if (!is_superior(server, position) || rank_of(server, position) < RANK_FIT) {
+    struct peer *peer = &server->peers[position];
+    struct voter_record *record = &peer->record;
+    if (!is_superior(server, position) || rank_of(server, position) < RANK_FIT || peer->room != MAILRAFT_ROOM_ENOUGH ||
+        peer->loss.is_lossy) {
         record->fit_term = 0;
         return;
     }

@@ -2,12 +2,12 @@
  *
  * Other modules only report facts, and transfer.h carries a hand-over out. Votes ignore all this, so safety does not
  * depend on it. Each reason admits some voters, and the best of them takes over. There is one order for all reasons:
- * by rank (succession.c), by room on the disk, by priority, by the length of the log, and by the speed of the answers.
+ * by rank (succession.c), room on the disk, lost packets, priority, length of the log, and speed of the answers.
  *
  *     reason                             the successor                           the leader waits for
- *     we stop, or our data is wrong      answers                                 its log
- *     our disk is short of room          has more room                           its log
- *     stuck links cost us the majority   is left to an election                  our back-off, if we can still commit
+ *     we stop, or our data is wrong      answers                                 it to have our log
+ *     our disk is short of room          has more room                           it to have our log
+ *     stuck links cost us the majority   is left to an election                  our back-off, unless commits fail
  *     lossy links stall our commits      has good links, and can win without us  our back-off
  *     several of our links are stuck     is ready                                nothing, but tries this only once
  *     we are removed; an operator asks   is ready                                nothing
@@ -15,7 +15,7 @@
  *
  * Back-off:  a hand-over ends the term, even if it does not help. So each failure of a voter as the leader doubles the
  *            waits that concern this voter. Otherwise terms would race, and the leases of dead nodes might never end.
- *            We fail if we give up for our links. That is forgotten when they work again. Another voter fails if it
+ *            We fail if our links force us out. That is forgotten when they work again. Another voter fails if it
  *            leads for less than six times preference_wait_us, unless it gives way to a higher priority. Each such span
  *            as the leader undoes one failure. Every node counts for itself, because any node may lead next.
  * Standing:  a node that has given up for its links has the longest log, and would win again. So it stands only after a

@@ -7,9 +7,9 @@
 #include "sim/world.h"
 #include "store/feature.h"
 
-#define WAIT_US  ((int64_t)PREFERENCE_WAIT_US)
-#define PROOF_US (INT64_C(2) * SECOND) /* enough to catch up, and to try all links */
-#define TRIAL_US (7 * WAIT_US)         /* more than a leader must last */
+#define WAIT_US    ((int64_t)PREFERENCE_WAIT_US)
+#define PROOF_US   (INT64_C(2) * SECOND) /* enough to catch up, and to try all links */
+#define LASTING_US (7 * WAIT_US)         /* more than a leader must last */
 
 #define MTU_BYTES 1400
 
@@ -33,7 +33,7 @@ static void add_node(struct sim *sim, raft_id id, int count, int priority)
     sim_add_node(sim, &settings);
 }
 
-/* Returns a cluster of three whose node 1 has led for longer than its trial. */
+/* Returns a cluster of three whose node 1 has led for long. */
 static struct sim *open_scene(uint64_t seed, int first, int second, int third)
 {
     struct sim *sim = sim_new(seed);
@@ -43,7 +43,7 @@ static struct sim *open_scene(uint64_t seed, int first, int second, int third)
     add_node(sim, 2, 3, second);
     add_node(sim, 3, 3, third);
     cr_assert(comes_to_lead(sim, 1, WAIT_US + PROOF_US));
-    sim_run_us(sim, TRIAL_US);
+    sim_run_us(sim, LASTING_US);
     return sim;
 }
 
@@ -116,7 +116,7 @@ Test(priorities, equal_priorities_move_nothing)
     for (raft_id id = 1; id <= 3; id++)
         add_node(sim, id, 3, 0);
     served_settle(sim);
-    assert_leader_stays(sim, TRIAL_US);
+    assert_leader_stays(sim, LASTING_US);
     sim_free(sim);
 }
 
@@ -161,7 +161,7 @@ Test(priorities, the_choice_of_an_operator_holds_for_its_term)
         sim_run_us(sim, 10);
     caller_close(caller); /* the operator does not wait for the answer */
     cr_assert(comes_to_lead(sim, 3, SECOND));
-    assert_leader_stays(sim, TRIAL_US);
+    assert_leader_stays(sim, LASTING_US);
     sim_kill(sim, 3);
     cr_assert(comes_to_lead(sim, 1, SECOND));
     sim_restart(sim, 3);
@@ -169,7 +169,7 @@ Test(priorities, the_choice_of_an_operator_holds_for_its_term)
 
     restart_preferred(sim);
     assert_answers(sim, 2, "RAFT TRANSFER 2", "OK");
-    assert_leader_stays(sim, 2 * TRIAL_US);
+    assert_leader_stays(sim, 2 * LASTING_US);
     sim_free(sim);
 }
 
@@ -214,7 +214,7 @@ Test(priorities, each_failure_doubles_the_wait_and_leading_well_shortens_it_agai
         cr_assert_eq(fail_as_leader(sim) / WAIT_US, OTHERS[i] == 0 ? 0 : 1);
         for (int64_t waits = 2; waits <= 16; waits *= 2)
             cr_assert_eq(fail_as_leader(sim) / WAIT_US, waits);
-        sim_run_us(sim, 3 * TRIAL_US);
+        sim_run_us(sim, 3 * LASTING_US);
         cr_assert_eq(fail_as_leader(sim) / WAIT_US, 2);
         sim_free(sim);
     }
@@ -259,7 +259,7 @@ Test(priorities, a_voter_whose_disk_is_short_of_room_gets_no_lead)
     while (sim_leader(sim) == 1)
         assert_answers(sim, 2, "SET k v", "OK");
     served_settle(sim);
-    assert_leader_stays(sim, TRIAL_US);
+    assert_leader_stays(sim, LASTING_US);
     sim_disk_fill(sim, 1, false);
     cr_assert(comes_to_lead(sim, 1, 2 * WAIT_US));
     sim_free(sim);
@@ -276,7 +276,7 @@ Test(priorities, a_voter_gets_no_lead_while_large_messages_fail_on_one_of_its_li
         sim_run_us(sim, WAIT_US / 2);
         sim_narrow(sim, is_outwards ? 1 : other, is_outwards ? other : 1, fault < 4 ? CHANNEL_BULK : CHANNEL_CLIENTS,
                    MTU_BYTES);
-        assert_leader_stays(sim, TRIAL_US);
+        assert_leader_stays(sim, LASTING_US);
         sim_heal(sim);
         cr_assert(comes_to_lead(sim, 1, 2 * WAIT_US), "fault %d", fault);
         sim_free(sim);
@@ -289,7 +289,7 @@ Test(priorities, a_voter_that_is_cut_off_from_another_member_gets_no_lead)
     restart_preferred(sim);
     sim_cut(sim, 1, 3);
     sim_cut(sim, 3, 1);
-    assert_leader_stays(sim, TRIAL_US);
+    assert_leader_stays(sim, LASTING_US);
     cr_assert_eq(sim_log_count(sim, 2, "does not reach all members that we reach peer=1 reached=1"), 1);
     sim_heal(sim);
     cr_assert(comes_to_lead(sim, 1, 2 * WAIT_US));
@@ -308,7 +308,7 @@ Test(priorities, the_next_voter_leads_if_the_best_one_cannot_prove_its_links)
     sim_cut(sim, 1, 5);
     sim_cut(sim, 5, 1);
     cr_assert(comes_to_lead(sim, 2, 2 * WAIT_US));
-    assert_leader_stays(sim, TRIAL_US);
+    assert_leader_stays(sim, LASTING_US);
     sim_free(sim);
 }
 
@@ -319,7 +319,7 @@ Test(priorities, a_voter_that_answers_too_late_gets_no_lead_in_an_idle_cluster)
     raft_id leader = sim_leader(sim);
     sim_run_us(sim, SECOND);
     sim_throttle(sim, 1, leader, CHANNEL_URGENT, 1000);
-    assert_leader_stays(sim, TRIAL_US);
+    assert_leader_stays(sim, LASTING_US);
     sim_free(sim);
 }
 
@@ -415,7 +415,7 @@ Test(priorities, lossy_links_move_the_lead_to_the_next_priority_and_it_does_not_
     for (raft_id second = 2; second <= 3; second++) {
         struct sim *sim = open_scene(1, 100, second == 2 ? 60 : 30, 40);
         cr_assert_eq(lose_packets(sim), second);
-        assert_leader_stays(sim, TRIAL_US);
+        assert_leader_stays(sim, LASTING_US);
         sim_free(sim);
     }
 }
@@ -453,7 +453,10 @@ Test(priorities, an_urgent_hand_over_does_not_wait_for_the_back_off_of_a_preferr
         for (int i = 0; i < 3; i++)
             fail_as_leader(sim);
         restart_preferred(sim);
+        if (reason == 1) /* the preferred voter answers last */
+            sim_throttle(sim, 1, 2, CHANNEL_URGENT, 20000);
         assert_leader_stays(sim, WAIT_US + PROOF_US);
+        raft_term term = sim->led_term;
         if (reason == 0)
             sim_stop(sim, 2);
         else if (reason == 1)
@@ -461,6 +464,7 @@ Test(priorities, an_urgent_hand_over_does_not_wait_for_the_back_off_of_a_preferr
         else
             lose_packets(sim);
         cr_assert(comes_to_lead(sim, 1, 10 * (int64_t)MS), "reason %d", reason);
+        cr_assert_eq(sim->led_term, term + 1);
         sim_free(sim);
     }
 }
@@ -471,6 +475,6 @@ Test(priorities, the_choice_of_an_operator_does_not_hold_against_lossy_links)
     assert_answers(sim, 1, "RAFT TRANSFER 3", "OK");
     assert_leader_stays(sim, WAIT_US);
     cr_assert_neq(lose_packets(sim), 3); /* the first voter that can win, which need not be the best */
-    cr_assert(comes_to_lead(sim, 1, TRIAL_US));
+    cr_assert(comes_to_lead(sim, 1, LASTING_US));
     sim_free(sim);
 }

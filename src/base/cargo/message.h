@@ -196,7 +196,7 @@ struct message {
     bool wants_padding;              /* the receiver shall pad its own probes */
     bool is_padded;                  /* PROBE_PADDING_BYTES without a meaning follow the message */
     bool wants_survey, is_sound;     /* see raft/repair/loss.h */
-    bool wants_proof, declines_lead; /* these three: see raft/succession.h */
+    bool wants_proof, declines_lead; /* these three: see raft/repair/links.h */
     uint32_t proven_members;
     member_set unreached_members; /* in the CONFIG entry at prev_index. These three: see raft/report/tolerance.h */
     uint32_t tolerance_plus_one, wanted_tolerance; /* 0: the sender does not lead */

@@ -6,7 +6,7 @@
 #define PAD_EVERY_US 1000000
 #define PROVEN_US    (2 * PAD_EVERY_US)
 #define PROVE_ROUNDS 4 /* how long a leader's request for a proof lasts */
-#define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
+#define QUIET_ROUNDS 4 /* two followers whose links work send each other only one round in this many */
 
 #define RECOVERY_PATIENCES 4 /* after a silence, stuck links are not logged for this long */
 

@@ -12,7 +12,8 @@
  *            than a packet. The urgent channel carries only small messages, so its probes are never padded.
  * Padding:   a link that carries only small messages hides its fault. So each connection begins with a padded probe.
  *            And a node with a still link that is not stuck yet pads the probes on all its links, once a second.
- *            So does a voter whose leader asks it to prove its links before it gets the lead.
+ *            So does a voter whose leader asks it to prove its links before it gets the lead. A link is proven for
+ *            two seconds after a padded probe has passed.
  * Effects:   a follower with a stuck link to or from its leader has no route (route.h). For leaders, see succession.h.
  * Threads:   the server's thread. */
 #ifndef RAFT_LINKS_H

@@ -44,6 +44,6 @@ void loss_describe(const struct server *server, struct message *probe);
 void loss_take(struct server *server, int position); /* the present message is the first of a new round */
 
 bool loss_denies_majority(const struct server *server); /* this node has none without its lossy links */
-bool loss_stalls_commits(const struct server *server);  /* that holds, and this leader's entries wait for long */
+bool loss_stalls_commits(const struct server *server);  /* it has none, and its entries wait long for their commit */
 
 #endif

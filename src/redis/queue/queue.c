@@ -565,14 +565,15 @@ static bool is_forsaken(const struct exchange *exchange)
     return session->closing && (exchange->has_slept || exchange->is_repeatable);
 }
 
-/* Sends the messages behind a command that may block. They came while it still had earlier answers before it. */
+/* Lets queued messages overtake a command that may block. They came while earlier answers were still due. */
 static void let_messages_pass(struct exchange *first)
 {
     struct session *session = first->session;
-    for (struct exchange *next; (next = STAILQ_NEXT(first, in_queue)) != NULL && next->is_message; pop(session)) {
+    for (struct exchange *next; (next = STAILQ_NEXT(first, in_queue)) != NULL && next->is_message;) {
         STAILQ_REMOVE(&session->queue.exchanges, next, exchange, in_queue);
-        STAILQ_INSERT_HEAD(&session->queue.exchanges, next, in_queue);
+        STAILQ_INSERT_HEAD(&session->queue.exchanges, next, in_queue); /* for pop() */
         send_answer(session, false, &next->bytes);
+        pop(session);
     }
 }
 

@@ -27,8 +27,12 @@ static void follow_log(struct machine *machine)
     struct entry_id durable = {log->durable_index, raft_log_term_at(log, log->durable_index)};
 
     if (machine->disk.has_rotted && durable.index < record->relied.index && is_on_disk(machine, record->relied) &&
-        is_on_disk(machine, raft_log_end(log)) && entry_id_is_behind(record->owed, record->relied))
+        is_on_disk(machine, raft_log_end(log)) && entry_id_is_behind(record->owed, record->relied)) {
         record->owed = record->relied;
+        if (entry_id_is_behind(sim_server(the_sim, machine->id)->healing.standing.debt, record->owed))
+            sim_fail("node %d gives up entry %" PRIu64 ", but its debt ends before it", machine->id,
+                     record->owed.index);
+    }
     record->relied = durable;
     if (record->owed.index > 0 && !entry_id_is_behind(durable, record->owed) && is_on_disk(machine, durable))
         record->owed = (struct entry_id){0};

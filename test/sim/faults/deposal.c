@@ -11,7 +11,8 @@ struct deposal {
     raft_term term;
     uint64_t life_number;
     struct ballast ballast;
-    id_set side; /* the leader, and the nodes that are cut off with it */
+    id_set side;      /* the leader, and the nodes that are cut off with it */
+    raft_id follower; /* one of them, which must give up entries; 0: none */
 };
 
 static raft_term committed_term(const struct sim *sim)
@@ -179,6 +180,14 @@ static bool has_lost_entries(const struct machine *follower)
     return last != NULL && (last->index > the_sim->chosen_count || check_chosen(the_sim, last->index)->entry != last);
 }
 
+static bool has_follower_given_up(struct sim *sim, void *context)
+{
+    const struct deposal *deposal = context;
+    const struct server *server = sim_server(sim, deposal->follower);
+
+    return server != NULL && raft_log_last_term(&server->raft_log) > deposal->term;
+}
+
 static bool leads_again(struct sim *sim, void *context)
 {
     const struct deposal *deposal = context;
@@ -186,17 +195,25 @@ static bool leads_again(struct sim *sim, void *context)
     return server_of(deposal) != NULL && sim_leader(sim) == deposal->leader->id;
 }
 
-/* The leader must have forgotten what its follower had acknowledged in the earlier term. */
+/* The leader must have forgotten what its follower had acknowledged in the earlier term. That follower is
+ * kept behind, while the log grows past those indexes. */
 static void reinstate(struct deposal *deposal)
 {
     struct sim *sim = the_sim;
     const struct admin transfer = {ADMIN_TRANSFER, ADMIN_CHECKED, deposal->leader->id, 0, 0};
 
-    if (sim_leader(sim) == NO_ONE || !sim_may_propose(sim, sim_leader(sim)))
+    if (!sim_run_until(sim, deposal->swarm->timeout_us, has_follower_given_up, deposal))
         return;
-    sim_order(sim, sim_leader(sim), &transfer);
+    sim_isolate(sim, deposal->follower);
+    for (int i = 0; i < 3; i++) {
+        load(deposal);
+        sim_run_us(sim, deposal->swarm->timeout_us / 3);
+    }
+    if (sim_leader(sim) != NO_ONE && sim_may_propose(sim, sim_leader(sim)))
+        sim_order(sim, sim_leader(sim), &transfer);
     sim->tally.situations[SITUATION_LEADS_TWICE] |=
         sim_run_until(sim, deposal->swarm->timeout_us, leads_again, deposal);
+    sim_heal(sim);
 }
 
 void deposal_run(struct swarm *swarm)
@@ -211,15 +228,15 @@ void deposal_run(struct swarm *swarm)
     strand(&deposal);
     const struct machine *follower =
         sim_run_until(sim, 5 * swarm->timeout_us, is_replaced, &deposal) ? find_follower(&deposal) : NULL;
-    bool will_be_replaced = follower != NULL && has_lost_entries(follower);
 
+    deposal.follower = follower != NULL && has_lost_entries(follower) ? follower->id : 0;
     if (follower != NULL)
         read_at(&deposal, follower->id);
     sim_heal(sim);
     if (sim_run_until(sim, 3 * swarm->timeout_us, has_given_up, &deposal))
         sim_trace(sim, "node %d has taken the log of its successor", leader->id);
-    sim_run_us(sim, swarm_draw_times(swarm, 0, 1));
-    if (will_be_replaced)
+    if (deposal.follower != 0)
         reinstate(&deposal);
+    sim_run_us(sim, swarm_draw_times(swarm, 0, 1));
     ballast_hang_up(&deposal.ballast);
 }
