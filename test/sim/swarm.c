@@ -525,10 +525,12 @@ static void tell_who_lacks(struct swarm *swarm)
 }
 
 /* Clients of nodes that are cut off get their answer only when client_timeout_us is over. This time may begin late,
- * when there is room for their requests. */
+ * when there is room for their requests. The counter's trials take one command each, so hundreds of them may
+ * still wait for a commit of their own. */
 static int64_t agreement_us(const struct swarm *swarm)
 {
-    return 20 * swarm->timeout_us + 4 * swarm->sim->client_timeout_us;
+    return 20 * swarm->timeout_us + 4 * swarm->sim->client_timeout_us +
+           (swarm->sim->library.has_trials ? 1000 * swarm->delay_mended_us : 0);
 }
 
 static bool all_are_protected(struct sim *sim, void *context)

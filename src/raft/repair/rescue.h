@@ -10,7 +10,8 @@
  *            5.3), the longer log is one that a leader of at most our term had. It is as if that leader's message had
  *            come in time.
  * Limit:     only a leader sends snapshots. So if an entry is left only in the snapshot of a node whose debt has no
- *            bound, the members wait for an operator.
+ *            bound, the members wait for an operator. They may also have to if a lost frame had replaced entries,
+ *            because its log then ends on a branch that no member continues.
  * Threads:   the server's thread only. */
 #ifndef RAFT_RESCUE_H
 #define RAFT_RESCUE_H

@@ -10,6 +10,7 @@
 #include "sim/clients/users.h"
 #include "sim/world.h"
 #include "store/call.h"
+#include "store/feature.h"
 #include "store/request.h"
 
 struct known_key {
@@ -34,6 +35,7 @@ struct occasion {
     uint64_t limit;
     raft_index chosen_index; /* the leader has chosen the entry's victims after this entry; 0: it has none */
     bool is_short;           /* the data were above the growth limit of those victims */
+    const struct memory_view *after;
 };
 
 static struct known_key *find_key(const struct evictions *evictions, size_t database, struct text name)
@@ -76,7 +78,7 @@ static bool has_expiry(const struct mailraft_machine *store, const struct known_
 
 static struct occasion occasion_of(const struct evictions *evictions, const struct mailraft_entry *entry)
 {
-    struct occasion occasion = {entry, UINT64_MAX, 0, false};
+    struct occasion occasion = {entry, UINT64_MAX, 0, false, NULL};
     struct store_contents contents;
     struct text list;
     size_t count;
@@ -116,6 +118,15 @@ static bool had_room(const struct memory_view *memory, uint64_t limit, size_t da
     return memory->pools.list[database].bytes <= budget && sum <= limit / 4 * 3 && common->bytes + sum <= limit;
 }
 
+/* A victim of over 16 KiB that takes most of its pool goes even if it has changed. The entry then frees that much. */
+static bool may_dominate(const struct evictions *evictions, struct occasion occasion, const struct known_key *key)
+{
+    size_t pool = pool_of(&evictions->memory.settings, key->database);
+    uint64_t before = evictions->memory.pools.list[pool].evictable_bytes, after = occasion.after->pools.list[pool].evictable_bytes;
+
+    return occasion.entry->feature_level >= FEATURE_CACHE_POLICY && 2 * after <= before && before - after > 16384;
+}
+
 /* Returns why a key must not be evicted, or NULL. The expiry of a key that the same entry has changed is not known. */
 static const char *objection(const struct evictions *evictions, struct occasion occasion, const struct known_key *key)
 {
@@ -129,7 +140,8 @@ static const char *objection(const struct evictions *evictions, struct occasion 
         return "it is protected";
     if (policy_is_volatile(policy) && !key->expires && key->changed_index < occasion.entry->index)
         return "it has no expiry";
-    if (occasion.chosen_index != 0 && key->changed_index > occasion.chosen_index)
+    if (occasion.chosen_index != 0 && key->changed_index > occasion.chosen_index &&
+        !may_dominate(evictions, occasion, key))
         return "it has changed since it was chosen";
     if (occasion.chosen_index != 0 && !occasion.is_short && had_room(&evictions->memory, occasion.limit, key->database))
         return "the data are within their limit";
@@ -192,6 +204,7 @@ void evictions_check_entry(struct evictions *evictions, const struct mailraft_ma
     struct occasion occasion = occasion_of(evictions, entry);
     const struct memory_view *memory = evictions_view(store->context);
 
+    occasion.after = memory;
     follow_changes(evictions, store, occasion);
     if (maxmemory_evicted(&memory->settings) != evictions->count)
         sim_fail("the store counts %" PRIu64 " evictions after entry %" PRIu64 ", but has reported %" PRIu64,

@@ -21,6 +21,7 @@ static void swap_folders(struct sim *sim, struct machine *machine, struct unmoun
 
     machine->disk.inodes = other->disk.inodes;
     machine->disk.names = other->disk.names;
+    machine->disk.has_rotted |= other->disk.has_rotted;
     machine->ghost.durable = other->ballot;
     machine->ghost.log = other->log;
     machine->ghost.emptied_us = sim->now_us;
