@@ -228,6 +228,7 @@ def fill_the_buffers(nodes):
         assert leader.ask("SET", "huge", os.urandom(1 << 20))
     leader, *others = heal(nodes)
     elections = count(nodes, "Leader!")
+    time.sleep(0.3)  # the pacer's window needs a few spans to shrink to that of an idle connection (mail/pacer.h)
     for node in others:
         run("tc", "qdisc", "add", "dev", f"port{node.id}", "root", "tbf", "rate", "2mbit", "burst", "32kb",
             "limit", "2mb")
