@@ -289,15 +289,15 @@ bool path_is_in(const char *path, const char *folder)
     return path_folder_length(path) == length && strncmp(path, folder, length) == 0;
 }
 
-static void mark_used(const struct disk *disk)
+static void mark_named(const struct disk *disk)
 {
     for (struct inode *inode = disk->inodes; inode != NULL; inode = inode->next)
-        inode->is_used = inode->handles > 0;
+        inode->has_name = false;
     for (const struct name *name = disk->names; name != NULL; name = name->next) {
         if (name->written != NULL)
-            name->written->is_used = true;
+            name->written->has_name = true;
         if (name->synced != NULL)
-            name->synced->is_used = true;
+            name->synced->has_name = true;
     }
 }
 
@@ -313,11 +313,11 @@ void disk_sweep(struct disk *disk)
             link = &name->next;
         }
     }
-    mark_used(disk);
+    mark_named(disk);
     for (struct inode **link = &disk->inodes; *link != NULL;) {
         struct inode *inode = *link;
 
-        if (!inode->is_used) {
+        if (!inode->has_name && inode->handles == 0) {
             *link = inode->next;
             inode_free(inode);
         } else {

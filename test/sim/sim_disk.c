@@ -180,8 +180,9 @@ void disk_close(struct disk_file *file)
     call_take_short();
     if (--file->inode->handles == 0)
         file->inode->locked = false;
+    if (!file->inode->has_name)
+        disk_sweep(disk_self());
     memory_free(file);
-    disk_sweep(disk_self());
 }
 
 bool disk_read(struct disk_file *file, uint64_t offset, void *bytes, size_t size, size_t *got,

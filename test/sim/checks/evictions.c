@@ -122,7 +122,8 @@ static bool had_room(const struct memory_view *memory, uint64_t limit, size_t da
 static bool may_dominate(const struct evictions *evictions, struct occasion occasion, const struct known_key *key)
 {
     size_t pool = pool_of(&evictions->memory.settings, key->database);
-    uint64_t before = evictions->memory.pools.list[pool].evictable_bytes, after = occasion.after->pools.list[pool].evictable_bytes;
+    uint64_t before = evictions->memory.pools.list[pool].evictable_bytes,
+             after = occasion.after->pools.list[pool].evictable_bytes;
 
     return occasion.entry->feature_level >= FEATURE_CACHE_POLICY && 2 * after <= before && before - after > 16384;
 }
