@@ -15,6 +15,11 @@ PREFIX  ?= /usr/local
 LIBDIR  ?= $(PREFIX)/lib
 CC      := $(if $(filter default,$(origin CC)),gcc,$(CC))
 
+# A cross compiler knows the tools for its processor.
+AR      := $(if $(filter default,$(origin AR)),$(shell $(CC) -print-prog-name=ar 2>/dev/null),$(AR))
+LD      := $(if $(filter default,$(origin LD)),$(shell $(CC) -print-prog-name=ld 2>/dev/null),$(LD))
+OBJCOPY ?= $(shell $(CC) -print-prog-name=objcopy)
+
 comma    := ,
 VARIANT  := $(if $(SANITIZE),$(subst $(comma),-,$(SANITIZE)),plain)
 COMPILER := $(notdir $(firstword $(CC)))
@@ -41,11 +46,18 @@ PIC      := -fPIC -fno-semantic-interposition
 
 # These two need Lua, which is only in the programs that run scripts.
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
-SIM_LIBS := -ljson-c -lssl -lcrypto -lxxhash -lsodium $(LUA_LIBS) -llzf -lmd -lm
-LIBS     := -lprotobuf-c -lhttp_parser -lsystemd -lz $(SIM_LIBS)
+SIM_LIBS := -ljson-c -lssl -lcrypto -lxxhash -lsodium $(LUA_LIBS) -lmd -lm
+LIBS     := -lprotobuf-c -lz $(SIM_LIBS)
 # Only mailraftd has an allocator of its own (src/mailraftd/allocator.h).
 MALLOC_LIBS := $(if $(SANITIZE),,-ljemalloc)
 RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
+
+# For conf/archive/build: all libraries but glibc are linked statically.
+ifdef STATIC
+CPPFLAGS    += -DMAILRAFT_STATIC
+LIBS        := -static-libgcc -Wl,-Bstatic $(filter-out -lm,$(LIBS)) -Wl,-Bdynamic -lm
+MALLOC_LIBS := -u malloc -l:libjemalloc_pic.a
+endif
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
 c_files   = $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*/*.c,$(1)))
@@ -79,11 +91,11 @@ LUA_O    := $(B)/generated/lua.o
 LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
 PROGRAMS := $(B)/mailraftd $(B)/mailraft $(B)/mailraft-move $(B)/mailraft-relay
 
-# Debian packages for building and running.
-RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
-                 protobuf-compiler protobuf-c-compiler libxxhash-dev libsodium-dev liblua5.1-0-dev lua-cjson-dev \
-                 libmd-dev lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev zlib1g-dev \
-                 libjemalloc-dev util-linux
+# Debian packages for building and running. The archive links each library statically, so its licence must allow that.
+LIBRARY_PACKAGES := libjson-c-dev libprotobuf-c-dev libxxhash-dev libsodium-dev liblua5.1-0-dev lua-cjson-dev \
+                    libmd-dev lua-bitop-dev libssl-dev zlib1g-dev libjemalloc-dev
+RUN_PACKAGES     := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev protobuf-compiler protobuf-c-compiler \
+                    $(LIBRARY_PACKAGES) util-linux
 
 # Targets that install packages run a second make for the rest, because make must not look at other files before the
 # packages are installed. The second make uses all cores, unless -j was given.
@@ -118,7 +130,7 @@ $(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C) $(TOOLS_C),$
 $(B)/libtools.a: $(call objects,$(filter-out $(MAINS),$(TOOLS_C)))
 $(LIBRARY):
 	@rm -f $@
-	$(call step,AR)ar qcs $@ $^
+	$(call step,AR)$(AR) qcs $@ $^
 
 # The library for users' programs is one object, in which only the public names are global. The static and the shared
 # library are both made from it. Its parts are the same objects as mailraftd's, so they are position-independent. The
@@ -133,11 +145,11 @@ library: $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
 $(B)/lib/mailraft.o: $(PUBLIC_O) $(B)/libmailraft.a
 	@mkdir -p $(@D)
 	$(call step,LD)$(LD) -r -o $@ $^
-	$(Q)objcopy -R '.gnu.lto_*' -R '.gnu.debuglto_*' --wildcard -G 'mailraft_[a-z]*' -G 'MAILRAFT_*' $@
+	$(Q)$(OBJCOPY) -R '.gnu.lto_*' -R '.gnu.debuglto_*' --wildcard -G 'mailraft_[a-z]*' -G 'MAILRAFT_*' $@
 
 $(B)/lib/libmailraft.a: $(B)/lib/mailraft.o
 	@rm -f $@
-	$(call step,AR)ar qcs $@ $^
+	$(call step,AR)$(AR) qcs $@ $^
 
 # The library stays loaded after dlclose(), because a thread that waits for a name server may outlive its node.
 $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
@@ -147,7 +159,7 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 # A node's threads have stacks of 256 KiB (base/thread.c). The tool and the mover run on their main threads.
 $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
-$(B)/mailraftd: $(B)/src/mailraftd/main.o $(NODE_A)
+$(B)/mailraftd: $(B)/src/mailraftd/main.o $(if $(STATIC),$(B)/conf/archive/no_unwinder.o) $(NODE_A)
 	$(call step,LD)$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(MALLOC_LIBS) $(LIBS)
 
 $(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
@@ -173,7 +185,7 @@ $(LUA_O): $(LUA_A)
 	@mkdir -p $(@D)
 	$(call step,LD)$(LD) -r -o $@ $(addprefix -u luaopen_,base string table math) \
 	    --wrap=luaS_newlstr --wrap=luaS_resize $<
-	$(Q)objcopy --rename-section .text=lua_code $@
+	$(Q)$(OBJCOPY) --rename-section .text=lua_code $@
 
 # The assembler embeds the files of the status page. Link-time optimisation would lose its labels.
 $(B)/src/admin/status_page.o: $(addprefix src/admin/status_page.,html css js)

@@ -1,6 +1,6 @@
 # install.mk - the part of the Makefile that installs mailraft, and builds the files of a release.
 
-.PHONY: install install-library install-documents deb dist
+.PHONY: install install-programs install-library install-documents archive deb dist
 
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 
@@ -21,7 +21,7 @@ TEST_DOCUMENTS = test/*.md test/bench/*.md test/bench/*.svg test/known_faults.ts
 DOCUMENTS = README.md LICENSE src/*.md src/library/examples/* include/mailraft/*.h $(TEST_DOCUMENTS) conf/Dockerfile \
             $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
 
-# Lua is the only library that is linked statically. Its header ends with its licence.
+# Lua is always linked statically. Its header ends with its licence.
 LUA_NOTICE = $(CC) -E -C -P -include lua5.1/lua.h -x c /dev/null | \
              sed -n '/^\* Copyright.*Lua\.org/,/^\*\*\*/{/^\*\*\*/d; s/^\* \?//p}' | grep -A99 Copyright
 
@@ -35,8 +35,13 @@ install-library: library install-documents
 	sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|; s|@LIBS@|$(PUBLIC_LIBS)|' \
 	    src/library/mailraft.pc.in | install -D -m 644 /dev/stdin "$(DESTDIR)$(LIBDIR)/pkgconfig/mailraft.pc"
 
-install: programs install-library
+install: programs install-programs install-library
+
+install-programs: $(PROGRAMS) install-documents
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
+	install -D -m 755 -t "$(TO)/libexec/mailraft" conf/debian/prepare
+	sed -E 's#/usr(/(bin|libexec)/[^ ]*)#$(if $(word 2,$(PREFIX)),"$(PREFIX)\1",$(PREFIX)\1)#' conf/debian/mailraft.service | \
+	    install -D -m 644 /dev/stdin "$(TO)/lib/systemd/system/mailraft.service"
 	$(LUA_NOTICE) >$(B)/LICENSE.lua && install -m 644 $(B)/LICENSE.lua "$(TO)/share/doc/mailraft"
 	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
@@ -69,7 +74,13 @@ deb:
 	    >$(DEB_TREE)/debian/changelog
 	cd $(DEB_TREE) && MAKEFLAGS= dpkg-buildpackage --build=binary --no-sign
 
-# The packages are built from the archive. So they hold only what the commit has, and the archive is known to build.
+ARCHITECTURES ?= amd64 arm64
+
+archive:
+	for each in $(ARCHITECTURES); do SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
+	    conf/archive/build mailraft-$(VERSION)-linux-$$each $$each $(LIBRARY_PACKAGES) || exit; done
+
+# All files are built from the source archive. So they hold only what the commit has, and that is known to build.
 DIST_NAME := mailraft-$(VERSION)
 DIST_WORK := .build/dist.tmp
 
@@ -81,8 +92,8 @@ dist:
 	git -c tar.umask=022 -c core.autocrlf=false archive --prefix=$(DIST_NAME)/ \
 	    -o $(DIST_WORK)/files/$(DIST_NAME).tar.gz HEAD
 	tar -xpzf $(DIST_WORK)/files/$(DIST_NAME).tar.gz --no-same-owner -C $(DIST_WORK)
-	umask 022 && $(MAKE) -C $(DIST_WORK)/$(DIST_NAME) deb
-	mv $(DIST_WORK)/$(DIST_NAME)/.build/deb/*deb $(DIST_WORK)/files
+	umask 022 && $(MAKE) -C $(DIST_WORK)/$(DIST_NAME) -j1 deb archive
+	mv $(DIST_WORK)/$(DIST_NAME)/.build/deb/*deb $(DIST_WORK)/$(DIST_NAME)/.build/archive/*.tar.gz $(DIST_WORK)/files
 	cd $(DIST_WORK)/files && LC_ALL=C sh -c 'sha256sum *' >../SHA256SUMS && mv ../SHA256SUMS .
 	mv $(DIST_WORK)/files .build/dist
 	rm -rf $(DIST_WORK)
@@ -91,4 +102,5 @@ help-install:
 	@echo 'make install PREFIX=dir   install programs, library and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
 	@echo 'make install-library      install the library, headers and manual. LIBDIR=dir says where the library goes.'
 	@echo 'make deb                  install missing packages, and build the Debian packages in .build/deb'
-	@echo 'make dist                 put the source archive, the packages and their checksums into .build/dist'
+	@echo 'make archive              build the archives for any Linux in .build/archive. ARCHITECTURES=amd64: one.'
+	@echo 'make dist                 put the source, the archives, the packages and their checksums into .build/dist'

@@ -58,7 +58,7 @@ TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools pyt
                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl git \
                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-predis python3-yaml \
                  golang-go golang-github-gomodule-redigo-dev
-RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev
+RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev libhttp-parser-dev libsystemd-dev liblzf-dev
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
@@ -336,6 +336,11 @@ test-package: deb
 	@bin/install-packages debootstrap
 	test/package .build/deb/mailraft_*.deb
 
+.PHONY: test-archive
+test-archive: archive
+	@bin/install-packages qemu-user redis-tools iproute2
+	test/archive .build/archive/mailraft-$(VERSION)-linux
+
 test-dist:
 	@bin/install-packages $(DEB_PACKAGES) git redis-tools iproute2
 	test/dist
@@ -384,6 +389,7 @@ help-tests:
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
+	@echo 'make test-archive         run the archives with nothing but glibc 2.34, and with arm64 under qemu'
 	@echo 'make test-dist            check that make dist gives the same files twice, and that its archive builds and runs'
 	@echo 'make test-new-user        try make run and make test in a fresh Debian 13, or in SUITE=name. Needs root.'
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'

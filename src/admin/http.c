@@ -1,18 +1,17 @@
 #include "admin/http.h"
 
-#include <http_parser.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/http_request.h"
 #include "admin/space.h"
 #include "admin/survey.h"
 #include "base/clock.h"
 #include "base/memory.h"
 
-#define URL_BYTES_MAX 1024
-#define OUTPUT_BYTES  (1024 * 1024) /* more than any page has */
-#define STALL_US      5000000
+#define OUTPUT_BYTES (1024 * 1024) /* more than any page has */
+#define STALL_US     5000000
 
 #define TEXT "text/plain; charset=utf-8"
 
@@ -43,27 +42,43 @@ struct http {
 struct visit { /* a connection and its request */
     struct http *http;
     struct connection *connection;
-    http_parser parser;
-    char url[URL_BYTES_MAX];
-    size_t url_size;
+    struct http_request request;
     bool is_answered;
 };
 
 /* ---- Answers ---- */
 
+static const char *phrase_of(int code)
+{
+    switch (code) {
+    case 200:
+        return "OK";
+    case 400:
+        return "Bad Request";
+    case 404:
+        return "Not Found";
+    case 405:
+        return "Method Not Allowed";
+    case 414:
+        return "URI Too Long";
+    default:
+        return "Service Unavailable";
+    }
+}
+
 /* Sends the answer, frees its body, and closes the connection. */
 static void send_answer(struct visit *visit, int code, const char *type, struct mailraft_buffer *body)
 {
     struct mailraft_buffer head = {.bytes = NULL};
-    if (visit->parser.method == HTTP_OPTIONS) /* load balancers want only the code */
+    if (strcmp(visit->request.method, "OPTIONS") == 0) /* load balancers want only the code */
         buffer_clear(body);
     buffer_print(&head,
                  "HTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\nAllow: GET, HEAD, OPTIONS\r\n"
                  "X-Content-Type-Options: nosniff\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n",
-                 code, http_status_str((enum http_status)code), type, body->size);
+                 code, phrase_of(code), type, body->size);
     visit->is_answered = true;
     connection_send(visit->connection, &head);
-    if (visit->parser.method != HTTP_HEAD)
+    if (strcmp(visit->request.method, "HEAD") != 0)
         connection_send(visit->connection, body);
     connection_close(visit->connection);
     buffer_fini(&head);
@@ -74,7 +89,7 @@ static void refuse(struct visit *visit, int code, const char *reason)
 {
     struct mailraft_buffer body = {.bytes = NULL};
     buffer_print(&body, "%s\n", reason);
-    for (const struct page *page = PAGES; code == HTTP_STATUS_NOT_FOUND && page->path != NULL; page++)
+    for (const struct page *page = PAGES; code == 404 && page->path != NULL; page++)
         buffer_print(&body, "%s\n", page->path);
     send_answer(visit, code, TEXT, &body);
 }
@@ -90,60 +105,31 @@ static void serve(struct visit *visit, const struct page *page)
     }
     http->facts.status = http->status;
     http->facts.free_bytes = space_bytes(http->facts.space);
-    http->facts.verbose = strstr(visit->url, "?verbose") != NULL || strstr(visit->url, "&verbose") != NULL;
-    const char *term = strstr(visit->url, "?term=");
+    http->facts.verbose =
+        strstr(visit->request.url, "?verbose") != NULL || strstr(visit->request.url, "&verbose") != NULL;
+    const char *term = strstr(visit->request.url, "?term=");
     http->facts.term = term != NULL ? strtoull(term + strlen("?term="), NULL, 10) : 0;
     send_answer(visit, page->put(&http->facts, &body), page->type, &body);
 }
 
 /* ---- Requests ---- */
 
-static const struct page *find_page(const struct visit *visit)
-{
-    struct http_parser_url url = {.field_set = 0};
-    if (http_parser_parse_url(visit->url, visit->url_size, 0, &url) != 0)
-        return NULL;
-    size_t size = url.field_data[UF_PATH].len;
-    for (const struct page *page = PAGES; page->path != NULL; page++)
-        if (strlen(page->path) == size && memcmp(page->path, visit->url + url.field_data[UF_PATH].off, size) == 0)
-            return page;
-    return NULL;
-}
-
-static int take_url(http_parser *parser, const char *part, size_t size)
-{
-    struct visit *visit = parser->data;
-    if (size >= sizeof visit->url - visit->url_size) {
-        refuse(visit, HTTP_STATUS_URI_TOO_LONG, "the URL is too long");
-        return -1;
-    }
-    memcpy(visit->url + visit->url_size, part, size);
-    visit->url_size += size;
-    return 0;
-}
-
-/* Answers a request whose headers are complete, and stops the parser. */
-static int take_request(http_parser *parser)
-{
-    struct visit *visit = parser->data;
-    const struct page *page = find_page(visit);
-    if (parser->method != HTTP_GET && parser->method != HTTP_HEAD && parser->method != HTTP_OPTIONS)
-        refuse(visit, HTTP_STATUS_METHOD_NOT_ALLOWED, "use GET, HEAD or OPTIONS");
-    else if (page == NULL)
-        refuse(visit, HTTP_STATUS_NOT_FOUND, "unknown page; the pages are:");
-    else
-        serve(visit, page);
-    return -1;
-}
-
 static size_t take_bytes(void *context, const uint8_t *bytes, size_t size, size_t *wanted)
 {
-    static const http_parser_settings CALLS = {.on_url = take_url, .on_headers_complete = take_request};
     struct visit *visit = context;
+    const struct page *page = PAGES;
     (void)wanted;
-    http_parser_execute(&visit->parser, &CALLS, (const char *)bytes, size);
-    if (!visit->is_answered && visit->parser.http_errno != HPE_OK)
-        refuse(visit, HTTP_STATUS_BAD_REQUEST, http_errno_description(HTTP_PARSER_ERRNO(&visit->parser)));
+    http_request_read(&visit->request, bytes, size);
+    if (visit->request.status == 0 || visit->is_answered)
+        return size;
+    while (page->path != NULL && !http_request_has_path(&visit->request, page->path))
+        page++;
+    if (visit->request.status != 200)
+        refuse(visit, visit->request.status, visit->request.problem);
+    else if (page->path == NULL)
+        refuse(visit, 404, "unknown page; the pages are:");
+    else
+        serve(visit, page);
     return size;
 }
 
@@ -155,8 +141,6 @@ static void *opened(void *context, struct connection *connection, const char *pe
     struct visit *visit = memory_new(sizeof *visit);
     visit->http = context;
     visit->connection = connection;
-    http_parser_init(&visit->parser, HTTP_REQUEST);
-    visit->parser.data = visit;
     return visit;
 }
 

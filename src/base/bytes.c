@@ -3,8 +3,9 @@
 #include <string.h>
 #include <xxhash.h>
 
-/* This header makes XXH3_64bits() use the widest vectors that the processor has. The result is the same. */
-#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+/* This header makes XXH3_64bits() use the widest vectors that the processor has. The result is the same. Only the
+ * shared library has those functions. */
+#if defined(__x86_64__) && !defined(MAILRAFT_STATIC) && __has_include(<xxh_x86dispatch.h>)
 #include <xxh_x86dispatch.h>
 #endif
 

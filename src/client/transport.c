@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/time.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -171,14 +172,25 @@ void transport_be_patient(struct transport *transport)
 
 /* ---- The whole ---- */
 
+/* The OpenSSL in the archive's programs knows only where Debian keeps its authorities. Returns 1 for success. */
+static int trust_system(SSL_CTX *tls)
+{
+    static const char *const BUNDLES[] = {"/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt",
+                                          "/etc/ssl/ca-bundle.pem"};
+    bool is_known = access(X509_get_default_cert_dir(), F_OK) == 0 || getenv(X509_get_default_cert_file_env()) != NULL;
+    for (size_t i = 0; i < sizeof BUNDLES / sizeof *BUNDLES && !is_known; i++)
+        is_known = access(BUNDLES[i], R_OK) == 0 && SSL_CTX_load_verify_file(tls, BUNDLES[i]) == 1;
+    return SSL_CTX_set_default_verify_paths(tls);
+}
+
 static bool load_tls(struct transport *transport, struct mailraft_error *err)
 {
     const struct client_settings *settings = &transport->settings;
     const char *failed = NULL;
     SSL_CTX *tls = transport->tls = SSL_CTX_new(TLS_client_method());
     bool is_systems = strcmp(settings->authorities, CLIENT_SYSTEM_AUTHORITIES) == 0;
-    if (tls == NULL || (is_systems ? SSL_CTX_set_default_verify_paths(tls)
-                                   : SSL_CTX_load_verify_locations(tls, settings->authorities, NULL)) != 1)
+    if (tls == NULL ||
+        (is_systems ? trust_system(tls) : SSL_CTX_load_verify_locations(tls, settings->authorities, NULL)) != 1)
         failed = settings->authorities;
     else if (settings->certificate != NULL && SSL_CTX_use_certificate_chain_file(tls, settings->certificate) != 1)
         failed = settings->certificate;

@@ -1,6 +1,5 @@
 #include "rdb/input.h"
 
-#include <liblzf/lzf.h>
 #include <stdio.h>
 
 #include "base/bytes.h"
@@ -126,6 +125,34 @@ static void append_digits(struct rdb_input *input, size_t size, struct mailraft_
     mailraft_buffer_put(buffer, text.bytes, text.size);
 }
 
+/* Returns whether LZF data unpacks to exactly `size` bytes. A control byte below 32 is followed by that many bytes
+ * plus one. Any other repeats earlier output. Its upper 3 bits are the length minus 2, and 7 adds the next byte to
+ * that. Its lower 5 bits and one more byte are the distance minus 1. */
+static bool lzf_unpack(const uint8_t *packed, size_t packed_size, uint8_t *out, size_t size)
+{
+    size_t at = 0, done = 0;
+    while (at < packed_size) {
+        size_t control = packed[at++], length = control >> 5;
+        if (length == 0) {
+            if (control >= packed_size - at || control >= size - done)
+                return false;
+            memcpy(out + done, packed + at, control + 1);
+            at += control + 1;
+            done += control + 1;
+            continue;
+        }
+        if (packed_size - at < (length == 7 ? 2U : 1U))
+            return false;
+        length += 2U + (length == 7 ? packed[at++] : 0U);
+        size_t distance = ((control & 31) << 8 | packed[at++]) + 1;
+        if (distance > done || length > size - done)
+            return false;
+        for (; length > 0; length--, done++) /* the two ranges may overlap */
+            out[done] = out[done - distance];
+    }
+    return done == size;
+}
+
 static void unpack(struct rdb_input *input, struct mailraft_buffer *buffer)
 {
     uint64_t packed_size = rdb_take_length(input), size = rdb_take_length(input);
@@ -138,7 +165,7 @@ static void unpack(struct rdb_input *input, struct mailraft_buffer *buffer)
         return;
     input->unpacked_left -= size;
     uint8_t *bytes = memory_resize(NULL, size);
-    bool is_valid = lzf_decompress(buffer->bytes, (unsigned)packed_size, bytes, (unsigned)size) == size;
+    bool is_valid = lzf_unpack(buffer->bytes, packed_size, bytes, size);
     if (!is_valid)
         rdb_input_refuse(rdb_flaws(input), "a packed string is not valid");
     buffer_clear(buffer);

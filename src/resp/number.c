@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "round_to_64_bits() needs a little-endian processor");
+
 #ifdef __x86_64__
 /* Functions of the C library. Its headers declare them for gcc, but not for clang. */
 number_float strtof128(const char *restrict text, char **restrict end);

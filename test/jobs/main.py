@@ -126,6 +126,7 @@ def release_parts() -> dict[str, list[Job]]:
         "slow": [build("plain", "cluster-programs library"), RELEASES,
                  test("plain", "cluster", f"test-cluster {only(slow)}", "build-releases")],
         "packaging": [build("plain", "programs"), test("plain", "chart", "test-chart QUICK=1"), DEB],
+        "archive": [background("archive", "make test-archive")],
         "dist": [background("dist", "make test-dist")],
         "new-user": [Job("new-user", "make test-new-user SUITE=trixie", ("packages",), deadline_s=1800)],
         "lint": [background("lint", "make lint"),

@@ -23,7 +23,7 @@ struct inode { /* a file or a folder */
     bool folder;
     int handles;
     bool locked;
-    bool has_name;              /* at the last disk_sweep() */
+    bool has_name;             /* at the last disk_sweep() */
     bool is_cut;               /* by inode_rot() */
     bool is_rotten;            /* inode_rot() has hit it; a folder: it has had damage that a start removes */
     uint8_t *written, *synced; /* each has `room` bytes; zeros follow the contents */

@@ -56,8 +56,7 @@ static void advise_starts(struct advice *advice, int first)
         advise_copy(advice, member, "*", "start");
     }
     if (uses_service(advice, first))
-        tool_say(advice->tool,
-                 "Without the Debian package, copy the folder anywhere, and run mailraftd FOLDER/" SETUP_CONFIG);
+        tool_say(advice->tool, "Without the service, copy the folder anywhere, and run mailraftd FOLDER/" SETUP_CONFIG);
 }
 
 /* A replacement uses its own config, because the first node may be the one that goes. */

@@ -1,7 +1,6 @@
 /* Tests DUMP and RESTORE, and through them src/rdb. test/cluster/moving.py tries both with real servers. */
 #include "store/types/dump.h"
 
-#include <liblzf/lzf.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -188,24 +187,40 @@ Test(dump, each_shortened_stream_is_refused)
     buffer_fini(&whole);
 }
 
+Test(dump, a_packed_string_must_stay_within_its_input_and_its_output)
+{
+    const struct text wrong[] = {TEXT("\0\xc3\2\2\1z"),      TEXT("\0\xc3\3\1\1yz"),       TEXT("\0\xc3\2\2\0z"),
+                                 TEXT("\0\xc3\3\4\0z\x20"),  TEXT("\0\xc3\4\12\0z\xe0\0"), TEXT("\0\xc3\4\4\0z\x20\1"),
+                                 TEXT("\0\xc3\4\3\0z\x20\0")};
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        seal(wrong[i], 10);
+        cr_assert_str_eq(restore("0", NULL), BAD, "case %zu", i);
+    }
+    seal(TEXT("\0\xc3\5\5\1yz\x20\1"), 10);
+    restore("0", NULL);
+    dump("new");
+    cr_assert_arr_eq(payload.bytes, "\0\5yzyzy", 7);
+}
+
 Test(dump, a_packed_string_cannot_unpack_beyond_the_memory)
 {
-    enum { SIZE = 17 * 1024 * 1024, HEAD = 12 };
-    uint8_t *zeros = calloc(SIZE, 1), *value = calloc(SIZE / 50, 1);
-    unsigned size = lzf_compress(zeros, SIZE, value + HEAD, SIZE / 50 - HEAD);
+    enum { REPEATS = 67000, SIZE = 1 + 264 * REPEATS, HEAD = 12 };
+    uint8_t *value = calloc(SIZE / 50, 1);
+    unsigned size = 2; /* one zero, which is then repeated */
+    for (int i = 0; i < REPEATS; i++, size += 3)
+        memcpy(value + HEAD + size, "\xe0\xff", 3);
     value[1] = RDB_LZF;
     value[2] = value[7] = RDB_LENGTH32;
     bytes_put_u32(value + 3, __builtin_bswap32(size));
     bytes_put_u32(value + 8, __builtin_bswap32(SIZE));
     seal((struct text){value, HEAD + size}, 10);
-    free(zeros);
     free(value);
     bare.limit = SIZE - 1;
     cr_assert_str_eq(restore("0", NULL), "-OOM the payload is too large when it is unpacked");
     bare.limit = 4 * (uint64_t)SIZE;
     cr_assert_str_eq(restore("0", NULL), "+OK");
     cr_assert_geq(bare_worked, SIZE / 128);
-    assert_answer("strlen new", ":17825792");
+    assert_answer("strlen new", ":17688001");
 }
 
 Test(dump, restore_stops_at_the_limits_of_work_and_memory)
