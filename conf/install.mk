@@ -37,6 +37,7 @@ install-library: library install-documents
 
 install: programs install-programs install-library
 
+# The unit gets the paths of PREFIX, in quotes if they have a space.
 install-programs: $(PROGRAMS) install-documents
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
 	install -D -m 755 -t "$(TO)/libexec/mailraft" conf/debian/prepare
@@ -80,7 +81,7 @@ archive:
 	for each in $(ARCHITECTURES); do SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
 	    conf/archive/build mailraft-$(VERSION)-linux-$$each $$each $(LIBRARY_PACKAGES) || exit; done
 
-# All files are built from the source archive. So they hold only what the commit has, and that is known to build.
+# All files are built from the source archive. So they hold only what the commit has, and that archive is tested.
 DIST_NAME := mailraft-$(VERSION)
 DIST_WORK := .build/dist.tmp
 

@@ -1,5 +1,5 @@
-/* no_unwinder.c - takes the place of gcc's unwinder in the archive's programs, because that needs glibc 2.35.
- * Only the heap profiler of jemalloc calls it, and then sees empty stacks. */
+/* no_unwinder.c - replaces gcc's unwinder, which needs glibc 2.35, in the archive's mailraftd. Only the heap
+ * profiler of jemalloc unwinds, and now sees empty stacks. */
 #include <unwind.h>
 
 _Unwind_Reason_Code _Unwind_Backtrace(_Unwind_Trace_Fn trace, void *argument)

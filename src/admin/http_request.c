@@ -37,7 +37,7 @@ static const char *path_of(const char *url)
                                                                   : url;
 }
 
-/* The version may be missing, as in a health check that was written for netcat. */
+/* The version may be missing, as in HTTP/0.9. */
 static void take_url(struct http_request *request, uint8_t byte)
 {
     const char *url = request->url;

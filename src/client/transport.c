@@ -172,14 +172,16 @@ void transport_be_patient(struct transport *transport)
 
 /* ---- The whole ---- */
 
-/* The OpenSSL in the archive's programs knows only where Debian keeps its authorities. Returns 1 for success. */
+/* Trusts the system's authorities, and returns 1 for success. The archive's OpenSSL looks only in Debian's folder. If
+ * that is missing, and the environment names no other place, the bundle of another distribution is loaded. */
 static int trust_system(SSL_CTX *tls)
 {
     static const char *const BUNDLES[] = {"/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt",
                                           "/etc/ssl/ca-bundle.pem"};
-    bool is_known = access(X509_get_default_cert_dir(), F_OK) == 0 || getenv(X509_get_default_cert_file_env()) != NULL;
-    for (size_t i = 0; i < sizeof BUNDLES / sizeof *BUNDLES && !is_known; i++)
-        is_known = access(BUNDLES[i], R_OK) == 0 && SSL_CTX_load_verify_file(tls, BUNDLES[i]) == 1;
+    bool is_found = access(X509_get_default_cert_dir(), F_OK) == 0 ||
+                    getenv(X509_get_default_cert_file_env()) != NULL || getenv(X509_get_default_cert_dir_env()) != NULL;
+    for (size_t i = 0; i < sizeof BUNDLES / sizeof *BUNDLES && !is_found; i++)
+        is_found = access(BUNDLES[i], R_OK) == 0 && SSL_CTX_load_verify_file(tls, BUNDLES[i]) == 1;
     return SSL_CTX_set_default_verify_paths(tls);
 }
 

@@ -125,9 +125,9 @@ static void append_digits(struct rdb_input *input, size_t size, struct mailraft_
     mailraft_buffer_put(buffer, text.bytes, text.size);
 }
 
-/* Returns whether LZF data unpacks to exactly `size` bytes. A control byte below 32 is followed by that many bytes
- * plus one. Any other repeats earlier output. Its upper 3 bits are the length minus 2, and 7 adds the next byte to
- * that. Its lower 5 bits and one more byte are the distance minus 1. */
+/* Returns whether LZF data unpacks to exactly `size` bytes. Each piece begins with a control byte:
+ *     000LLLLL             L + 1 plain bytes follow
+ *     LLLDDDDD [more] low  repeats L + more + 2 bytes from 256 * D + low + 1 bytes back; `more` is there if L is 7 */
 static bool lzf_unpack(const uint8_t *packed, size_t packed_size, uint8_t *out, size_t size)
 {
     size_t at = 0, done = 0;
