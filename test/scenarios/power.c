@@ -78,7 +78,7 @@ static void cut_power_at_each_call_of_a_start(uint64_t seed)
     uint64_t calls = sim_disk_calls(sim, 1) - before;
     for (uint64_t i = 0; i < 12 * calls; i++) {
         sim_restart(sim, 1);
-        sim_end_at_call(sim, 1, 1 + i % calls, SIM_POWER_CUT);
+        sim_end_at_call(sim, 1, (uint64_t)sim_draw(sim, 1, (int64_t)calls + 1), SIM_POWER_CUT);
         sim_run_us(sim, 5 * MS);
         sim_power_cut(sim, 1);
     }
