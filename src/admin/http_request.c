@@ -37,13 +37,18 @@ static const char *path_of(const char *url)
                                                                   : url;
 }
 
+static bool has_valid_url(const struct http_request *request)
+{
+    const char *url = request->url;
+    return url[0] == '/' || url[0] == '*' || path_of(url) != url || strcmp(request->method, "CONNECT") == 0;
+}
+
 /* The version may be missing, as in HTTP/0.9. */
 static void take_url(struct http_request *request, uint8_t byte)
 {
-    const char *url = request->url;
     if (byte == ' ' && request->part_bytes == 0)
         return;
-    if ((byte == ' ' || byte == '\n') && (url[0] == '/' || url[0] == '*' || path_of(url) != url))
+    if ((byte == ' ' || byte == '\n') && has_valid_url(request))
         begin_part(request, byte == ' ' ? HTTP_IN_VERSION : HTTP_IN_NAME);
     else if (byte == ' ' || iscntrl(byte))
         refuse(request, 400, "invalid URL");
@@ -75,6 +80,14 @@ static void end_head(struct http_request *request)
         refuse(request, 405, "use GET, HEAD or OPTIONS");
 }
 
+static void add_to_name(struct http_request *request, uint8_t byte)
+{
+    if (++request->part_bytes >= sizeof request->name)
+        return;
+    request->name[request->part_bytes - 1] = (char)tolower(byte);
+    request->name[request->part_bytes] = '\0';
+}
+
 /* A line that begins with white space continues the value before it. */
 static void take_name(struct http_request *request, uint8_t byte)
 {
@@ -83,7 +96,7 @@ static void take_name(struct http_request *request, uint8_t byte)
     else if (request->part_bytes == 0 ? isblank(byte) : byte == ':')
         begin_part(request, HTTP_IN_VALUE);
     else if (isgraph(byte) && strchr("\"(),/:;<=>?@[\\]{}", byte) == NULL)
-        request->part_bytes++;
+        add_to_name(request, byte);
     else
         refuse(request, 400, "invalid character in header");
 }
@@ -92,6 +105,8 @@ static void take_value(struct http_request *request, uint8_t byte)
 {
     if (byte == '\n')
         begin_part(request, HTTP_IN_NAME);
+    else if (!isdigit(byte) && !isblank(byte) && strcmp(request->name, "content-length") == 0)
+        refuse(request, 400, "invalid Content-Length");
     else if (iscntrl(byte) && byte != '\t')
         refuse(request, 400, "invalid character in header");
 }

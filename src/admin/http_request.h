@@ -21,6 +21,7 @@ struct http_request {    /* all zeros at first */
     /* Only http_request.c uses the rest. */
     enum { HTTP_IN_METHOD, HTTP_IN_URL, HTTP_IN_VERSION, HTTP_IN_NAME, HTTP_IN_VALUE } part;
     size_t part_bytes, head_bytes;
+    char name[16]; /* the beginning of the present header's name */
     bool needs_line_feed;
 };
 
