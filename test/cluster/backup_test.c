@@ -101,7 +101,7 @@ Test(backup, outlasts_a_newer_snapshot_and_a_closed_connection)
 /* Starts node 1 of a restored cluster, checks its keys, and frees the cluster. */
 static void assert_is_restored(struct cluster *copy)
 {
-    copy->first_term = (uint64_t)1 << 20;
+    copy->first_term = cluster_recovered_term();
     cluster_start_node(copy, 1, NULL);
     cluster_settle(copy);
     assert_answer_of(copy, 1, "31", "DBSIZE");

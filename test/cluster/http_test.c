@@ -203,7 +203,8 @@ static void start_founder(struct cluster *cluster, int id)
 {
     memset(cluster->leader_of, 0, sizeof cluster->leader_of); /* another founder may lead in the same term */
     cluster_start_node(cluster, id, NULL);
-    cluster_expect(cluster, id, "Current Term: 1048"); /* a little above first_term */
+    while (line_number(cluster_expect(cluster, id, "Current Term: "), "term") < cluster->first_term)
+        continue;
     cluster_expect(cluster, id, EVENT_LEADER);
     await_page(cluster, id, "/leader", 200, "ok");
 }
@@ -215,7 +216,7 @@ static void found_two(struct cluster *cluster)
         cluster_kill(cluster, id);
         shell(cluster, "$MAILRAFTD --force-new-cluster --yes $1/node%d.json", id);
     }
-    cluster->first_term = 1 << 20;
+    cluster->first_term = cluster_recovered_term();
     start_founder(cluster, 1);
 }
 

@@ -10,9 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "check.h"
+#include "raft/members/refound.h"
 
 /* ---- Ports ---- */
 
@@ -164,6 +166,11 @@ uint64_t line_number(const char *line, const char *key)
     const char *value = value_of(line, key);
     cr_assert(value != NULL, "no %s= in: %s", key, line);
     return strtoull(value, NULL, 10);
+}
+
+uint64_t cluster_recovered_term(void)
+{
+    return refound_term(0, (time(NULL) - 600) * 1000000);
 }
 
 static void note_leader(struct cluster *cluster, struct cluster_node *node)

@@ -123,4 +123,6 @@ uint64_t line_number(const char *line, const char *key);
  * so no other test can reserve the same port. Then it gets SO_REUSEADDR, so that a node can still bind and listen. */
 int port_hold(int *holder);
 
+uint64_t cluster_recovered_term(void); /* the first_term of a cluster that is restored or forced at about this time */
+
 #endif

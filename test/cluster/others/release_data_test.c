@@ -299,7 +299,7 @@ static struct cluster *restore(const struct cluster *origin, const char *name)
     cluster_path(copy, "node1.json", config);
     process_run((const char *[]){getenv("MAILRAFTD"), "--verify", backup, NULL});
     process_run((const char *[]){getenv("MAILRAFTD"), "--restore", backup, config, NULL});
-    copy->first_term = (uint64_t)1 << 20;
+    copy->first_term = cluster_recovered_term();
     cluster_start_node(copy, 1, NULL);
     cluster_settle(copy);
     return copy;
