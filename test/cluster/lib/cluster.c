@@ -170,7 +170,7 @@ uint64_t line_number(const char *line, const char *key)
 
 uint64_t cluster_recovered_term(void)
 {
-    return refound_term(0, (time(NULL) - 600) * 1000000);
+    return REFOUND_TERM_GAP + (uint64_t)(time(NULL) - 600 - REFOUND_EPOCH_S);
 }
 
 static void note_leader(struct cluster *cluster, struct cluster_node *node)
