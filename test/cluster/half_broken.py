@@ -221,6 +221,14 @@ def give_all_a_bad_cable(nodes):
     assert count(nodes, "Leader!") == elections
 
 
+def has_idle_bulk_connections(leader):
+    """Asks the kernel about the connections that have carried megabytes. Their pacers keep a large window until they
+    have been idle for a span, which is about 25 ms (mail/pacer.h)."""
+    report = subprocess.check_output([*leader.inside, "ss", "-Hti", "dport = :7101"], text=True)
+    idle_ms = re.findall(r"bytes_acked:\d{7,} .* lastsnd:(\d+)", report)
+    return sum(int(each) >= 100 for each in idle_ms) == len(IDS) - 1
+
+
 def fill_the_buffers(nodes):
     """Each value could fill the buffer before a follower, and would then delay heartbeats by more than a timeout."""
     leader = heal(nodes)[0]
@@ -228,7 +236,7 @@ def fill_the_buffers(nodes):
         assert leader.ask("SET", "huge", os.urandom(1 << 20))
     leader, *others = heal(nodes)
     elections = count(nodes, "Leader!")
-    time.sleep(0.3)  # the pacer's window needs a few spans to shrink to that of an idle connection (mail/pacer.h)
+    wait_for("idle bulk connections", lambda: has_idle_bulk_connections(leader))
     for node in others:
         run("tc", "qdisc", "add", "dev", f"port{node.id}", "root", "tbf", "rate", "2mbit", "burst", "32kb",
             "limit", "2mb")
