@@ -165,16 +165,15 @@ static void give_up(struct mailraft_node *node, struct submission *submission)
 {
     struct mailraft_error err;
     bool is_flying = submission->stage == STAGE_FLYING;
-    if (is_flying) {
-        calls_abandon(node, submission->flight);
-        submission->outcome = MAILRAFT_OUTCOME_UNCERTAIN;
-        measure(node, submission, clock_now_us());
-        node->submissions.flying_count--;
-    }
     enum mailraft_outcome outcome = calls_give_up(node, is_flying, &err);
     if (!is_flying && node->submissions.lacks_room && err.class == &MAILRAFT_TIMEOUT_ERROR)
         error_raise(&err, err.class, "Receipts that were not taken have left no room for the answer; not executed");
     settle(submission, outcome, &err);
+    if (is_flying) {
+        calls_abandon(node, submission->flight);
+        measure(node, submission, clock_now_us());
+        node->submissions.flying_count--;
+    }
 }
 
 /* A node that stops still answers what is on its way. */
