@@ -313,7 +313,7 @@ struct chosen {
     bool answered;       /* a proposal was answered with this entry */
 };
 
-/* What the programs with the library do (embedder.c). */
+/* The calls and the machine of the programs with the library (embedder.c). */
 struct library_load {
     void (*program)(struct mailraft_node *node); /* runs at each node in the place of the usual calls; NULL: none */
     int64_t until_us;                            /* no call begins after this time */

@@ -66,7 +66,7 @@ struct probing {
     int64_t prove_until_us; /* follower: our leader wants that until then */
 };
 
-/* What stuck links would cost this node as the leader, from least to most. */
+/* The cost of stuck links to this node as the leader, from least to most. */
 enum stuck_links {
     STUCK_HARMLESS, /* they do not keep it from a majority, or the others could not do better */
     STUCK_SEVERAL,  /* it has a majority, but several voters have stuck links with it, so the fault may be its own */
