@@ -3,7 +3,7 @@ FROM debian:bookworm-slim AS build
 COPY . /src
 RUN apt-get update && apt-get install -y make && make -C /src deb
 
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS installed
 COPY --from=build /src/.build/deb/mailraft_*.deb /tmp/
 # The user gets a fixed id, because volumes outlive images. The image of Redis has the same.
 RUN groupadd -r -g 999 mailraft && useradd -r -u 999 -g 999 mailraft
@@ -17,9 +17,16 @@ RUN cd /usr/local/bin && chmod 755 mailraft-entrypoint && \
         ln -s mailraft-entrypoint $name; done && \
     for folder in /opt/bitnami/scripts/redis /opt/bitnami/scripts/valkey; do \
         mkdir -p $folder && ln -s $PWD/mailraft-entrypoint $folder/run.sh; done
-USER 999:999
 # /data is no VOLUME, so that the entry point can see whether the user has mounted one there.
 VOLUME /var/lib/mailraft
 WORKDIR /data
 EXPOSE 6379
 ENTRYPOINT ["mailraft-entrypoint"]
+
+# --target drop-in starts as root, as the image of Redis does. It gives the data to our user, who then runs the server.
+FROM installed AS drop-in
+ENV MAILRAFT_RUN_AS=mailraft MAILRAFT_CHECK_PROGRAM=/usr/local/bin/mailraft-check
+
+# The default has a number for a user, because pods with runAsNonRoot need that.
+FROM installed
+USER 999:999

@@ -8,6 +8,8 @@
 # Under the names redis-server, valkey-server and run.sh, it takes only the first two forms. Under the names mailraft
 # and valkey-cli, it runs these tools. A lone node calls it back as mailraft-check, because only the node can read its
 # arguments: one of them may be a pipe.
+#
+# In the image drop-in, all of this runs as root. The node becomes MAILRAFT_RUN_AS before it opens its data or a port.
 set -eu
 
 CONFIG=/etc/mailraft/mailraft.json
@@ -90,9 +92,14 @@ choose_folder() {
     cd "$folder" 2>/dev/null || true
 }
 
+name_cures() { # name_cures ACTION PATH
+    say "the user $(id -u) cannot $1 $2. Give it to that user with chown -R, run as its owner with --user," \
+        "or use the image of --target drop-in without --user"
+    case $2 in /bitnami/*) say "the volumes of Bitnami's images need --user 1001" ;; esac
+}
+
 refuse_unwritable() {
-    say "the user $(id -u) cannot write to $1. Give it that folder with chown, or run as its owner with --user"
-    case $1 in /bitnami/*) say "the volumes of Bitnami's images need --user 1001" ;; esac
+    name_cures "write to" "$1"
     exit 3
 }
 
@@ -108,6 +115,59 @@ check_folder() { # check_folder FOLDER: checks the folder in which a lone node m
     done
     [ -w "$1" ] || has_node "$1" || refuse_unwritable "$1"
     is_in_volume "$1" || say "warning: $1 is no volume, so the data is lost with this container"
+}
+
+# ---- The owners of files ----
+
+drops_root() { [ -n "${MAILRAFT_RUN_AS:-}" ] && [ "$(id -u)" = 0 ]; }
+
+# Gives a file or a folder to our user. Links are left alone, and so are files that have a second name, because either
+# may lead out of the folder. A failure is no reason to stop, because the user may have access all the same.
+give() { # give PATH [OPTION_OF_FIND]...
+    PATH=/usr/bin find "$@" -xdev -name lost+found -prune -o \( -type d -o -type f -links 1 \) \
+        ! -user "$MAILRAFT_RUN_AS" -execdir chown -h "$MAILRAFT_RUN_AS" {} + || true
+}
+
+# Does not stop the start, because only the node knows whether it needs the file.
+report_unreadable() { [ -r "$1" ] || name_cures read "$1"; }
+
+setting() { # setting KEY DEFAULT: prints a text of the config in $json
+    printf '%s\n' "$json" | sed -n "s|^ *\"$1\": *\"\(.*\)\",\?\$|\1|p" | grep . || echo "$2"
+}
+
+# Calls a function with our files in a folder. Before the first start, also calls it with those of Redis.
+visit_files() { # visit_files FUNCTION FOLDER
+    for file in "$2"/mailraft-data*; do
+        [ ! -e "$file" ] || "$1" "$file"
+    done
+    [ ! -e "$(setting data_dir '')/identity" ] || return 0
+    append_file=$(setting appendfilename appendonly.aof)
+    append_folder=$2/$(setting appenddirname appendonlydir)
+    for file in "$2/$(setting dbfilename dump.rdb)" "$2/$append_file" "$append_folder" \
+        "$append_folder/$append_file"*; do
+        # The two paths differ if the name has a link or `..` in it.
+        [ ! -e "$file" ] || [ "$(realpath "$file")" != "$file" ] || "$1" "$file" -maxdepth 0
+    done
+}
+
+# The image's own files stay root's, whatever folder a config names.
+prepare_files() { # prepare_files FOLDER
+    if ! drops_root; then
+        visit_files report_unreadable "$1"
+    elif is_in_volume "$1"; then
+        visit_files give "$1"
+        give "$1" -maxdepth 0
+    fi
+}
+
+prepare_member_files() {
+    if ! drops_root; then
+        [ -w $VOLUME ] || name_cures "write to" $VOLUME
+    elif [ -e $VOLUME/identity ]; then
+        give $VOLUME
+    else
+        give $VOLUME -maxdepth 0
+    fi
 }
 
 # ---- The variables of Bitnami's images ----
@@ -195,11 +255,14 @@ run_mailraftd() {
     exec mailraftd "$@"
 }
 
-# Gets the node's config on standard input. Checks its folder, and leaves the config for the tool.
+# Gets the node's config on standard input. Checks and prepares its folder, and leaves the config for the tool.
 check_lone_node() {
     json=$(cat)
-    folder=$(printf '%s\n' "$json" | sed -n 's|.*"data_dir": *"\(.*\)/mailraft-data[^/]*".*|\1|p')
-    [ ! -d "${folder:=/}" ] || check_folder "$folder"
+    folder=$(dirname "$(setting data_dir /)")
+    if [ -d "$folder" ]; then
+        check_folder "$folder"
+        prepare_files "$folder"
+    fi
     printf '%s\n' "$json" >$LONE_CONFIG || say "warning: the tool mailraft will need --url"
     case $json in *'"requirepass"'*) exit 0 ;; esac
     [ -z "$(bitnami PASSWORD)$(bitnami PASSWORD_FILE)" ] ||
@@ -255,6 +318,7 @@ esac
 if is_member "$@"; then
     [ -e $CONFIG ] || say "--id, a mount at ${CONFIG%/*} or a member's data in $VOLUME allow no lone node"
     [ "$PWD" != /data ] || cd /
+    prepare_member_files
     exec mailraftd $CONFIG "$@"
 fi
 

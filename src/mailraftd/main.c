@@ -409,7 +409,7 @@ static int serve_alone(const struct program_options *options, struct config *con
     json_object_put(object);
     if (status != 0)
         return status;
-    if (!check_budgets(config, &err))
+    if (!owner_drop_root(&err) || !check_budgets(config, &err))
         return die_of(&err);
     if (options->check)
         return credentials_check(config, &err) ? check(config, options->path != NULL ? options->path : "flags")
@@ -476,7 +476,7 @@ int main(int count, char **arguments)
         return print_file(&options, &config);
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
-    if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
+    if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
         !set_rejoining(&config.node, &options, &err) || !credentials_open(&config, &err))
         return die_of(&err);
     if (options.backup.target != NULL)

@@ -6,6 +6,7 @@
 #include <libgen.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -78,6 +79,18 @@ void owner_warn(const struct config *config)
         perror("mailraftd: warning: Couldn't check the config as the user who owns data_dir");
     else
         waitpid(child, NULL, 0);
+}
+
+bool owner_drop_root(struct mailraft_error *err)
+{
+    const char *name = getenv("MAILRAFT_RUN_AS");
+    if (geteuid() != 0 || name == NULL || name[0] == '\0')
+        return true;
+    const struct passwd *user = getpwnam(name);
+    if (user == NULL)
+        return error_raise(err, &CONFIG_ERROR, "MAILRAFT_RUN_AS names the unknown user \"%.40s\"", name);
+    return become(&(struct stat){.st_uid = user->pw_uid}, user, err) ||
+           error_prefix(err, "Start as the user %s, or with the capabilities SETUID and SETGID", name);
 }
 
 bool owner_become(const char *data_dir, struct mailraft_error *err)

@@ -1,23 +1,29 @@
-"""The tests of the image and of conf/compose.yaml. They give the commands of the manual to the played Docker."""
-import shutil
-from dataclasses import dataclass, field
+"""The tests of the image and of conf/compose.yaml. They give the commands of the manual to Docker.
 
-from control_plane import TOP, wait_for
+`run` has them use the played Docker, and ../guest the real one. There, the network `machines` must exist.
+"""
+import shutil
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from control_plane import wait_for
 from harness import HOME, SOURCE, Skipped, attempt, block, do, is_refused, quoted, test
 
-STATE = TOP / 'docker'
 WORK = HOME / 'work'  # the operator's folder
 PASSWORD = 'a $ecret "word'
 
 
 def clear() -> None:
-    names = ' '.join(each.name for each in STATE.glob('containers/*'))
-    do(f'docker rm -f {names}; rm -rf {STATE}/volumes {WORK}; mkdir {WORK}')
+    do(f'docker ps -aq | xargs -r docker rm -f; docker volume prune -af; rm -rf {WORK}; mkdir {WORK}')
 
 
 def print_logs() -> None:
-    for log in STATE.glob('containers/*/log'):
-        print(f'---- {log.parent.name}', *[line[:240] for line in log.read_text().splitlines()[-8:]], sep='\n')
+    for name in do('docker ps -aq').split():
+        print(f'---- {name}', *[line[:240] for line in attempt(f'docker logs {name}')[1].splitlines()[-8:]], sep='\n')
+
+
+def folder_of(volume: str) -> Path:
+    return Path(do('docker volume inspect -f {{.Mountpoint}} ' + volume).strip())
 
 
 def lines_with(text: str) -> list[str]:
@@ -46,7 +52,6 @@ def need_compose() -> None:
 
 @test(quick=True, needs='image')
 def one_line_starts_a_node_that_keeps_its_data_in_the_volume() -> None:
-    do('\n'.join(lines_with('docker build')))
     export, run, status = lines_with('--name raft')
     password = do(f'{export}\n{run}\nprintenv MAILRAFT_PASSWORD').strip()
     expect('SET color blue', 'OK', password)
@@ -111,6 +116,7 @@ class Setup:
     volume: str = '/data'
     files: dict[str, bytes] = field(default_factory=lambda: {'dump.rdb': DUMP})
     owner: str = '999:999'
+    mode: str = 'g+rwX'
     conf: str = ''  # is mounted as /etc/my.conf
     answers: dict[str, str] = field(default_factory=dict)  # to further commands
 
@@ -164,12 +170,17 @@ SETUPS = [
 ]
 
 
+def users_of_servers() -> set[str]:
+    """Returns the real, effective and saved user ids of all servers."""
+    return set(do('ps -C mailraftd -o ruid=,euid=,suid=').split())
+
+
 def play(setup: Setup) -> None:
     for name, content in setup.files.items():
         (WORK / 'volume' / name).parent.mkdir(parents=True, exist_ok=True)
         (WORK / 'volume' / name).write_bytes(content)
     (WORK / 'my.conf').write_text(setup.conf)
-    do(f'chown -R {setup.owner} volume; chmod -R g+rwX volume', WORK)
+    do(f'chown -R {setup.owner} volume; chmod -R {setup.mode} volume', WORK)
     for color in 'old', 'new':
         do(f'docker run -d --name raft -p 6379:6379 -v ./volume:{setup.volume} -v ./my.conf:/etc/my.conf:ro '
            + setup.words, WORK)
@@ -180,17 +191,62 @@ def play(setup: Setup) -> None:
             expect(command, answer, setup.password)
         if setup.password:
             expect('GET color', 'NOAUTH')
+        assert users_of_servers() == {'1001' if '--user 1001' in setup.words else '999'}
         do('docker rm -f raft')
 
 
-@test(quick=True, needs='image')
-def each_kind_of_setup_goes_on_with_its_data() -> None:
-    for setup in SETUPS:
+def play_all(setups: list[Setup]) -> None:
+    for setup in setups:
         try:
             play(setup)
         except AssertionError as failure:
             raise AssertionError(f'{setup.kind}: {failure}') from failure
         clear()
+
+
+@test(quick=True, needs='image')
+def each_kind_of_setup_goes_on_with_its_data() -> None:
+    play_all(SETUPS)
+
+
+@test(quick=True, needs='image')
+def each_kind_of_setup_goes_on_with_files_of_root_in_the_drop_in() -> None:
+    play_all([replace(each, words=each.words.replace('--user 1001', '').replace('mailraft', 'mailraft:drop-in'),
+                      owner='0:0', mode='go=' if each.volume != '/bitnami' else 'go=X') for each in SETUPS])
+
+
+@test(quick=True, needs='image')
+def the_files_of_a_redis_that_ran_as_root_are_served_or_the_cure_is_named() -> None:
+    server = 'redis-server --appendonly yes --requirepass sesame'
+    do("""docker run -d --name old --user 0 -v ./redis:/data mailraft bash -c \\
+               'umask 077; exec -a redis-server redis-check-rdb --appendonly yes'""", WORK)
+    await_output('docker exec old redis-cli SET color blue', 'OK')
+    do('docker stop old', WORK)
+    is_refused(f'docker run -v ./redis:/data mailraft {server}', 'cannot write to /data. Give it to that user', WORK)
+    is_refused(f'chown 999 redis; docker run -v ./redis:/data mailraft {server}',
+               'cannot read /data/appendonlydir. Give it to that user with chown', WORK)
+    for image in 'mailraft:drop-in', 'mailraft':
+        do(f"docker run -d --name raft -p 6379:6379 -v ./redis:/data {image} sh -c 'umask 077; {server}'", WORK)
+        expect('GET color', 'blue', 'sesame')
+        assert users_of_servers() == {'999'}
+        assert 'warning' not in do('docker logs raft; docker rm -f raft')
+
+
+@test(quick=True, needs='image')
+def the_drop_in_changes_only_the_owners_of_its_data() -> None:
+    run = f'docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data -v ./other:/other mailraft:drop-in'
+    do(run, WORK)  # Docker makes both folders for root
+    expect('SET color blue', 'OK')
+    do("""docker rm -f raft; cd redis; mkdir photos; touch notes photos/a ../other/{a,b,x.aof.1}
+          ln -s /other mailraft-data-link; ln -s /other/a mailraft-data/link; ln ../other/b mailraft-data/second-name
+          ln -s /other appendonlydir; chown -hR 0 .""", WORK)
+    do(run, WORK)
+    expect('GET color', 'blue')
+    do('docker rm -f raft')
+    is_refused(run.replace('-d --name raft', '') + ' --dbfilename ../other/a --appendfilename x.aof', 'x.aof', WORK)
+    is_refused('docker run mailraft:drop-in --dir /etc', 'Permission denied')
+    assert do('find other redis/{notes,photos,appendonlydir,mailraft-data-link} ! -user 0', WORK) == ''
+    is_refused('docker run -e MAILRAFT_RUN_AS=typo mailraft:drop-in', 'unknown user "typo"')
 
 
 @test(quick=True, needs='image')
@@ -231,20 +287,20 @@ def a_config_that_is_not_read_keeps_a_setup_of_bitnami_closed() -> None:
 @test(quick=True, needs='image')
 def a_service_of_redis_goes_on_with_its_data() -> None:
     need_compose()
-    volume = STATE / 'volumes/redis'
     (WORK / 'compose.yaml').write_text('\n'.join(lines_with('command: redis-server')))
     (WORK / '.env').write_text('REDIS_PASSWORD=sesame\n')
     # redis-check-rdb is the same program as redis-server.
     redis = 'bash -c "exec -a redis-server redis-check-rdb --appendonly yes"'
-    do(f'docker run -d --name old -v redis:/data mailraft {redis}')
+    do(f'docker run -d --name old -v work_redis:/data mailraft {redis}')
     await_output('docker exec old redis-cli SET color blue', 'OK')
     do('docker stop old')
-    is_refused('docker run -v redis:/data mailraft redis-server', 'add --appendonly yes')
+    is_refused('docker run -v work_redis:/data mailraft redis-server', 'add --appendonly yes')
 
-    files = {path: path.read_bytes() for path in volume.rglob('*') if path.is_file()}
+    files = {path: path.read_bytes() for path in folder_of('work_redis').rglob('*') if path.is_file()}
     do('docker compose up --wait', WORK)
     expect('GET color', 'blue', 'sesame')
-    await_output(f'REDISCLI_AUTH=sesame {quoted("docker exec -e", "containers")} redis mailraft status', 'leader')
+    await_output(f'REDISCLI_AUTH=sesame {quoted("docker exec -e", "containers")} work-redis-1 mailraft status',
+                 'leader')
     expect('SET color red', 'OK', 'sesame')
     do('docker compose down; docker compose up --wait', WORK)
     expect('GET color', 'red', 'sesame')
@@ -261,15 +317,15 @@ def compose_gives_three_nodes_that_outlive_one() -> None:
     password = do('. .env; echo $MAILRAFT_PASSWORD', WORK).strip()
     await_output(status, 'raft3')
     expect('SET color blue', 'OK', password, 6381)
-    do(f'docker compose down; {up}; docker stop raft1', WORK)
+    do(f'docker compose down; {up}; docker stop mailraft-raft1-1', WORK)
     for port in 6382, 6383:
         expect('GET color', 'blue', password, port)
 
 
 def start_member(number: int, options: str = '') -> str:
-    """Returns the manual's line for a member, with a volume of its own, and with further options of Docker."""
+    """Returns the manual's line for a member, with a volume and an address of its own, and further options."""
     line = lines_with('--id 1')[-1].replace('-v raft:', f'-v raft{number}:').replace('--id 1', f'--id {number}')
-    return line.replace('docker run', f'docker run {options}')
+    return line.replace('--network host', f'--network machines {options}')
 
 
 @test(quick=True, needs='image')
@@ -278,7 +334,13 @@ def a_folder_of_mailraft_init_keeps_its_data_in_the_volume() -> None:
     (WORK / 'mailraft-cluster/node1').rename(WORK / 'etc')
     do('\n'.join([*lines_with('--id 1')[:-1], start_member(1, '-d --name raft1')]), WORK)
     await_output('docker logs raft1', 'Waiting for all members')
-    assert (STATE / 'volumes/raft1/identity').exists()
+    assert (folder_of('raft1') / 'identity').exists()
+
+    in_folder = start_member(1).replace('raft1:', './made-by-docker:')
+    is_refused(f'docker rm -f raft1; {in_folder}', 'cannot write to /var/lib/mailraft. Give it to that user', WORK)
+    do(in_folder.replace(' mailraft ', ' -d --name raft1 mailraft:drop-in '), WORK)
+    await_output('docker logs raft1', 'Waiting for all members')
+    assert users_of_servers() == {'999'}
 
 
 @test(quick=True, needs='image')
@@ -290,7 +352,7 @@ def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
     expect('SET color blue', 'OK', port=6381)
     await_output('docker exec raft2 mailraft status', 'raft3')
     await_output('docker exec raft1 mailraftd --id 1 --backup - /etc/mailraft/mailraft.json >FILE', 'good')
-    do(f'docker rm -f raft1 raft2 raft3; rm -r {STATE}/volumes/raft1/*; install FILE {STATE}/volumes/raft1', WORK)
+    do(f'docker rm -f raft1 raft2 raft3; rm -r {folder_of("raft1")}/*; install FILE {folder_of("raft1")}', WORK)
     assert 'Node 1 is now the only member' in do(f'{start_member(1)} --restore /var/lib/mailraft/FILE', WORK)
     do(start_member(1, '-d --name raft1 -p 6379:6379'), WORK)
     expect('GET color', 'blue')
@@ -300,4 +362,5 @@ def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
                       'mailraft --force-new-cluster --yes', '-v ./typo:/etc/mailraft mailraft',
                       '-v ./typo.json:/etc/mailraft/mailraft.json mailraft', '-v raft2:/var/lib/mailraft mailraft'):
         assert do(f'timeout 60 docker run {arguments} 2>/dev/null || echo $?', WORK) == '2\n', arguments
-    assert not list(STATE.glob('volumes/*/mailraft-data'))
+    volumes = next(each for each in folder_of('raft2').parents if each.name == 'volumes')
+    assert not list(volumes.rglob('mailraft-data'))

@@ -1,4 +1,4 @@
-"""Plays the last stage of conf/Dockerfile, and makes the commands that run a container of it.
+"""Plays the two images of conf/Dockerfile, and makes the commands that run a container of them.
 
 This machine's /usr takes the place of the base image, and the programs under test take that of the package. Of apt,
 only the package's postinst runs. All other steps run as they are written. The caller must have its own mounts.
@@ -16,8 +16,11 @@ ROOT = TOP / 'image'
 USR = TOP / 'image-usr'  # this machine's /usr, under a layer that takes the image's changes
 PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin'
 DOCKERFILE = (Path(__file__).parents[2] / 'conf/Dockerfile').read_text().replace('\\\n', '')
-STEPS = re.findall(r'^([A-Z]+) (.*)', DOCKERFILE.rpartition('\nFROM ')[2], re.M)
-SETTINGS = dict(STEPS)
+STAGES = {stage.partition('\n')[0]: re.findall(r'^([A-Z]+) (.*)', stage, re.M) for stage in DOCKERFILE.split('\nFROM ')}
+STEPS = next(steps for head, steps in STAGES.items() if head.endswith('AS installed'))
+IMAGES = {'mailraft': dict(STEPS + STAGES['installed']),  # they differ only in their settings
+          'mailraft:drop-in': dict(STEPS + STAGES['installed AS drop-in'])}
+SETTINGS = IMAGES['mailraft']
 ENTRYPOINT = json.loads(SETTINGS['ENTRYPOINT'])
 APT = '''apt_get() {
     if [ "$1" = update ]; then mkdir -p /var/lib/apt/lists/debian; else sh -c "$POSTINST" - configure; fi
@@ -68,4 +71,4 @@ def build(programs: Path) -> None:
             source, target = rest.split()
             shutil.copy(source, USR / Path(target).relative_to('/usr'))
         else:
-            assert step in ('COPY', 'USER', 'WORKDIR', 'VOLUME', 'EXPOSE', 'ENTRYPOINT'), f'{step} is not played'
+            assert step in ('COPY', 'WORKDIR', 'VOLUME', 'EXPOSE', 'ENTRYPOINT'), f'{step} is not played'
