@@ -25,8 +25,9 @@ ENTRYPOINT ["mailraft-entrypoint"]
 
 # --target drop-in starts as root, as the image of Redis does. It gives the data to our user, who then runs the server.
 FROM installed AS drop-in
+# With these variables, that also happens if mailraftd is started without the entry point.
 ENV MAILRAFT_RUN_AS=mailraft MAILRAFT_CHECK_PROGRAM=/usr/local/bin/mailraft-check
 
-# The default has a number for a user, because pods with runAsNonRoot need that.
+# The default image. Pods with runAsNonRoot need a numeric user.
 FROM installed
 USER 999:999

@@ -16,6 +16,7 @@ CONFIG=/etc/mailraft/mailraft.json
 VOLUME=/var/lib/mailraft
 PLACES="/data /bitnami/redis/data /bitnami/valkey/data /var/lib/redis /var/lib/valkey" # the volumes of other images
 LONE_CONFIG=/dev/shm/mailraft.json # has no secrets. This folder can be written even in a read-only container
+MAILRAFT_CHECK_PROGRAM=/usr/local/bin/mailraft-check # also tells the node that it runs in the image
 
 say() { echo "mailraft: $*" >&2; }
 
@@ -92,14 +93,10 @@ choose_folder() {
     cd "$folder" 2>/dev/null || true
 }
 
-name_cures() { # name_cures ACTION PATH
-    say "the user $(id -u) cannot $1 $2. Give it to that user with chown -R, run as its owner with --user," \
-        "or use the image of --target drop-in without --user"
-    case $2 in /bitnami/*) say "the volumes of Bitnami's images need --user 1001" ;; esac
-}
-
 refuse_unwritable() {
-    name_cures "write to" "$1"
+    say "the user $(id -u) cannot write to $1. Give it that folder with chown, or run as its owner with --user"
+    [ -n "${MAILRAFT_RUN_AS:-}" ] || say "the image of --target drop-in runs chown by itself"
+    case $1 in /bitnami/*) say "the volumes of Bitnami's images need --user 1001" ;; esac
     exit 3
 }
 
@@ -121,53 +118,39 @@ check_folder() { # check_folder FOLDER: checks the folder in which a lone node m
 
 drops_root() { [ -n "${MAILRAFT_RUN_AS:-}" ] && [ "$(id -u)" = 0 ]; }
 
-# Gives a file or a folder to our user. Links are left alone, and so are files that have a second name, because either
-# may lead out of the folder. A failure is no reason to stop, because the user may have access all the same.
+# Returns whether root has the capabilities SETUID and SETGID, but not DAC_OVERRIDE. It then sees less than our user.
+can_only_drop_root() { [ $((0x$(sed -n 's/^CapEff:\t//p' /proc/self/status) & 0xc2)) = $((0xc0)) ]; }
+
+# Gives a file or a folder to our user, unless all users may write to it. Symbolic and hard links are skipped, because
+# they may lead out of the data folder. A failure is no reason to stop, because the user may have access all the same.
 give() { # give PATH [OPTION_OF_FIND]...
-    PATH=/usr/bin find "$@" -xdev -name lost+found -prune -o \( -type d -o -type f -links 1 \) \
+    [ -e "$1" ] && [ "$(realpath "$1")" = "$1" ] || return 0
+    PATH=/usr/bin find "$@" -xdev -name lost+found -prune -o \( -type d -o -type f -links 1 \) ! -perm -o=rw \
         ! -user "$MAILRAFT_RUN_AS" -execdir chown -h "$MAILRAFT_RUN_AS" {} + || true
 }
 
-# Does not stop the start, because only the node knows whether it needs the file.
-report_unreadable() { [ -r "$1" ] || name_cures read "$1"; }
-
-setting() { # setting KEY DEFAULT: prints a text of the config in $json
+setting() { # setting KEY DEFAULT: prints a string value of the config in $json
     printf '%s\n' "$json" | sed -n "s|^ *\"$1\": *\"\(.*\)\",\?\$|\1|p" | grep . || echo "$2"
 }
 
-# Calls a function with our files in a folder. Before the first start, also calls it with those of Redis.
-visit_files() { # visit_files FUNCTION FOLDER
-    for file in "$2"/mailraft-data*; do
-        [ ! -e "$file" ] || "$1" "$file"
-    done
-    [ ! -e "$(setting data_dir '')/identity" ] || return 0
-    append_file=$(setting appendfilename appendonly.aof)
-    append_folder=$2/$(setting appenddirname appendonlydir)
-    for file in "$2/$(setting dbfilename dump.rdb)" "$2/$append_file" "$append_folder" \
-        "$append_folder/$append_file"*; do
-        # The two paths differ if the name has a link or `..` in it.
-        [ ! -e "$file" ] || [ "$(realpath "$file")" != "$file" ] || "$1" "$file" -maxdepth 0
-    done
+path_of() { # path_of KEY DEFAULT: prints the path that a file name of the config has in $folder
+    name=$(setting "$@")
+    name=${name#"$folder"/}
+    echo "$folder/${name#./}"
 }
 
-# The image's own files stay root's, whatever folder a config names.
-prepare_files() { # prepare_files FOLDER
-    if ! drops_root; then
-        visit_files report_unreadable "$1"
-    elif is_in_volume "$1"; then
-        visit_files give "$1"
-        give "$1" -maxdepth 0
+# Gives away $folder and the node's files. The files of Redis are needed only before the node has its own data.
+give_lone_files() {
+    give "$data_dir"
+    set -- "$folder"/mailraft-data*.owner
+    if [ ! -e "$data_dir/identity" ]; then
+        append_folder=$(path_of appenddirname appendonlydir)
+        set -- "$@" "$(path_of dbfilename dump.rdb)" "$(path_of appendfilename appendonly.aof)" \
+            "$append_folder/$(setting appendfilename appendonly.aof)"* "$append_folder"
     fi
-}
-
-prepare_member_files() {
-    if ! drops_root; then
-        [ -w $VOLUME ] || name_cures "write to" $VOLUME
-    elif [ -e $VOLUME/identity ]; then
-        give $VOLUME
-    else
-        give $VOLUME -maxdepth 0
-    fi
+    for file in "$@" "$folder"; do
+        give "$file" -maxdepth 0
+    done
 }
 
 # ---- The variables of Bitnami's images ----
@@ -224,7 +207,7 @@ prepare_lone_node() { # prepare_lone_node [ARGUMENT]...
         ! is_yes "${ALLOW_EMPTY_PASSWORD:-}" || mode=${mode:-no}
     fi
     case $mode in '' | [Yy][Ee][Ss]) mode=deny ;; esac
-    export MAILRAFT_PROTECTED_MODE="$mode" MAILRAFT_CHECK_PROGRAM=/usr/local/bin/mailraft-check
+    export MAILRAFT_PROTECTED_MODE="$mode" MAILRAFT_CHECK_PROGRAM
 }
 
 run_lone_node() {
@@ -258,10 +241,11 @@ run_mailraftd() {
 # Gets the node's config on standard input. Checks and prepares its folder, and leaves the config for the tool.
 check_lone_node() {
     json=$(cat)
-    folder=$(dirname "$(setting data_dir /)")
-    if [ -d "$folder" ]; then
-        check_folder "$folder"
-        prepare_files "$folder"
+    data_dir=$(setting data_dir /)
+    folder=$(dirname "$data_dir")
+    [ ! -d "$folder" ] || check_folder "$folder"
+    if drops_root && is_in_volume "$folder"; then # the image's own files stay root's, whatever a config names
+        give_lone_files
     fi
     printf '%s\n' "$json" >$LONE_CONFIG || say "warning: the tool mailraft will need --url"
     case $json in *'"requirepass"'*) exit 0 ;; esac
@@ -300,6 +284,10 @@ run_valkey_cli() {
 
 # ---- The choice ----
 
+if drops_root && can_only_drop_root; then
+    exec setpriv --reuid "$MAILRAFT_RUN_AS" --regid "$(id -g "$MAILRAFT_RUN_AS")" --init-groups "$0" "$@"
+fi
+
 case ${0##*/} in
 mailraft) run_tool "$@" ;;
 mailraft-check) check_lone_node ;;
@@ -318,7 +306,8 @@ esac
 if is_member "$@"; then
     [ -e $CONFIG ] || say "--id, a mount at ${CONFIG%/*} or a member's data in $VOLUME allow no lone node"
     [ "$PWD" != /data ] || cd /
-    prepare_member_files
+    ! drops_root || give $VOLUME -maxdepth 0
+    export MAILRAFT_CHECK_PROGRAM
     exec mailraftd $CONFIG "$@"
 fi
 

@@ -341,6 +341,16 @@ test-archive: archive
 	@bin/install-packages qemu-user redis-tools iproute2
 	test/archive .build/archive/mailraft-$(VERSION)-linux
 
+.PHONY: test-guest
+test-guest:
+	@bin/install-packages mmdebstrap debian-archive-keyring dpkg-dev e2fsprogs qemu-system-x86 python3-redis
+	@test/cluster/clients/install .build/clients
+	@mkdir -p .build/guest
+	test/guest/build .build/guest/root >.build/guest/build.log 2>&1 || { tail -n 30 .build/guest/build.log; false; }
+	@test/run "systemd, Docker and a kubelet" .build/guest/tests.log test/guest/run .build/guest/root \
+	    .build/clients/kubernetes/bin '$(FILTER)'
+	rm -r .build/guest/root .build/guest/disk
+
 test-dist:
 	@bin/install-packages $(DEB_PACKAGES) git redis-tools iproute2
 	test/dist
@@ -390,6 +400,7 @@ help-tests:
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
 	@echo 'make test-archive         run the archives with nothing but glibc 2.34, and with arm64 under qemu'
+	@echo 'make test-guest           run the real systemd, Docker and kubelet under qemu. Needs root. FILTER=word works.'
 	@echo 'make test-dist            check that make dist gives the same files twice, and that its archive builds and runs'
 	@echo 'make test-new-user        try make run and make test in a fresh Debian 13, or in SUITE=name. Needs root.'
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'

@@ -72,10 +72,21 @@ __attribute__((format(printf, 2, 3))) static int die(enum exit_status status, co
     return (int)status;
 }
 
+/* Returns the program with which the image checks a lone node, or NULL outside the image. */
+static const char *image_program(void)
+{
+    const char *program = getenv("MAILRAFT_CHECK_PROGRAM");
+    return program != NULL && program[0] != '\0' ? program : NULL;
+}
+
 /* Reports the error that ends the process. Returns the exit status, which it chooses by the error's class, narrow
  * before wide. */
 static int die_of(const struct mailraft_error *err)
 {
+    if (err->os_errno == EACCES && image_program() != NULL)
+        die(STATUS_FAILED,
+            "the node runs as the user %u. Give it its files with chown -R, or run as their owner with --user",
+            geteuid());
     if (err->os_errno == EMFILE || err->os_errno == ENFILE) /* too many open files, whatever the class says */
         return die(STATUS_FAILED, "%s", err->message);
     if (error_is(err, &CONFIG_ERROR))
@@ -373,11 +384,15 @@ static int print_lone_config(const struct config *config, struct json_object *ob
 }
 
 /* Lets the image check what the directives mean. It cannot read them itself, because they may come from a pipe. Returns
- * the exit status of its program, or 0 if there is none. */
-static int consult_image(struct json_object *object)
+ * 0, or the exit status of a refusal. */
+static int consult_image(const struct config *config, struct json_object *object)
 {
-    const char *program = getenv("MAILRAFT_CHECK_PROGRAM");
-    return program != NULL && program[0] != '\0' ? daemon_consult(program, show_config(object)) : 0;
+    char source[DISK_PATH_MAX];
+    struct mailraft_error err = {0};
+    /* Root looks for the data first, because it sees all files, and a refusal must come before any owner changes. */
+    if (owner_run_as() != NULL && !redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
+        return die_of(&err);
+    return image_program() != NULL ? daemon_consult(image_program(), show_config(object)) : 0;
 }
 
 static int start_alone(struct lone *lone, struct config *config)
@@ -405,7 +420,7 @@ static int serve_alone(const struct program_options *options, struct config *con
     json_object_object_add(object, "data_dir", json_object_new_string(config->node.data_dir));
     if (options->print_config)
         return print_lone_config(config, object);
-    int status = options->check ? 0 : consult_image(object);
+    int status = options->check ? 0 : consult_image(config, object);
     json_object_put(object);
     if (status != 0)
         return status;
@@ -476,8 +491,9 @@ int main(int count, char **arguments)
         return print_file(&options, &config);
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
-    if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
-        !set_rejoining(&config.node, &options, &err) || !credentials_open(&config, &err))
+    if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err) ||
+        !redirect(&config, &options, reach, &err) || !set_rejoining(&config.node, &options, &err) ||
+        !credentials_open(&config, &err))
         return die_of(&err);
     if (options.backup.target != NULL)
         return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);

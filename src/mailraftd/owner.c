@@ -14,6 +14,8 @@
 
 #include "mailraftd/credentials.h"
 
+#define RUN_AS "MAILRAFT_RUN_AS"
+
 /* Gives up root for good, and takes the groups that systemd would give to the folder's owner. user: NULL if the owner
  * has no name, as in many containers. */
 static bool become(const struct stat *folder, const struct passwd *user, struct mailraft_error *err)
@@ -81,14 +83,20 @@ void owner_warn(const struct config *config)
         waitpid(child, NULL, 0);
 }
 
+const char *owner_run_as(void)
+{
+    const char *name = getenv(RUN_AS);
+    return geteuid() == 0 && name != NULL && name[0] != '\0' ? name : NULL;
+}
+
 bool owner_drop_root(struct mailraft_error *err)
 {
-    const char *name = getenv("MAILRAFT_RUN_AS");
-    if (geteuid() != 0 || name == NULL || name[0] == '\0')
+    const char *name = owner_run_as();
+    if (name == NULL)
         return true;
     const struct passwd *user = getpwnam(name);
     if (user == NULL)
-        return error_raise(err, &CONFIG_ERROR, "MAILRAFT_RUN_AS names the unknown user \"%.40s\"", name);
+        return error_raise(err, &CONFIG_ERROR, RUN_AS " names the unknown user \"%.40s\"", name);
     return become(&(struct stat){.st_uid = user->pw_uid}, user, err) ||
            error_prefix(err, "Start as the user %s, or with the capabilities SETUID and SETGID", name);
 }

@@ -1,6 +1,6 @@
 """The tests of the image and of conf/compose.yaml. They give the commands of the manual to Docker.
 
-`run` has them use the played Docker, and ../guest the real one. There, the network `machines` must exist.
+They run twice: with the played Docker, and in ../guest with the real one, which needs a network named `machines`.
 """
 import shutil
 from dataclasses import dataclass, field, replace
@@ -53,7 +53,7 @@ def need_compose() -> None:
 @test(quick=True, needs='image')
 def one_line_starts_a_node_that_keeps_its_data_in_the_volume() -> None:
     export, run, status = lines_with('--name raft')
-    password = do(f'{export}\n{run}\nprintenv MAILRAFT_PASSWORD').strip()
+    password = do(f'{export}\n{run} >/dev/null\nprintenv MAILRAFT_PASSWORD').strip()
     expect('SET color blue', 'OK', password)
     expect('GET color', 'NOAUTH')
     await_output(status, 'leader')
@@ -222,9 +222,12 @@ def the_files_of_a_redis_that_ran_as_root_are_served_or_the_cure_is_named() -> N
                'umask 077; exec -a redis-server redis-check-rdb --appendonly yes'""", WORK)
     await_output('docker exec old redis-cli SET color blue', 'OK')
     do('docker stop old', WORK)
-    is_refused(f'docker run -v ./redis:/data mailraft {server}', 'cannot write to /data. Give it to that user', WORK)
-    is_refused(f'chown 999 redis; docker run -v ./redis:/data mailraft {server}',
-               'cannot read /data/appendonlydir. Give it to that user with chown', WORK)
+    is_refused(f'docker run -v ./redis:/data mailraft {server}', 'cannot write to /data. Give it that folder', WORK)
+    is_refused(f'chown 999 redis; docker run -v ./redis:/data mailraft {server}', 'with chown -R', WORK)
+    is_refused(f'mv redis/appendonlydir redis/aof; docker run -v ./redis:/data mailraft:drop-in {server}',
+               '--appenddirname', WORK)
+    is_refused('mv redis/aof redis/appendonlydir; docker run -v ./redis:/data mailraft:drop-in', '--appendonly', WORK)
+    assert do('find redis/{dump.rdb,appendonlydir} ! -user 0', WORK) == ''
     for image in 'mailraft:drop-in', 'mailraft':
         do(f"docker run -d --name raft -p 6379:6379 -v ./redis:/data {image} sh -c 'umask 077; {server}'", WORK)
         expect('GET color', 'blue', 'sesame')
@@ -237,15 +240,16 @@ def the_drop_in_changes_only_the_owners_of_its_data() -> None:
     run = f'docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data -v ./other:/other mailraft:drop-in'
     do(run, WORK)  # Docker makes both folders for root
     expect('SET color blue', 'OK')
-    do("""docker rm -f raft; cd redis; mkdir photos; touch notes photos/a ../other/{a,b,x.aof.1}
-          ln -s /other mailraft-data-link; ln -s /other/a mailraft-data/link; ln ../other/b mailraft-data/second-name
+    do("""docker rm -f raft; cd redis; mkdir photos; touch mailraft-data.tar photos/a ../other/{a,b,x.aof.1}
+          ln -s /other/a mailraft-data/link; ln ../other/b mailraft-data/second-name
           ln -s /other appendonlydir; chown -hR 0 .""", WORK)
     do(run, WORK)
     expect('GET color', 'blue')
     do('docker rm -f raft')
-    is_refused(run.replace('-d --name raft', '') + ' --dbfilename ../other/a --appendfilename x.aof', 'x.aof', WORK)
+    is_refused(run.replace('-d --name raft', '') + ' --dbfilename ../other/a --appendonly yes --appendfilename x.aof',
+               'x.aof', WORK)
     is_refused('docker run mailraft:drop-in --dir /etc', 'Permission denied')
-    assert do('find other redis/{notes,photos,appendonlydir,mailraft-data-link} ! -user 0', WORK) == ''
+    assert do('find other redis/{mailraft-data.tar,photos,appendonlydir} ! -user 0', WORK) == ''
     is_refused('docker run -e MAILRAFT_RUN_AS=typo mailraft:drop-in', 'unknown user "typo"')
 
 
@@ -337,7 +341,7 @@ def a_folder_of_mailraft_init_keeps_its_data_in_the_volume() -> None:
     assert (folder_of('raft1') / 'identity').exists()
 
     in_folder = start_member(1).replace('raft1:', './made-by-docker:')
-    is_refused(f'docker rm -f raft1; {in_folder}', 'cannot write to /var/lib/mailraft. Give it to that user', WORK)
+    is_refused(f'docker rm -f raft1; {in_folder}', 'with chown -R', WORK)
     do(in_folder.replace(' mailraft ', ' -d --name raft1 mailraft:drop-in '), WORK)
     await_output('docker logs raft1', 'Waiting for all members')
     assert users_of_servers() == {'999'}

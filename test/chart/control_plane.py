@@ -5,6 +5,7 @@ reach another machine, and all programs and the files in TOP end with the caller
 """
 import http.client
 import json
+import os
 import secrets
 import ssl
 import subprocess
@@ -17,7 +18,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / 'cluster'))
 import processes
 
 TOP = Path('/run')
-WAIT_S = 150
+WAIT_S = int(os.environ.get('WAIT_S', 150))
 TOKEN = secrets.token_hex(16)
 AUTHORITY = TOP / 'certificates/apiserver.crt'
 CONTROLLERS = 'statefulset,job,cronjob,disruption,endpointslice,pvc-protection,garbagecollector,serviceaccount'
@@ -70,7 +71,7 @@ def spawn(line):
     processes.spawn(*line.split(), log=TOP / f'{line.split()[0]}.log', cwd=TOP)
 
 
-def start():
+def start(controllers=CONTROLLERS):
     """Starts all four, and writes TOP/kubeconfig."""
     (TOP / 'tokens').write_text(f'{TOKEN},admin,admin,system:masters\n')
     (TOP / 'kubeconfig').touch(0o600)
@@ -89,7 +90,7 @@ def start():
              --enable-priority-and-fairness=false --disable-admission-plugins TaintNodesByCondition''')
     wait_for('the API server', lambda: answers('/readyz') and answers('/api/v1/namespaces/default'))
     spawn(f'''kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0
-              --controllers {CONTROLLERS}''')
+              --controllers {controllers}''')
     # This scheduler prefers the fullest machine, so only the chart can spread the pods.
     (TOP / 'scheduler').write_text(json.dumps({
         'apiVersion': 'kubescheduler.config.k8s.io/v1', 'kind': 'KubeSchedulerConfiguration',

@@ -129,6 +129,7 @@ def release_parts() -> dict[str, list[Job]]:
         "archive": [background("archive", "make test-archive")],
         "dist": [background("dist", "make test-dist")],
         "new-user": [Job("new-user", "make test-new-user SUITE=trixie", ("packages",), deadline_s=1800)],
+        "guest": [Job("guest", "make test-guest", ("packages",), deadline_s=3000)],
         "lint": [background("lint", "make lint"),
                  background("build-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests")],
         "thread": [build("thread", "tests-with-threads"), test("thread", "unit", "test-threads"),
