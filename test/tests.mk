@@ -405,14 +405,6 @@ help-tests:
 	@echo 'make test-new-user        try make run and make test in a fresh Debian 13, or in SUITE=name. Needs root.'
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
 	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
-	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. ELECTIONS=1: only elections.'
-	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
-	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
-	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
-	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
-	@echo '                          NO_LOADS=1 with RELEASED=1: only failover and memory.'
-	@echo '                          MOVES=1: only mailraft-move. PEERS=1: only test/bench/peers.md, which it writes.'
-	@echo '                          EVICTION=1: only eviction. With it, ONLY=hits or ONLY=full selects one table.'
-	@echo '                          BASELINE=commit: RELEASED compares with it, not with the last release.'
+	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. test/bench/README.md lists its parts.'
 
 -include test/fuzz/fuzz.mk test/bench/bench.mk

@@ -1,54 +1,33 @@
-# bench.mk - the part of the Makefile that runs the benchmark.
+# bench.mk - the part of the Makefile that runs the benchmark. README.md lists its parts.
 
 .PHONY: bench
-
-# The parts of the program bench that were asked for. A quick run of PEERS leaves the committed page alone.
-BENCH_PARTS = $(ELECTIONS)$(SERVICE)$(SCRIPTS)$(SNAPSHOTS)$(MEMBERS)$(TLS)$(TYPES)$(COSTS)$(MOVES)$(RELEASED)
 
 # The commit with which RELEASED and ROWS compare the present program.
 BASELINE = $(lastword $(RELEASES))
 
+BENCH_USUAL := PEERS SUBMIT ELECTIONS FAILOVER MEMBERS TLS MOVES
+BENCH_ASKED := $(foreach part,$(BENCH_USUAL) ROWS RELEASED EVICTION MEMORY LARGE,$(if $($(part)),$(part)))
+# $(call bench_if,PARTS,TEXT) is TEXT if one of these parts runs.
+bench_if      = $(if $(filter $(1),$(or $(strip $(BENCH_ASKED)),$(BENCH_USUAL))),$(2))
+bench_script  = /usr/bin/python3 -B test/bench/peers/$(1).py $(2) $(B) .build/clients
+BENCH_QUICK   = $(if $(QUICK),--quick)
+BENCH_OPTIONS = $(BENCH_QUICK) $(ONLY:%=--only=%)
+BENCH_ROWS    = --rows='$(ROWS)' $(ROUNDS:%=--rounds=%) $(if $(SLOW_DISK),--slow) $(if $(FAR),--far)
+BENCH_IN_C    = $(strip $(call bench_if,ELECTIONS,--elections) $(call bench_if,FAILOVER,--failover) \
+                  $(call bench_if,MEMBERS,--members) $(call bench_if,TLS,--tls) $(call bench_if,MOVES,--moves) \
+                  $(call bench_if,RELEASED,--released=$(call release_program,$(BASELINE))))
+
+# A quick run of PEERS leaves the committed page alone.
 bench:
-	@bin/install-packages $(BENCH_PACKAGES)
-ifneq ($(or $(PEERS),$(if $(BENCH_PARTS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS)$(SUBMIT),,all)),)
-	@$(MAKE_ALL) $(JOBS) programs $(B)/slow_disk.so
-	@test/cluster/clients/install .build/clients
-	/usr/bin/python3 -B test/bench/peers/main.py $(if $(QUICK),--quick) $(B) .build/clients $(if $(QUICK),$(B),test/bench)
-endif
-ifneq ($(ROWS),)
-	@$(MAKE_ALL) $(JOBS) programs $(B)/slow_disk.so release-program RELEASES=$(BASELINE)
-	@test/cluster/clients/install .build/clients
-	/usr/bin/python3 -B test/bench/peers/rows.py --rows='$(ROWS)' $(if $(ROUNDS),--rounds=$(ROUNDS)) \
-	    $(if $(SLOW_DISK),--slow) $(if $(FAR),--far) $(B) .build/clients \
-	    $(BASELINE)=$(call release_program,$(BASELINE))
-endif
-ifneq ($(EVICTION),)
-	@$(MAKE_ALL) $(JOBS) programs
-	@test/cluster/clients/install .build/clients
-	/usr/bin/python3 -B test/bench/peers/eviction.py $(if $(QUICK),--quick) $(if $(ONLY),--only=$(ONLY)) \
-	    $(B) .build/clients
-endif
-ifneq ($(or $(SUBMIT),$(if $(BENCH_PARTS)$(PEERS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS),,all)),)
-	@$(MAKE_ALL) $(JOBS) $(B)/library-bench
-	rm -rf $(B)/library-data && $(B)/library-bench $(B)/library-data && rm -rf $(B)/library-data
-endif
-ifneq ($(MEMORY),)
-	@$(MAKE_ALL) $(JOBS) programs
-	@test/cluster/clients/install .build/clients
-	/usr/bin/python3 -B test/bench/peers/memory.py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(B) .build/clients
-endif
-ifneq ($(LARGE),)
 	$(if $(filter-out bulk crowd keys,$(LARGE)),$(error LARGE must be bulk, crowd or keys))
-	@$(MAKE_ALL) $(JOBS) programs
+	@bin/install-packages $(BENCH_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,bench library-bench slow_disk.so) \
+	    $(call bench_if,ROWS RELEASED,release-program RELEASES=$(BASELINE))
 	@test/cluster/clients/install .build/clients
-	/usr/bin/python3 -B test/bench/peers/$(LARGE).py $(if $(QUICK),--quick) $(ONLY:%=--only=%) $(KEYS:%=--keys=%) \
-	    $(B) .build/clients
-endif
-ifneq ($(or $(BENCH_PARTS),$(if $(PEERS)$(EVICTION)$(MEMORY)$(LARGE)$(ROWS)$(SUBMIT),,all)),)
-	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(if $(RELEASED),release-program RELEASES=$(BASELINE))
-	$(B)/bench $(if $(QUICK),--quick) $(if $(ELECTIONS),--elections) $(if $(SERVICE),--service) \
-	    $(if $(SCRIPTS),--scripts) $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) \
-	    $(if $(TLS),--tls) $(if $(TYPES),--types) $(if $(COSTS),--costs) $(if $(MOVES),--moves) \
-	    $(if $(RELEASED),--released=$(call release_program,$(BASELINE))) \
-	    $(if $(NO_LOADS),--no-loads) $(B)/mailraftd $(B)
-endif
+	$(call bench_if,PEERS,$(call bench_script,main,$(BENCH_QUICK)) $(if $(QUICK),$(B),test/bench))
+	$(call bench_if,ROWS,$(call bench_script,rows,$(BENCH_ROWS)) $(BASELINE)=$(call release_program,$(BASELINE)))
+	$(call bench_if,EVICTION,$(call bench_script,eviction,$(BENCH_OPTIONS)))
+	$(call bench_if,MEMORY,$(call bench_script,memory,$(BENCH_OPTIONS)))
+	$(call bench_if,LARGE,$(call bench_script,$(LARGE),$(BENCH_OPTIONS) $(KEYS:%=--keys=%)))
+	$(call bench_if,SUBMIT,rm -rf $(B)/library-data && $(B)/library-bench $(B)/library-data && rm -r $(B)/library-data)
+	$(if $(BENCH_IN_C),$(B)/bench $(BENCH_QUICK) $(BENCH_IN_C) $(B)/mailraftd $(B))

@@ -1,4 +1,4 @@
-/* main.c - the program bench, which measures how fast mailraft is.
+/* main.c - the program bench, which times failovers and maintenance. peers/ measures rates and memory.
  *
  * Standard output gets Markdown: the method and the figures of each part, and at the end the machine. The pages in this
  * folder keep a selection of that, made by hand. If you change a method here, change its description there, too.
@@ -11,38 +11,23 @@
 #include "bench/lib/machine.h"
 #include "moves.h"
 #include "released.h"
-#include "service_costs.h"
-#include "service_figures.h"
+#include "service_failover.h"
 #include "service_members.h"
-#include "service_scripts.h"
-#include "service_snapshots.h"
 #include "service_tls.h"
-#include "service_types.h"
 
-static const char USAGE[] = "usage: bench [--quick] [--elections] [--service] [--snapshots] [--members] [--scripts] "
-                            "[--tls] [--types]\n"
-                            "             [--costs] [--moves] MAILRAFTD FOLDER\n"
-                            "       bench [--quick] [--no-loads] --released=PROGRAM MAILRAFTD FOLDER\n"
-                            "\n"
-                            "Measures mailraftd and prints Markdown tables. MAILRAFTD is the path of the program. "
-                            "FOLDER gets\n"
-                            "the nodes' data and the state logs of the slowest failovers. It must be on a real disk, "
-                            "because every election and\n"
-                            "every commit waits for a sync.\n"
-                            "\n"
-                            "  --quick      take fewer samples; the results are not exact\n"
-                            "  --elections  measure only elections and idle nodes\n"
-                            "  --service    measure only the key-value service, compared with redis-server and etcd\n"
-                            "  --snapshots  measure only snapshots, compared with redis-server\n"
-                            "  --members    measure only a planned hand-over and the addition of a member\n"
-                            "  --scripts    measure only scripts, compared with redis-server\n"
-                            "  --tls        measure only what TLS costs, compared with redis-server\n"
-                            "  --types      measure only collections, compared with redis-server\n"
-                            "  --costs      measure only the processor time of large jobs, compared with redis-server\n"
-                            "  --moves      measure only the mailraft-move beside MAILRAFTD, compared with redis-cli\n"
-                            "  --released=PROGRAM\n"
-                            "               only compare MAILRAFTD with PROGRAM, the mailraftd of a release\n"
-                            "  --no-loads   with --released: compare only the failover and the memory\n";
+static const char USAGE[] =
+    "usage: bench [--quick] PART... MAILRAFTD FOLDER\n"
+    "\n"
+    "Measures the program MAILRAFTD, and prints Markdown. FOLDER gets the nodes' data and the state logs of\n"
+    "the slowest failovers. It must be on a real disk, because every election and commit waits for a sync.\n"
+    "\n"
+    "  --quick             take fewer samples; the results are not exact\n"
+    "  --elections         elections and idle nodes\n"
+    "  --failover          a failover and a start as clients see them, compared with etcd\n"
+    "  --members           a planned hand-over and the addition of a member\n"
+    "  --tls               what TLS costs, compared with redis-server\n"
+    "  --moves             the mailraft-move beside MAILRAFTD, compared with redis-cli\n"
+    "  --released=PROGRAM  failover and memory, compared with the mailraftd of a release\n";
 
 #define RELEASED_OPTION "--released="
 
@@ -61,15 +46,12 @@ static const struct row ROWS[] = {
 #define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 struct bench {
-    bool quick, elections_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only;
-    bool costs_only, moves_only, no_loads;
+    bool quick, elections, failover, members, tls, moves;
     const char *released; /* the path of a release's mailraftd; NULL: none */
     struct workplace workplace;
     struct figures sync_ms;
     struct failover failovers[ROW_COUNT];
     struct idle idle[2];
-    struct service_figures service;
-    struct service_snapshots snapshots;
 };
 
 /* ---- Measuring ---- */
@@ -164,25 +146,15 @@ static bool read_option(struct bench *bench, const char *argument)
     if (strcmp(argument, "--quick") == 0)
         return bench->quick = true;
     if (strcmp(argument, "--elections") == 0)
-        return bench->elections_only = true;
-    if (strcmp(argument, "--service") == 0)
-        return bench->service_only = true;
-    if (strcmp(argument, "--snapshots") == 0)
-        return bench->snapshots_only = true;
+        return bench->elections = true;
+    if (strcmp(argument, "--failover") == 0)
+        return bench->failover = true;
     if (strcmp(argument, "--members") == 0)
-        return bench->members_only = true;
-    if (strcmp(argument, "--scripts") == 0)
-        return bench->scripts_only = true;
+        return bench->members = true;
     if (strcmp(argument, "--tls") == 0)
-        return bench->tls_only = true;
-    if (strcmp(argument, "--types") == 0)
-        return bench->types_only = true;
-    if (strcmp(argument, "--costs") == 0)
-        return bench->costs_only = true;
+        return bench->tls = true;
     if (strcmp(argument, "--moves") == 0)
-        return bench->moves_only = true;
-    if (strcmp(argument, "--no-loads") == 0)
-        return bench->no_loads = true;
+        return bench->moves = true;
     if (strncmp(argument, RELEASED_OPTION, strlen(RELEASED_OPTION)) != 0)
         return false;
     bench->released = argument + strlen(RELEASED_OPTION);
@@ -197,18 +169,14 @@ static void elections(struct bench *bench)
     print_idle(bench);
 }
 
-static void service(struct bench *bench)
+static void failover_and_start(const struct bench *bench)
 {
-    service_figures_measure(&bench->service, bench->quick, &bench->workplace);
-    service_figures_print(&bench->service);
-}
-
-static void snapshots(struct bench *bench)
-{
-    bench->snapshots =
-        (struct service_snapshots){.keys = bench->quick ? 100000 : 1000000, .turns = bench->quick ? 1 : 5};
-    service_snapshots_measure(&bench->snapshots, &bench->workplace);
-    service_snapshots_print(&bench->snapshots);
+    struct service_failover failover = {.times = bench->quick ? 10 : 100, .etcd_times = bench->quick ? 3 : 15};
+    struct service_start start = {.times = bench->quick ? 3 : 20, .etcd_times = bench->quick ? 1 : 5};
+    service_failover_measure(&failover, &bench->workplace);
+    service_start_measure(&start, &bench->workplace);
+    service_failover_print(&failover);
+    service_start_print(&start);
 }
 
 int main(int count, char **arguments)
@@ -223,28 +191,17 @@ int main(int count, char **arguments)
     }
     workplace_make(&bench.workplace, arguments[at + 1], arguments[at]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
-    bool all = !bench.elections_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
-               !bench.scripts_only && !bench.tls_only && !bench.types_only && !bench.costs_only && !bench.moves_only &&
-               bench.released == NULL;
     if (bench.released != NULL)
-        released_report(bench.released, bench.quick, !bench.no_loads, &bench.workplace);
-    if (all || bench.elections_only)
+        released_report(bench.released, bench.quick, &bench.workplace);
+    if (bench.elections)
         elections(&bench);
-    if (all || bench.service_only)
-        service(&bench);
-    if (all || bench.snapshots_only)
-        snapshots(&bench);
-    if (all || bench.members_only)
+    if (bench.failover)
+        failover_and_start(&bench);
+    if (bench.members)
         service_members_report(bench.quick, &bench.workplace);
-    if (all || bench.scripts_only)
-        service_scripts_report(bench.quick, &bench.workplace);
-    if (all || bench.tls_only)
+    if (bench.tls)
         service_tls_report(bench.quick, &bench.workplace);
-    if (all || bench.types_only)
-        service_types_report(bench.quick, &bench.workplace);
-    if (all || bench.costs_only)
-        service_costs_report(bench.quick, &bench.workplace);
-    if (all || bench.moves_only)
+    if (bench.moves)
         moves_report(bench.quick, &bench.workplace);
     print_machine(&bench);
     return 0;

@@ -8,25 +8,10 @@
 #include "bench/lib/process.h"
 #include "service_failover.h"
 
-#define NODES        3
-#define TURN_MS      300     /* roughly */
-#define REST_US      1000000 /* by then, all entries are applied everywhere */
-#define TRIAL_ROUNDS 200     /* requests of each client in the turn that finds out how many fit into TURN_MS */
+#define NODES   3
+#define REST_US 1000000 /* by then, all entries are applied everywhere */
 
 enum side { RELEASE, PRESENT, SIDE_COUNT };
-
-static const struct {
-    const char *name;
-    struct load load;
-} ROWS[] = {
-    {"`SET`, 1 client", {.writes = true, .clients = 1, .pipeline = 1}},
-    {"`SET`, 50 clients", {.writes = true, .clients = 50, .pipeline = 1}},
-    {"`SET`, 50 clients, 16 at once", {.writes = true, .clients = 50, .pipeline = 16}},
-    {"`EVAL`, 1 client", {.test = "eval", .clients = 1, .pipeline = 1}},
-    {"`EVAL`, 50 clients", {.test = "eval", .clients = 50, .pipeline = 1}},
-    {"`EVAL`, 50 clients, 16 at once", {.test = "eval", .clients = 50, .pipeline = 16}},
-};
-#define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 /* The timeouts under load are long, because an election would spoil a turn. */
 static const struct settings LOADED[SIDE_COUNT] = {{"release", 1000, 2000, 50, true, true, NULL},
@@ -38,8 +23,6 @@ struct contest {
     const struct workplace *workplace;
     const char *programs[SIDE_COUNT];
     struct nodes clusters[SIDE_COUNT];
-    struct load load; /* of the present row, like the next one */
-    bool at_leader;
     long keys; /* for the row of the memory */
 };
 
@@ -63,17 +46,6 @@ static void close_clusters(struct contest *contest)
 }
 
 /* ---- Turns ---- */
-
-/* Returns requests per second. */
-static double load_turn(struct contest *contest, enum side side)
-{
-    struct nodes *nodes = &contest->clusters[side];
-    struct loaded loaded;
-    int leader = nodes_settle(nodes), id = contest->at_leader ? leader : leader % NODES + 1;
-    if (!load_redis(&loaded, &contest->load, nodes->list[id - 1].client_port.number, contest->workplace))
-        bench_die("%s gave a wrong answer", contest->programs[side]);
-    return loaded.per_second;
-}
 
 /* Returns milliseconds. */
 static double failover_turn(struct contest *contest, enum side side)
@@ -99,7 +71,7 @@ static double memory_turn(struct contest *contest, enum side side)
 
 /* Takes pairs of turns, and prints the rest of a row. The sides alternate in going first, because a turn may leave
  * work behind, such as a snapshot. */
-static void compare(struct contest *contest, double (*turn)(struct contest *, enum side), int pairs, int decimals)
+static void compare(struct contest *contest, double (*turn)(struct contest *, enum side), int pairs)
 {
     struct figures figures[SIDE_COUNT] = {0}, ratios = {0};
     for (int pair = 0; pair < pairs; pair++) {
@@ -112,7 +84,7 @@ static void compare(struct contest *contest, double (*turn)(struct contest *, en
         figures_add(&ratios, figure[PRESENT] / figure[RELEASE]);
     }
     for (int side = 0; side < SIDE_COUNT; side++)
-        printf(" %.*f |", decimals, figures_take_median(&figures[side]));
+        printf(" %.1f |", figures_take_median(&figures[side]));
     printf(" %.2f | %.2f to %.2f |\n", figures_rank(&ratios, 500), figures_rank(&ratios, 250),
            figures_rank(&ratios, 750));
     figures_fini(&ratios);
@@ -120,59 +92,28 @@ static void compare(struct contest *contest, double (*turn)(struct contest *, en
 
 /* ---- Rows ---- */
 
-/* Sets the number of requests, so that a turn takes about TURN_MS. Both sides take this turn, to stay alike. */
-static void size_turns(struct contest *contest)
-{
-    struct load *load = &contest->load;
-    long at_once = (long)load->clients * load->pipeline;
-    load->requests = (long)TRIAL_ROUNDS * load->clients;
-    load_turn(contest, PRESENT);
-    load->requests = ((long)load_turn(contest, RELEASE) * TURN_MS / 1000 / at_once + 1) * at_once;
-}
-
-static void compare_loads(struct contest *contest, int pairs)
-{
-    start_clusters(contest, LOADED);
-    for (int side = 0; side < SIDE_COUNT; side++) {
-        struct nodes *nodes = &contest->clusters[side];
-        load_fill(LOAD_KEYS, nodes->list[nodes_settle(nodes) - 1].client_port.number);
-    }
-    for (int i = 0; i < 2 * ROW_COUNT; i++) {
-        contest->load = ROWS[i % ROW_COUNT].load;
-        contest->at_leader = i < ROW_COUNT;
-        size_turns(contest);
-        printf("| %s, %s: per second |", ROWS[i % ROW_COUNT].name,
-               contest->at_leader ? "at the leader" : "through a follower");
-        compare(contest, load_turn, pairs, 0);
-        fflush(stdout);
-    }
-    close_clusters(contest);
-}
-
 static void compare_failovers(struct contest *contest, int pairs)
 {
     start_clusters(contest, KILLED);
     printf("| failover under writes through a follower: ms |");
-    compare(contest, failover_turn, pairs, 1);
+    compare(contest, failover_turn, pairs);
     close_clusters(contest);
 }
 
-void released_report(const char *program, bool quick, bool with_loads, const struct workplace *workplace)
+void released_report(const char *program, bool quick, const struct workplace *workplace)
 {
-    int load_pairs = quick ? 3 : 59, failover_pairs = quick ? 5 : 201; /* odd, so that one is in the middle */
+    int failover_pairs = quick ? 5 : 201; /* odd, so that one is in the middle */
     int memory_pairs = quick ? 1 : 3;
     struct contest contest = {
         .workplace = workplace, .keys = quick ? 100000 : 1000000, .programs = {program, workplace->program}};
     bench_say("## Compared with the last release\n\n"
-              "Three nodes of the release and three of the present program take turns. Each load has %d pairs of turns "
-              "of about %d ms, the failover has %d pairs, and the memory %d. The figures are medians. "
+              "Three nodes of the release and three of the present program take turns. "
+              "The failover has %d pairs of turns, and the memory %d. The figures are medians. "
               "The ratio is the median of the "
               "pairs' ratios, and half of those lie in the range beside it.\n",
-              load_pairs, TURN_MS, failover_pairs, memory_pairs);
+              failover_pairs, memory_pairs);
     printf("| | release | present | present / release | middle half |\n|---|---|---|---|---|\n");
-    if (with_loads)
-        compare_loads(&contest, load_pairs);
     compare_failovers(&contest, failover_pairs);
     printf("| memory of the largest node with %ld keys: MiB (VmRSS) |", contest.keys);
-    compare(&contest, memory_turn, memory_pairs, 1);
+    compare(&contest, memory_turn, memory_pairs);
 }

@@ -1,5 +1,6 @@
 #include "service_failover.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -26,6 +27,13 @@ struct cluster {
 static void kill_node(void *context, int id)
 {
     nodes_kill(context, id);
+}
+
+/* The node's connections stay open, as those of a machine that has lost its power or its network. */
+static void freeze_node(void *context, int id)
+{
+    const struct nodes *nodes = context;
+    kill(nodes->list[id - 1].pid, SIGSTOP);
 }
 
 static void kill_etcd(void *context, int id)
@@ -61,15 +69,16 @@ static void list_ports(const struct nodes *nodes, int first, int ports[NODES])
         ports[i] = nodes->list[(first - 1 + i) % NODES].client_port.number;
 }
 
-static double fail_over(struct nodes *nodes, bool at_leader, bool tls)
+static double fail_over(struct nodes *nodes, void (*fail)(void *nodes, int id), bool at_leader, bool tls)
 {
-    const struct cluster cluster = {nodes, kill_node};
+    const struct cluster cluster = {nodes, fail};
     struct write_client writer;
     int ports[NODES], leader = nodes_settle(nodes);
     list_ports(nodes, at_leader ? leader : leader % NODES + 1, ports);
     writer_init(&writer, &RESP_DIALECT, ports, NODES);
     writer.uses_tls = tls;
     double ms = write_over_kill(&writer, &cluster, leader);
+    nodes_kill(nodes, leader);
     nodes_reap(nodes, leader);
     nodes_start(nodes, leader);
     nodes_settle(nodes);
@@ -83,8 +92,9 @@ static void measure_ours(struct service_failover *failover, const struct workpla
     nodes_open(&nodes, workplace, &SETTINGS, NODES);
     nodes_start_all(&nodes);
     for (int i = 0; i < failover->times; i++) {
-        figures_add(&failover->elsewhere_ms, fail_over(&nodes, false, false));
-        figures_add(&failover->at_leader_ms, fail_over(&nodes, true, false));
+        figures_add(&failover->elsewhere_ms, fail_over(&nodes, kill_node, false, false));
+        figures_add(&failover->at_leader_ms, fail_over(&nodes, kill_node, true, false));
+        figures_add(&failover->silent_ms, fail_over(&nodes, freeze_node, false, false));
     }
     nodes_close(&nodes);
 }
@@ -98,7 +108,7 @@ static void measure_with(const char *more, bool tls, int times, struct figures *
     nodes_open(&nodes, workplace, &settings, NODES);
     nodes_start_all(&nodes);
     for (int i = 0; i < times; i++)
-        figures_add(ms, fail_over(&nodes, false, tls));
+        figures_add(ms, fail_over(&nodes, kill_node, false, tls));
     nodes_close(&nodes);
 }
 
@@ -111,7 +121,7 @@ double service_failover_median_ms(int times, const char *tls, const struct workp
 
 double service_failover_once_ms(struct nodes *nodes)
 {
-    return fail_over(nodes, false, false);
+    return fail_over(nodes, kill_node, false, false);
 }
 
 /* ---- etcd ---- */
@@ -143,7 +153,7 @@ static void measure_etcd(struct service_failover *failover, const struct workpla
 
 void service_failover_measure(struct service_failover *failover, const struct workplace *workplace)
 {
-    fprintf(stderr, "bench: failover as clients see it: 3 x %d times, etcd %d times\n", failover->times,
+    fprintf(stderr, "bench: failover as clients see it: 4 x %d times, etcd %d times\n", failover->times,
             failover->etcd_times);
     measure_ours(failover, workplace);
     measure_with(", \"reads\": \"lease\"", false, failover->times, &failover->lease_ms, workplace);
@@ -166,6 +176,7 @@ void service_failover_print(struct service_failover *failover)
     print_failover("mailraft, client connected to another node", &failover->elsewhere_ms);
     print_failover("mailraft, client connected to the leader; it then tries the next address", &failover->at_leader_ms);
     print_failover("mailraft with leases of 100 ms, client connected to another node", &failover->lease_ms);
+    print_failover("mailraft, a silent leader (SIGSTOP), client connected to another node", &failover->silent_ms);
     print_failover("etcd, client connected to another node", &failover->etcd_ms);
     bench_say("\netcd had shorter timeouts here than by default: heartbeats every %d ms instead of %d, and an "
               "election timeout of %d ms instead of %d.",

@@ -14,8 +14,9 @@ struct service_failover {
     struct figures elsewhere_ms; /* the client is connected to a node that survives */
     /* The client is connected to the leader, and knows the addresses of the others. */
     struct figures at_leader_ms;
-    struct figures lease_ms; /* like elsewhere_ms, with "reads": "lease" */
-    struct figures etcd_ms;  /* the client is connected to a node that survives */
+    struct figures lease_ms;  /* like elsewhere_ms, with "reads": "lease" */
+    struct figures silent_ms; /* like elsewhere_ms, but the leader is frozen */
+    struct figures etcd_ms;   /* the client is connected to a node that survives */
 };
 
 void service_failover_measure(struct service_failover *failover, const struct workplace *workplace);

@@ -10,9 +10,8 @@
 #include "base/clock.h"
 #include "load.h"
 
-static int write_set(void *context, char request[CROWD_REQUEST_MAX])
+static int write_set(struct crowd *crowd, char request[CROWD_REQUEST_MAX])
 {
-    struct crowd *crowd = context;
     crowd->state = crowd->state * 6364136223846793005u + 1442695040888963407u;
     return snprintf(request, CROWD_REQUEST_MAX, "*3\r\n$3\r\nSET\r\n$16\r\nkey:%012ld\r\n$%d\r\n%0*d\r\n",
                     (long)((crowd->state >> 33) % (uint64_t)crowd->keys), LOAD_VALUE_BYTES, LOAD_VALUE_BYTES, 0);
@@ -21,7 +20,7 @@ static int write_set(void *context, char request[CROWD_REQUEST_MAX])
 static void send_next(struct crowd *crowd, int i)
 {
     char request[CROWD_REQUEST_MAX];
-    int size = crowd->write_request(crowd->context, request);
+    int size = write_set(crowd, request);
     if (client_send(crowd->polled[i].fd, crowd->ssl[i], request, (size_t)size) != size)
         bench_die("Couldn't send a command: %s", strerror(errno));
     crowd->sent_us[i] = clock_now_us();
@@ -30,8 +29,7 @@ static void send_next(struct crowd *crowd, int i)
 
 void crowd_open(struct crowd *crowd, int count, long keys, const int *ports, int port_count)
 {
-    *crowd = (struct crowd){
-        .count = count, .keys = keys, .state = 1, .write_request = write_set, .context = crowd, .answer = "+"};
+    *crowd = (struct crowd){.count = count, .keys = keys, .state = 1};
     for (int i = 0; i < crowd->count; i++) {
         int port = ports[i % port_count];
         struct sockaddr_in address = {
@@ -67,7 +65,7 @@ static bool take_answer(struct crowd *crowd, int i, struct figures *ms)
     if (size <= 0)
         bench_die("Couldn't write: the connection broke");
     answer[size] = '\0';
-    crowd->errors += crowd->got[i] == 0 && strncmp(answer, crowd->answer, strlen(crowd->answer)) != 0;
+    crowd->errors += crowd->got[i] == 0 && answer[0] != '+';
     crowd->got[i] += (size_t)size;
     if (answer[size - 1] != '\n')
         return false;

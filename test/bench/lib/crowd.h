@@ -25,11 +25,6 @@ struct crowd {
     long keys;
     uint64_t state; /* of the generator that draws the keys */
     int errors;
-
-    /* To send other commands than SET, the caller changes these after crowd_open(). */
-    int (*write_request)(void *context, char request[CROWD_REQUEST_MAX]); /* returns the size */
-    void *context;
-    const char *answer; /* an answer that does not begin with this counts as an error */
 };
 
 /* Connects the clients to the ports by turns. They will set the keys of load_fill(). */

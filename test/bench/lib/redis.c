@@ -3,7 +3,6 @@
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 
-#include "base/clock.h"
 #include "child.h"
 #include "writer.h"
 
@@ -15,8 +14,8 @@ static void await_service(const struct redis *redis)
     writer_fini(&writer);
 }
 
-/* redis-server never rewrites its file here, although our nodes write snapshots. appendonly: "yes" or "no". */
-static void start(struct redis *redis, const char *appendonly)
+/* redis-server never rewrites its file here, although our nodes write snapshots. */
+static void start(struct redis *redis)
 {
     char number[12];
     snprintf(number, sizeof number, "%d", redis->port.number);
@@ -24,7 +23,7 @@ static void start(struct redis *redis, const char *appendonly)
                                     .folder = redis->folder,
                                     .output = "redis.log",
                                     .arguments = {"redis-server", "--port", number, "--bind", "127.0.0.1",
-                                                  "--appendonly", appendonly, "--appendfsync", "always", "--save", "",
+                                                  "--appendonly", "yes", "--appendfsync", "always", "--save", "",
                                                   "--auto-aof-rewrite-percentage", "0"}};
     redis->pid = child_start(&program);
     await_service(redis);
@@ -36,15 +35,7 @@ void redis_start(struct redis *redis, const struct workplace *workplace)
     port_hold(&redis->port);
     snprintf(redis->folder, sizeof redis->folder, "%s/redis-%d", workplace->folder, redis->port.number);
     folder_make(redis->folder);
-    start(redis, "yes");
-}
-
-double redis_start_from_rdb(struct redis *redis)
-{
-    child_kill(redis->pid);
-    int64_t began_us = clock_now_us();
-    start(redis, "no");
-    return (double)(clock_now_us() - began_us) / 1e6;
+    start(redis);
 }
 
 void redis_switch_to_tls(const struct redis *redis, const char *certificate, const char *key)

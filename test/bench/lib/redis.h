@@ -15,8 +15,6 @@ struct redis {
 };
 
 void redis_start(struct redis *redis, const struct workplace *workplace); /* returns when it accepts commands */
-/* Kills it, starts it again with its RDB file, and returns how many seconds passed until it accepts commands. */
-double redis_start_from_rdb(struct redis *redis);
 /* Makes its port take only TLS. The paths start from its folder. */
 void redis_switch_to_tls(const struct redis *redis, const char *certificate, const char *key);
 void redis_stop(struct redis *redis); /* also removes its data */

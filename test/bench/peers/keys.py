@@ -10,6 +10,7 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable
+from statistics import median
 
 import page
 from crowd import Figures, connect, request, written_bytes
@@ -21,6 +22,7 @@ NAME = 'key:{:012}'  # as redis-benchmark has it
 RATE = 4000
 CONNECTIONS = 40
 PATIENCE_S = 900
+FAILOVERS = 5
 REWRITES = 2  # how often the pipelined SETs write the size of all data
 
 FIGURES = {
@@ -32,7 +34,7 @@ FIGURES = {
     'restart': ("a follower's restart, s", '.1f'),
     'catch_up': ('its restart and catching up, s', '.1f'),
     'peak': ('peak memory of the leader and its children, MB', ',.0f'),
-    'pause': ('pause after a killed leader, ms', ',.0f'),
+    'pause': ('median pause after a killed leader, ms', ',.0f'),
 }
 
 
@@ -121,6 +123,12 @@ class Run:
         written = written_bytes(self.server, self.port) - before
         return {'rate': count / seconds, 'wear': written / count / len(request('SET', NAME.format(0), VALUE))}
 
+    def start_again(self, port: int) -> None:
+        processes, killed = self.server.processes, self.server.process_at(port)
+        killed.wait()
+        self.server.spawn(*killed.args)
+        processes[processes.index(killed)] = processes.pop()
+
     def interrupt(self, missed: int) -> float:
         """Kills a follower. Returns the time from its next start until it has the writes that it has missed."""
         server, port = self.server, max(self.server.clients.keys() - {self.port})
@@ -130,8 +138,7 @@ class Run:
         if missed:
             self.rewrite(missed)
         began = time.monotonic()
-        server.spawn(*process.args)
-        server.processes[server.processes.index(process)] = server.processes.pop()
+        self.start_again(port)
         goal = self.leader.info()
 
         def is_back() -> bool:
@@ -152,11 +159,16 @@ class Run:
     def fail_over(self) -> Figures:
         if not isinstance(self.server, Mailraft):
             return {}
-        port = wait_for(self.server.leader_port)
-        survivor, began = self.server.clients[min(self.server.clients.keys() - {port})], time.monotonic()
-        self.server.process_at(port).kill()
-        wait_for(lambda: survivor.set('probe', 1))
-        return {'pause': 1000 * (time.monotonic() - began)}
+        pauses = []
+        for _ in range(FAILOVERS):
+            self.settle()
+            port = wait_for(self.server.leader_port)
+            survivor, began = self.server.clients[min(self.server.clients.keys() - {port})], time.monotonic()
+            self.server.process_at(port).kill()
+            wait_for(lambda: survivor.set('probe', 1))
+            pauses.append(1000 * (time.monotonic() - began))
+            self.start_again(port)
+        return {'pause': median(pauses)}
 
 
 STEPS = {step.__name__: step for step in (Run.steady, Run.snapshot, Run.pipelined, Run.restart, Run.catch_up,

@@ -1,5 +1,6 @@
 """The clients of the benchmark. Each load returns its requests per second, and its 99th percentile in milliseconds."""
 import base64
+import csv
 import os
 import re
 import select
@@ -9,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 VALUE_BYTES = 256
 PATIENCE_S = 300
 GRPC_HEAD_BYTES = 5
+COMMANDS = {'eval': ('EVAL', "return redis.call('incr', KEYS[1])", 1, 'counter:__rand_int__')}  # tests that we add
 
 
 def output_of(*arguments, **options):
@@ -16,17 +18,17 @@ def output_of(*arguments, **options):
                           timeout=PATIENCE_S, **options).stdout.decode()
 
 
-def fill(tools, port, keys):
+def fill(tools, port, keys, value_bytes=VALUE_BYTES):
     """Sets all keys that redis-benchmark will use. The value is random, because Redis compresses its files."""
-    value = base64.b64encode(os.urandom(VALUE_BYTES))[:VALUE_BYTES]
-    command = b'*3\r\n$3\r\nSET\r\n$16\r\nkey:%%012d\r\n$%d\r\n%s\r\n' % (VALUE_BYTES, value)
+    value = base64.b64encode(os.urandom(value_bytes))[:value_bytes]
+    command = b'*3\r\n$3\r\nSET\r\n$16\r\nkey:%%012d\r\n$%d\r\n%s\r\n' % (value_bytes, value)
     output_of(f'{tools}/redis-cli', '-p', port, '--pipe', input=b''.join(command % key for key in range(keys)))
 
 
 def load_redis(tools, port, row, requests, keys):
-    text = output_of(f'{tools}/redis-benchmark', '-p', port, '-t', row.test, '-c', row.clients, '-P', row.at_once,
-                     '-n', requests, '-r', keys, '-d', VALUE_BYTES, '--csv')
-    names, figures = (line.replace('"', '').split(',') for line in text.splitlines()[-2:])
+    text = output_of(f'{tools}/redis-benchmark', '-p', port, '-c', row.clients, '-P', row.at_once, '-n', requests,
+                     '-r', keys, '-d', row.value_bytes, '--csv', *COMMANDS.get(row.test, ('-t', row.test)))
+    names, figures = csv.reader(text.splitlines()[-2:])
     return float(figures[names.index('rps')]), float(figures[names.index('p99_latency_ms')])
 
 

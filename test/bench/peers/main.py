@@ -22,8 +22,8 @@ LEASE = 'mailraft with leases'
 
 # The three numbers are the requests of one turn: usually, if each request waits 1 ms longer, and for etcd. `at` is
 # where the clients are: at the leader, at a follower, or as many at each node.
-Row = namedtuple('Row', 'name test clients at_once requests slow_requests etcd_requests by_lease at',
-                 defaults=(0, False, 'leader'))
+Row = namedtuple('Row', 'name test clients at_once requests slow_requests etcd_requests by_lease at value_bytes',
+                 defaults=(0, False, 'leader', loads.VALUE_BYTES))
 SET_1 = Row('`SET`, 1 client', 'set', 1, 1, 1200, 350, 400)
 SET_50 = Row('`SET`, 50 clients', 'set', 50, 1, 20000, 10000, 2500)
 SET_PIPELINED = Row('`SET`, 50 clients, 16 at once', 'set', 50, 16, 256000, 256000, 8000)
@@ -36,6 +36,14 @@ READS = (Row('`GET` by lease, 50 clients, 16 at once', 'get', 50, 16, 200000, 20
 SPREAD = (Row('`GET`, 1 client at a follower', 'get', 1, 1, 1500, 1500, at='follower'),
           Row('`GET`, 16 clients at each node', 'get', 16, 1, 30000, 30000, at='each'),
           Row('`GET`, 16 clients at each node, 16 at once', 'get', 16, 16, 192000, 192000, at='each'))
+OTHERS = (Row('`GET`, 1 client', 'get', 1, 1, 3000, 500),
+          Row('`GET` by lease, 1 client', 'get', 1, 1, 6000, 6000, 0, True),
+          Row('`SET`, 50 clients at a follower', 'set', 50, 1, 20000, 10000, at='follower'),
+          Row('`EVAL` with one `INCR`, 50 clients', 'eval', 50, 1, 20000, 10000),
+          *(Row(f'`{test.upper()}`, 50 clients', test, 50, 1, 20000, 10000)
+            for test in ('lpush', 'lpop', 'sadd', 'hset')))
+# A third cluster for leases, or longer values, would not fit into 24 GiB.
+LARGE = [row._replace(value_bytes=page.LARGE_VALUE_BYTES) for row in WRITES + READS if not row.by_lease]
 
 Turn = namedtuple('Turn', 'per_second p99_ms cpu_seconds')  # the processor time is for 100,000 requests
 
@@ -88,7 +96,8 @@ class Bench:
                 elif row.at == 'each':
                     figures = loads.load_each(self.tools, list(server.clients), row, requests, keys)
                 else:
-                    port = port if row.at == 'leader' else min(server.clients.keys() - {port})
+                    if row.at == 'follower' and (row.test == 'get' or isinstance(server, Mailraft)):
+                        port = min(server.clients.keys() - {port})
                     figures = loads.load_redis(self.tools, port, row, requests, keys)
             except subprocess.SubprocessError:
                 if not tries_left:
@@ -121,7 +130,7 @@ class Bench:
             for name, server in servers.items():
                 stack.enter_context(server)
                 if name != ETCD:
-                    loads.fill(self.tools, wait_for(server.leader_port), keys)
+                    loads.fill(self.tools, wait_for(server.leader_port), keys, rows[0].value_bytes)
                     wait_for(server.is_quiet)
             for row in rows:
                 if row.test == 'jobs' and not self.jobs:
@@ -143,10 +152,9 @@ class Bench:
             'fast': self.measure('fast disk', self.pair() | self.lease() | self.sides(False), WRITES + READS, 9),
             'slow': self.measure('slow disk', self.pair(slow=True) | self.sides(True), shortened(WRITES), 9),
             'far': self.measure('delay', self.pair(delayed=True) | self.lease(delayed=True),
-                                shortened(WRITES + READS), 3),
-            # A larger store writes its snapshots less often, so the turn is longer.
-            'large': self.measure('more data', self.pair(), (SET_PIPELINED._replace(requests=1000000), GET_PIPELINED),
-                                  3, keys=1000000)}
+                                shortened(WRITES + READS), 5),
+            'others': self.measure('other commands', self.pair() | self.lease(), OTHERS + SPREAD, 5),
+            'large': self.measure('more data', self.pair(), LARGE, 5, keys=10_000_000)}
 
 
 def main():

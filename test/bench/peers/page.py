@@ -15,6 +15,8 @@ OURS, REDIS = 'mailraft', 'Redis + 2 replicas'
 SIDES = REDIS_ALONE, VALKEY, VALKEY_ALONE, ETCD = 'Redis alone', 'Valkey + 2 replicas', 'Valkey alone', 'etcd'
 SIDE_EVERY = 4  # the SIDES take part in only one of this many rounds
 POLLS_US = (0, 50, 150)
+LARGE_VALUE_BYTES = 100
+PLOTTED = {'fast': 'loopback', 'far': f'{DELAY_MS} ms between the nodes', 'large': 'ten million keys'}
 
 Part = namedtuple('Part', 'table rounds keys')  # table[row][server][round] is a turn
 
@@ -105,9 +107,9 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         'the peer to compare with. A lone Redis does a third of the work, and shows the limit. If a ratio is above 1, '
         'mailraft is faster. Half of the rounds had a ratio within the range beside it.',
         '![The ratios of the next table](peers.svg)',
-        table([f'requests per second: mailraft / {REDIS}', 'fast disk', 'slow disk'],
-              ([row, ratio_and_range(turns), ratio_and_range(slow.table.get(row))]
-               for row, turns in fast.table.items())),
+        table([f'requests per second: mailraft / {REDIS}', *PLOTTED.values(), 'slow disk'],
+              ([row, *(ratio_and_range(parts[name].table.get(row)) for name in (*PLOTTED, 'slow'))]
+               for row in fast.table)),
         '## Method',
         f'All servers and their clients share {machine}. The others are '
         + ', '.join(f'{name} {version}' for name, version in versions.items() if version) + '.'
@@ -123,12 +125,13 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         'etcd, `h2load` sends what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add '
         'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed.',
         'The servers take short turns in rotating order. A turn begins when the replicas, snapshots and rewrites of '
-        'the one before have come to rest. In a full run, a turn of `SET` with 16 at once is long enough to include '
-        'snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a round. '
+        'the one before have come to rest. With these keys, a turn of `SET` with 16 at once is long enough to '
+        'include snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a '
+        'round. '
         f'So a ratio may differ from the quotient of two rates. Rounds for each disk: {fast.rounds}. Valkey, etcd and '
         f'the lone Redis take part in {math.ceil(fast.rounds / SIDE_EVERY)}. An empty field was not measured.'
         + (f' Turns that were repeated because a request had failed: {repeated}.' if repeated else ''),
-        '## Fast disk',
+        '## Loopback',
         *disk_tables(fast),
         '## Slow disk',
         'A preloaded library adds 1 ms to each `fsync` and `fdatasync` of every server. etcd is missing, because a Go '
@@ -140,9 +143,15 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         'mailraft waits for a round trip in each write, and in each read without a lease. Redis never waits for one. '
         f'Rounds: {far.rounds}.',
         pair_table(far),
-        '## Ten times the data',
-        f'The servers have {large.keys:,} keys, and the disk is fast. Rounds: {large.rounds}.',
+        '## Ten million keys',
+        f'The servers have {large.keys:,} keys with values of {LARGE_VALUE_BYTES} bytes, on loopback. At this size, '
+        'few turns meet a snapshot or a rewrite. [Another page](keys.md) has a load that is long enough for those. '
+        f'Rounds: {large.rounds}.',
         pair_table(large),
+        '## Other commands and nodes',
+        'These run on loopback. Redis gets all writes at its master, and its replicas may answer with stale data. '
+        f'Rounds: {parts["others"].rounds}.',
+        pair_table(parts['others']),
         '## Polling',
         'The setting `busy_poll_us` says how long a thread of mailraft stays awake while it waits. Polling costs '
         f'processor time, and saves the time to wake the thread. The disk is fast. Rounds: {polling.rounds}.',
@@ -155,32 +164,29 @@ def markdown(parts, machine, versions, missing, repeated, quick):
 
 def plot(parts, version, quick):
     """Returns SVG. It has its own background, so that it can be read on light and dark pages."""
-    left, width, top, row_height = 270, 400, 56, 32
+    left, panel, top, row_height = 250, 200, 56, 22
     rows = list(parts['fast'].table)
-    bars = [(rows.index(row), disk, quartiles(turns, REDIS)[1])
-            for disk, part in enumerate(('fast', 'slow')) for row, turns in parts[part].table.items()]
-    halves = max(3, math.ceil(2 * max(value for _, _, value in bars)))
-    unit, bottom = 2 * width / halves, top + row_height * len(rows)
+    ratios = {name: {row: quartiles(turns, REDIS)[1] for row, turns in parts[name].table.items()} for name in PLOTTED}
+    unit = (panel - 60) / max(1, *(value for each in ratios.values() for value in each.values()))
+    bottom = top + row_height * len(rows)
     title = f'Requests per second: mailraft / Redis {version} with two replicas' + (' (quick run)' if quick else '')
 
     def text(x, y, words, more=''):
         return f'<text x="{x:.0f}" y="{y}"{more}>{words}</text>'
 
-    def bar(x, y, length, disk):
-        return f'<rect x="{x}" y="{y}" width="{length:.0f}" height="11" fill="{("#444", "#ddd")[disk]}" stroke="#444"/>'
-
     shapes = ['<rect width="100%" height="100%" rx="6" fill="#fff"/>', text(12, 22, title, ' font-weight="bold"')]
-    for disk, name in enumerate(('fast disk', 'slow disk: 1 ms more for each sync')):
-        shapes += [bar(left + 100 * disk, 33, 18, disk), text(left + 100 * disk + 24, 43, name)]
-    for number, row in enumerate(rows):
-        y = top + row_height * number + (19 if row in parts['slow'].table else 13)
-        shapes.append(text(left - 8, y, row.replace('`', ''), ' text-anchor="end"'))
-    for number, disk, value in bars:
-        y = top + row_height * number + 3 + 13 * disk
-        shapes += [bar(left, y, unit * value, disk), text(left + width + 10, y + 10, f'{value:.2f}')]
-    shapes.append(f'<path d="M{left + unit:.0f} {top - 4}V{bottom}" stroke="#000" stroke-dasharray="4 3"/>')
-    shapes += [text(left + unit * half / 2, bottom + 14, f'{half / 2:.1f}', ' text-anchor="middle"')
-               for half in range(halves + 1)]
-    return '\n'.join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{left + width + 50}" height="{bottom + 24}" '
-                      'font-family="sans-serif" font-size="12" role="img">', f'<title>{title}</title>', *shapes,
-                      '</svg>\n'])
+    shapes += [text(left - 14, top + row_height * number + 15, row.replace('`', ''), ' text-anchor="end"')
+               for number, row in enumerate(rows)]
+    for column, (name, heading) in enumerate(PLOTTED.items()):
+        x = left + panel * column
+        for number, row in enumerate(rows):
+            y, value = top + row_height * number, ratios[name].get(row)
+            shapes.append(text(x, y + 15, f'{value:.2f}' if value else 'not measured'))
+            if value:
+                shapes.append(f'<rect x="{x + 34}" y="{y + 4}" width="{unit * value:.0f}" height="13" fill="#89a"/>')
+        shapes += [text(x, top - 10, heading, ' font-weight="bold"'),
+                   f'<path d="M{x + 34 + unit:.0f} {top}V{bottom}" stroke="#000" stroke-dasharray="4 3"/>',
+                   text(x + 34 + unit, bottom + 14, 'Redis', ' text-anchor="middle"')]
+    return '\n'.join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{left + panel * len(PLOTTED)}" '
+                      f'height="{bottom + 24}" font-family="sans-serif" font-size="12" role="img">',
+                      f'<title>{title}</title>', *shapes, '</svg>\n'])

@@ -6,11 +6,11 @@ import sys
 from statistics import median
 
 import page
-from main import READS, SPREAD, WRITES, Bench, Row, Turn
+from main import OTHERS, READS, SPREAD, WRITES, Bench, Row, Turn
 from page import OURS, REDIS
 from servers import Mailraft
 
-ROWS = [row for row in WRITES + READS + SPREAD if not row.by_lease]
+ROWS = [row for row in WRITES + READS + OTHERS + SPREAD if not row.by_lease]
 
 
 def short_name(row: Row) -> str:
