@@ -12,6 +12,7 @@ from lib.tool import config, init, kill as kill_made, run_nodes as run_made, too
 from processes import WAIT_S, spawn, wait_for
 
 PAGE = (SOURCE / "conf/manual/zones.md").read_text()
+PRODUCTION = (SOURCE / "conf/manual/production.md").read_text()
 HOSTS = ["127.0.0.1"] * 3
 
 
@@ -30,7 +31,7 @@ def zone_findings(*words):
 def the_cluster_of_the_manual_is_led_by_its_first_node():
     words = re.search(r"^    mailraft init (.*) raft1 raft2 raft3$", PAGE, re.MULTILINE)[1].split()
     keys = json.loads("{" + "".join(re.findall(r'^    (".*,)$', PAGE, re.MULTILINE))[:-1] + "}")
-    timeouts = re.findall(r"^\| .* \| (\d+) to (\d+) \| (\d+) \|$", PAGE, re.MULTILINE)
+    timeouts = re.findall(r"^\| .* \| (\d+) to (\d+) \| (\d+) \|$", PRODUCTION, re.MULTILINE)[1:]  # not the default
     ids = init(*words, *HOSTS)
     for id, (least, most, heartbeat) in zip(ids, timeouts, strict=True):
         add_settings(config(id)[1], election_timeout_ms={"min": int(least), "max": int(most)},

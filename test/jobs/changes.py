@@ -18,6 +18,7 @@ SUBJECTS = {
     "moving": ["src/move/*", "src/rdb/*"],
     "network": ["src/mail/*"],
     "release": ["src/store/feature.h", "src/*/configuration.*", "src/mail/hello.*", "src/storage/identity.*"],
+    "sharding": ["conf/manual/production.md", "conf/haproxy.cfg"],
     "slips": ["src/tool/*"],
     "snapshots": ["src/*/snapshot*", "src/*/compaction.*", "src/raft/machine/install.*"],
     "soak": ["test/soak/*"],

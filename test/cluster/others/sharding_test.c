@@ -1,0 +1,10 @@
+/* Tests two clusters behind a proxy. test/cluster/sharding.py has a function for each test. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(sharding, .timeout = 300);
+
+#define SCRIPTED(Name) TEST_DOES(sharding, Name, isolated_run("test/cluster/sharding.py", #Name))
+
+SCRIPTED(the_proxy_of_the_manual_loses_no_write_in_six_failovers)
+SCRIPTED(the_proxy_lacks_commands_and_misses_keys_if_it_ejects_a_cluster)
