@@ -109,8 +109,8 @@ static const struct {
 
 #define GROUPS "xgroup|create|s|g|$|mkstream\txgroup|create|s|h|$\txgroup|create|s|group|$"
 
-static const char *const WRITES[] = {"rpush|a|1|2",  "rpush|b|3",       "zadd|z|1|m", "xadd|s|*|f|v",
-                                     "xadd|t|*|f|v", CALL("rpush|a|4"), GROUPS,       ("flushall\t" GROUPS)};
+static const char *const WRITES[] = {"rpush|a|1|2",  "rpush|b|3",         "zadd|z|1|m", "xadd|s|*|f|v",
+                                     "xadd|t|*|f|v", (CALL("rpush|a|4")), GROUPS,       ("flushall\t" GROUPS)};
 
 /* Lets random waiters come and go, and returns all their answers. The level rises at the step `rise`. */
 static struct mailraft_buffer play(unsigned seed, int rise)
