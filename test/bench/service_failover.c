@@ -170,7 +170,7 @@ void service_failover_print(struct service_failover *failover)
 {
     bench_say("\n### Failover, as a client sees it\n\n"
               "One client writes to three nodes all the time, with a pause of 1 ms after each write. The time begins "
-              "when the leader is killed with SIGKILL. It ends with the first acknowledgement after the pause. "
+              "when the leader is killed or frozen. It ends with the first acknowledgement after the pause. "
               "All times are in milliseconds.\n");
     printf("| | failovers | median | mean | 99 %% within | longest |\n|---|---|---|---|---|---|\n");
     print_failover("mailraft, client connected to another node", &failover->elsewhere_ms);

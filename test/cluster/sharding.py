@@ -61,7 +61,7 @@ def the_proxy_of_the_manual_loses_no_write_in_six_failovers():
     acknowledged, ended = [], threading.Event()
 
     def await_writes(port):
-        before, = wait_for("the node", lambda: [at(port).dbsize()])
+        before, = wait_for("the node", lambda: [at(port).dbsize()])  # in a list, because wait_for goes on after a 0
         wait_for("further writes", lambda: at(port).dbsize() > before + 50)
 
     with ThreadPoolExecutor() as pool:

@@ -29,12 +29,15 @@ FIGURES = {
     'tail': ('p99.9 at 4,000 requests a second, ms', ',.1f'),
     'snapshot': ('a snapshot beside them, s', ',.1f'),
     'snapshot_tail': ('their p99.9 meanwhile, ms', ',.1f'),
+    'busy_snapshot': ('a snapshot beside 50 busy writers, s', ',.1f'),
+    'busy_rate': ('their `SET`s per second meanwhile', ',.0f'),
     'rate': ('pipelined `SET`, per second', ',.0f'),
     'wear': ('bytes on disk for each byte of it', '.1f'),
     'restart': ("a follower's restart, s", '.1f'),
     'catch_up': ('its restart and catching up, s', '.1f'),
     'peak': ('peak memory of the leader and its children, MB', ',.0f'),
     'pause': ('median pause after a killed leader, ms', ',.0f'),
+    'longest_pause': ('the longest such pause, ms', ',.0f'),
 }
 
 
@@ -89,10 +92,17 @@ class Run:
                     raise ConnectionError(f'the server has answered {answer!r}')
         return {}
 
+    def start_writers(self, flags: str) -> subprocess.Popen[bytes]:
+        words = f'-p {self.port} -t set -d {len(VALUE)} -r {self.keys} -q {flags}'
+        return subprocess.Popen([f'{self.tools}/redis-benchmark', *words.split()], stdout=subprocess.DEVNULL)
+
+    def is_saved(self) -> bool:
+        return not self.leader.info('persistence')['rdb_bgsave_in_progress']
+
     def rewrite(self, count: int) -> float:
         """Returns how many seconds this many pipelined SETs take."""
-        began, words = time.monotonic(), f'-p {self.port} -t set -P 16 -d {len(VALUE)} -r {self.keys} -n {count} -q'
-        with subprocess.Popen([f'{self.tools}/redis-benchmark', *words.split()], stdout=subprocess.DEVNULL) as load:
+        began = time.monotonic()
+        with self.start_writers(f'-P 16 -n {count}') as load:
             while load.returncode is None:
                 self.peak = max(self.peak, memory_of(self.server.process_at(self.port).pid))
                 with contextlib.suppress(subprocess.TimeoutExpired):
@@ -112,9 +122,20 @@ class Run:
             if not asked:  # only now, so that the requests meet the pause of a fork
                 asked.append(self.leader.bgsave())
                 return False
-            return not self.leader.info('persistence')['rdb_bgsave_in_progress']
+            return self.is_saved()
 
         return {'snapshot_tail': tail_ms(self.port, self.keys, is_over), 'snapshot': time.monotonic() - began}
+
+    def busy_snapshot(self) -> Figures:
+        began, before = time.monotonic(), self.leader.info('stats')['total_commands_processed']
+        with self.start_writers(f'-n {self.keys} -l') as load:
+            try:
+                self.leader.bgsave()
+                wait_for(self.is_saved, PATIENCE_S, 0.1)
+            finally:
+                load.kill()
+        seconds, count = time.monotonic() - began, self.leader.info('stats')['total_commands_processed'] - before
+        return {'busy_snapshot': seconds, 'busy_rate': count / seconds}
 
     def pipelined(self) -> Figures:
         count, before = REWRITES * self.keys, written_bytes(self.server, self.port)
@@ -168,11 +189,11 @@ class Run:
             wait_for(lambda: survivor.set('probe', 1))
             pauses.append(1000 * (time.monotonic() - began))
             self.start_again(port)
-        return {'pause': median(pauses)}
+        return {'pause': median(pauses), 'longest_pause': max(pauses)}
 
 
 STEPS = {step.__name__: step for step in (Run.steady, Run.snapshot, Run.pipelined, Run.restart, Run.catch_up,
-                                          Run.fail_over)}
+                                          Run.busy_snapshot, Run.fail_over)}
 
 
 def main() -> None:

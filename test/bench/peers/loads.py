@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 VALUE_BYTES = 256
 PATIENCE_S = 300
 GRPC_HEAD_BYTES = 5
-COMMANDS = {'eval': ('EVAL', "return redis.call('incr', KEYS[1])", 1, 'counter:__rand_int__')}  # tests that we add
+COMMANDS = {'eval': ('EVAL', "return redis.call('incr', KEYS[1])", 1, 'counter:__rand_int__')}  # not in redis-benchmark
 
 
 def output_of(*arguments, **options):

@@ -96,6 +96,7 @@ class Bench:
                 elif row.at == 'each':
                     figures = loads.load_each(self.tools, list(server.clients), row, requests, keys)
                 else:
+                    # Redis's replicas refuse writes.
                     if row.at == 'follower' and (row.test == 'get' or isinstance(server, Mailraft)):
                         port = min(server.clients.keys() - {port})
                     figures = loads.load_redis(self.tools, port, row, requests, keys)

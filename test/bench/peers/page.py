@@ -125,7 +125,7 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         'etcd, `h2load` sends what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add '
         'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed.',
         'The servers take short turns in rotating order. A turn begins when the replicas, snapshots and rewrites of '
-        'the one before have come to rest. With these keys, a turn of `SET` with 16 at once is long enough to '
+        'the one before have come to rest. With 100,000 keys, a turn of `SET` with 16 at once is long enough to '
         'include snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a '
         'round. '
         f'So a ratio may differ from the quotient of two rates. Rounds for each disk: {fast.rounds}. Valkey, etcd and '
