@@ -18,7 +18,9 @@ def leave_free(mib):
     """Shrinks the volume. The node is stopped meanwhile, so that it really finds this much space."""
     nodes[1].send_signal(signal.SIGSTOP)
     os.waitpid(nodes[1].pid, os.WUNTRACED)
-    subprocess.run(["mount", "-o", f"remount,size={shutil.disk_usage('disk').used + mib * MIB}", "disk"], check=True)
+    size = shutil.disk_usage("disk").used + mib * MIB
+    # mount must not repeat the present options. They name the real user, whose id is invalid in our namespace.
+    subprocess.run(["mount", "--options-mode=ignore", "-o", f"remount,size={size}", "disk"], check=True)
     nodes[1].send_signal(signal.SIGCONT)
 
 
