@@ -14,7 +14,7 @@ struct json_object;
 /* Adds these fields to a survey:
  *   leader     the id of the member that leads; missing if none does
  *   summary    "tone" (good, warn or bad), a "headline", and the "lines" below it
- *   failure_tolerance  how many more voters may fail; null without a leader, or if that is older than version 0.5
+ *   failure_tolerance  how many more voters may fail; null without a leader, or if that is older than version 1.0
  * Each member gets:
  *   role       leader, follower, candidate, learner or silent
  *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing */

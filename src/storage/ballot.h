@@ -20,7 +20,7 @@
  *            offsets. Otherwise this version could not tell a newer record from a damaged one.
  * Note:      is kept here because damage to the log may hide the entries that added those members. It counts if either
  *            slot has it. Version 0.1 neither reads nor writes it.
- * Offset:    counts only if its checksum matches. A version before 0.5 leaves these bytes alone. So its first election
+ * Offset:    counts only if its checksum matches. A version before 1.0 leaves these bytes alone. So its first election
  *            voids the offset, as it must, because that election may lose time.
  * Saving:    takes three steps, in this order:
  *              1. ballot_save() writes the first slot and syncs it.

@@ -116,7 +116,7 @@ static void explain_unseen(struct tool *tool, const struct json_object *survey)
             tool_say(tool, "Node %" PRId64 " was not seen, because %s.", number_at(member, "id"),
                      flag_at(member, "answers") ? "its version is older than 0.3" : "it does not answer");
         else if (field_at(field_at(field_at(member, "figures"), "setup"), "settings") == NULL)
-            tool_say(tool, "Node %" PRId64 " was not compared, because its version is older than 0.5.",
+            tool_say(tool, "Node %" PRId64 " was not compared, because its version is older than 1.0.",
                      number_at(member, "id"));
 }
 

@@ -58,7 +58,7 @@ void downtime_watch_clock(struct server *server)
         save(server, offset);
 }
 
-/* A leader before version 0.5 names no epoch, and may have lost time. */
+/* A leader before version 1.0 names no epoch, and may have lost time. */
 void downtime_hear(struct server *server)
 {
     const struct message *message = server->message;

@@ -4,7 +4,7 @@
  *
  * Estimates: each vote carries one. A node that has heard the time since its start names its own count. Any other node
  *            names its wall clock, less the offset between the two that it has saved. Without settings.counts_downtime
- *            or a saved offset, it names none. Neither does a member before version 0.5.
+ *            or a saved offset, it names none. Neither does a member before version 1.0.
  * Choice:    a leader that has heard the time keeps it. Otherwise it takes the count of a voter that has heard the time
  *            in the term of the log's last entry, or later. If there is none, it takes the lowest estimate of its
  *            majority, so wrong clocks on a minority let nothing expire early. If an estimate is missing, the outage
