@@ -132,6 +132,8 @@ class Run:
             try:
                 self.leader.bgsave()
                 wait_for(self.is_saved, PATIENCE_S, 0.1)
+                if load.poll() is not None:
+                    raise RuntimeError('redis-benchmark has failed')
             finally:
                 load.kill()
         seconds, count = time.monotonic() - began, self.leader.info('stats')['total_commands_processed'] - before
