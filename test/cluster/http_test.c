@@ -419,19 +419,49 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
     cluster_free(cluster);
 }
 
+/* Starts HAProxy with conf/haproxy.cfg, changed to the test's ports and by a command for sed. */
+static void start_haproxy(struct process *haproxy, struct cluster *cluster, int port, const char *change)
+{
+    char config[CLUSTER_PATH_MAX];
+    cluster_path(cluster, "haproxy.cfg", config);
+    shell(cluster, "sed 's/:6400/:%d/; %s' conf/haproxy.cfg >%s", port, change, config);
+    for (const struct cluster_node *node = cluster->nodes; node < cluster->nodes + 3; node++)
+        shell(cluster, "sed -i 's/:640%d port 810%d/:%d port %d/' %s", node->id, node->id, node->client_port,
+              node->admin_port, config);
+    process_start(haproxy, "haproxy", (const char *[]){TOOLS "haproxy", "-f", config, NULL}, NULL);
+}
+
+/* Waits until HAProxy has logged this result for each node. */
+static void await_health_checks(struct process *haproxy, const char *result)
+{
+    for (int id = 1; id <= 3; id++) {
+        char text[64];
+        snprintf(text, sizeof text, "mailraft/node%d %s", id, result);
+        haproxy->printed[1].seen = 0; /* the lines come in any order */
+        process_expect_error(haproxy, text);
+    }
+}
+
+Test(http, haproxy_checks_all_nodes_at_its_start)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    struct process haproxy = {0};
+    int holder;
+    start_haproxy(&haproxy, cluster, port_hold(&holder), "s/inter [^ ]*/inter 1h/");
+    await_health_checks(&haproxy, "failed"); /* no node runs */
+    process_fini(&haproxy);
+    close(holder);
+    cluster_free(cluster);
+}
+
 Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node)
 {
     struct cluster *cluster = new_nodes(3, STEADY);
     int leader = start_nodes(cluster), holder, port = port_hold(&holder);
-    char config[CLUSTER_PATH_MAX];
-    cluster_path(cluster, "haproxy.cfg", config);
-    shell(cluster, "sed s/:6400/:%d/ conf/haproxy.cfg >%s", port, config);
-    for (const struct cluster_node *node = cluster->nodes; node < cluster->nodes + 3; node++)
-        shell(cluster, "sed -i 's/:640%d port 810%d/:%d port %d/' %s", node->id, node->id, node->client_port,
-              node->admin_port, config);
     struct process haproxy = {0};
-    process_start(&haproxy, "haproxy", (const char *[]){TOOLS "haproxy", "-f", config, NULL}, NULL);
-    shell(cluster, "until redis-cli -e -p %d SET color blue; do :; done", port); /* a check may time out */
+    start_haproxy(&haproxy, cluster, port, "");
+    await_health_checks(&haproxy, "succeeded"); /* until then, one failed check closes a node's connections */
+    shell(cluster, "redis-cli -e -p %d SET color blue", port);
     redisContext *clients[3];
     for (int i = 0; i < 3; i++)
         clients[i] = redisConnect("127.0.0.1", port);

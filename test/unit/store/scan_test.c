@@ -188,7 +188,7 @@ Test(scan, count_is_how_many_keys_a_scan_visits_not_how_many_it_returns)
     put_many();
     cr_assert_eq(scan_all(" MATCH key:7* COUNT 100", times), MANY / 100);
     for (int i = 0; i < MANY; i++) {
-        char digits[8];
+        char digits[12];
         snprintf(digits, sizeof digits, "%d", i);
         cr_assert_eq(times[i], digits[0] == '7', "%d", i);
     }
