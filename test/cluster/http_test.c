@@ -419,7 +419,7 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
     cluster_free(cluster);
 }
 
-/* Starts HAProxy with conf/haproxy.cfg, changed to the test's ports and by a command for sed. */
+/* Starts HAProxy with conf/haproxy.cfg on the test's ports. change: a further command for sed. */
 static void start_haproxy(struct process *haproxy, struct cluster *cluster, int port, const char *change)
 {
     char config[CLUSTER_PATH_MAX];
@@ -442,6 +442,7 @@ static void await_health_checks(struct process *haproxy, const char *result)
     }
 }
 
+/* By default, HAProxy spreads the first checks over the interval, which is an hour here. */
 Test(http, haproxy_checks_all_nodes_at_its_start)
 {
     struct cluster *cluster = new_nodes(3, STEADY);
@@ -460,7 +461,7 @@ Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node)
     int leader = start_nodes(cluster), holder, port = port_hold(&holder);
     struct process haproxy = {0};
     start_haproxy(&haproxy, cluster, port, "");
-    await_health_checks(&haproxy, "succeeded"); /* until then, one failed check closes a node's connections */
+    await_health_checks(&haproxy, "succeeded"); /* before its first success, one failure marks a node as down */
     shell(cluster, "redis-cli -e -p %d SET color blue", port);
     redisContext *clients[3];
     for (int i = 0; i < 3; i++)

@@ -13,7 +13,7 @@ from processes import end, spawn, wait_for
 TOOLS = SOURCE / ".build/tools"
 PAGE = (SOURCE / "conf/manual/production.md").read_text()
 PROXY = textwrap.dedent(re.search(r"^    sessions:\n(    .*\n)+", PAGE, re.MULTILINE)[0])
-CLUSTERS = 6400, 6500  # the ports of HAProxy. Node N serves clients N ports above
+CLUSTERS = 6400, 6500  # the ports of HAProxy. Node N's port for clients is that plus N
 IDS = 1, 2, 3
 running = {}  # the processes by their ports for clients
 
