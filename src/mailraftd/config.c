@@ -236,8 +236,10 @@ static size_t at_least(size_t min, size_t number)
  * the way back to that release. */
 static uint32_t format_of_level(uint32_t level)
 {
-    if (level > FEATURE_EVICTION)
+    if (level > FEATURE_LONG_SCRIPTS)
         return FORMAT_HIGHEST;
+    if (level == FEATURE_LONG_SCRIPTS)
+        return FORMAT_SIZES;
     if (level == FEATURE_EVICTION)
         return FORMAT_READS;
     if (level == FEATURE_QUIET)

@@ -29,10 +29,11 @@
 #define FEATURE_RAISED_LIMIT 8 /* a lone node's maxmemory can exceed that of its config */
 #define FEATURE_REDIS_8      8 /* INCREX, XDELEX and its like, newer payloads, and Redis 8's answers on groups */
 #define FEATURE_LUA_CURSORS  8 /* the cursors of SCAN survive Lua's tostring */
+#define FEATURE_ATOMICITY    9 /* a transaction has no effect if a limit refuses one of its writes */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST
-#define FEATURE_HIGHEST FEATURE_LONG_SCRIPTS
+#define FEATURE_HIGHEST FEATURE_ATOMICITY
 #endif
 
 #endif

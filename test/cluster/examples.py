@@ -175,10 +175,13 @@ def v0_4_has_built_a_program_that_runs_with_this_library():
     upgrade_the_counter(library_of("9fef401d"))
 
 
-def v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    released = library_of("9fef401d")
+def v1_0_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("5f9a9dd1"))
+
+
+def go_back_and_restore(released, format_max):
     build_with(released, released / "examples/kv.c", "kv")
-    configure(format_max=4)
+    configure(format_max=format_max)
     start("./kv", 1, 2, 3, library=released)
     assert [ask(id, "get key0") for id in programs] == [["key0 = (none)"]] * 3
     set_all(1, "saved")
@@ -197,6 +200,14 @@ def v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored():
     regrow(1)
     assert_all(3, "saved")
     stop(1, 2, 3)
+
+
+def v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored():
+    go_back_and_restore(library_of("9fef401d"), 4)
+
+
+def v1_0_comes_back_while_its_format_is_held_and_its_backup_is_restored():
+    go_back_and_restore(library_of("5f9a9dd1"), 5)
 
 
 if __name__ == "__main__":

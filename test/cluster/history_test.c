@@ -44,3 +44,8 @@ Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_4)
 {
     repack_and_read("MAILRAFTD_9fef401d", 7);
 }
+
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_0)
+{
+    repack_and_read("MAILRAFTD_5f9a9dd1", 8);
+}

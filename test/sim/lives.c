@@ -235,7 +235,7 @@ static void node_main(void *context)
  * need FEATURE_EVICTION. */
 static uint32_t level_held(const struct sim *sim)
 {
-    static const uint32_t RELEASED[] = {FEATURE_ANSWERS, FEATURE_QUIET, FEATURE_EVICTION};
+    static const uint32_t RELEASED[] = {FEATURE_ANSWERS, FEATURE_QUIET, FEATURE_EVICTION, FEATURE_LONG_SCRIPTS};
     uint8_t seed[8];
 
     bytes_put_u64(seed, sim->seed);
@@ -246,8 +246,10 @@ static uint32_t level_held(const struct sim *sim)
 
 static uint32_t format_of_level(uint32_t level)
 {
-    if (level > FEATURE_EVICTION)
+    if (level > FEATURE_LONG_SCRIPTS)
         return FORMAT_HIGHEST;
+    if (level == FEATURE_LONG_SCRIPTS)
+        return FORMAT_SIZES;
     if (level == FEATURE_EVICTION)
         return FORMAT_READS;
     return level == FEATURE_QUIET ? FORMAT_MARKS : level == FEATURE_ANSWERS ? FORMAT_HEALING : 0;

@@ -56,6 +56,16 @@ static const struct archive OF_9FEF401D = {
     .last_logged = "2026-12-31T01:27:59.287913Z index=503 wrote db=0",
 };
 
+/* This one also has sleeping waiters, flushes, and the newer commands for streams. */
+static const struct archive OF_5F9A9DD1 = {
+    .path = "test/cluster/releases/5f9a9dd1.tar.gz",
+    .level = FEATURE_LONG_SCRIPTS,
+    .rows = 63,
+    .voters = {1, 2, 3},
+    .first_logged = "2027-01-01T06:28:27.777526Z index=300 wrote db=0",
+    .last_logged = "2027-01-01T06:28:30.637621Z index=634 wrote db=0",
+};
+
 static const struct archive *archive; /* the one that this test has unpacked */
 
 /* ---- Nodes ---- */
@@ -346,6 +356,15 @@ Test(release_data, the_history_of_9fef401d_reaches_back_behind_its_snapshot)
     cluster_free(cluster);
 }
 
+Test(release_data, the_history_of_5f9a9dd1_reaches_back_behind_its_snapshot)
+{
+    struct cluster *cluster = unpack(&OF_5F9A9DD1);
+    for (int id = 1; id <= VOTER_COUNT; id++)
+        check_change(cluster, id, "s:expired", "2027-01-01T06:28:24.982574Z index=6 expired db=0");
+    check_going_back(cluster, "299", 28, "19");
+    cluster_free(cluster);
+}
+
 /* In the end, a new snapshot has moved the release's own snapshot and log into the history. */
 Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_its_own_level_at_the_highest_and_after_restarts)
 {
@@ -371,6 +390,14 @@ Test(release_data, of_9fef401d_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
+Test(release_data, of_5f9a9dd1_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+{
+    struct cluster *cluster = unpack(&OF_5F9A9DD1);
+    upgrade(cluster, check_rows_users_and_history);
+    check_going_back(cluster, "634", 56, "38");
+    cluster_free(cluster);
+}
+
 static void check_backup(const struct archive *chosen)
 {
     struct cluster *origin = unpack(chosen), *copy = restore(origin, "backup.snap");
@@ -393,4 +420,9 @@ Test(release_data, a_backup_of_9e989cb7_is_restored_whole)
 Test(release_data, a_backup_of_9fef401d_is_restored_whole)
 {
     check_backup(&OF_9FEF401D);
+}
+
+Test(release_data, a_backup_of_5f9a9dd1_is_restored_whole)
+{
+    check_backup(&OF_5F9A9DD1);
 }

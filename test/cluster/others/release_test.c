@@ -30,6 +30,7 @@ static const struct release V0_1 = {"MAILRAFTD_3e199b5", FEATURE_TYPES, false};
 static const struct release V0_2 = {"MAILRAFTD_c5c7137e", FEATURE_ANSWERS, true};
 static const struct release V0_3 = {"MAILRAFTD_9e989cb7", FEATURE_QUIET, true};
 static const struct release V0_4 = {"MAILRAFTD_9fef401d", FEATURE_EVICTION, true};
+static const struct release V1_0 = {"MAILRAFTD_5f9a9dd1", FEATURE_LONG_SCRIPTS, true};
 
 static const struct release *old; /* the one that this test has started */
 
@@ -236,6 +237,11 @@ Test(release, v0_4_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     upgrade(&V0_4);
 }
 
+Test(release, v1_0_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
+{
+    upgrade(&V1_0);
+}
+
 static void upgrade_and_go_back(const struct release *release)
 {
     struct cluster *cluster = start_old_cluster(release);
@@ -271,6 +277,11 @@ Test(release, v0_4_comes_back_node_by_node_while_one_node_holds_its_level)
     upgrade_and_go_back(&V0_4);
 }
 
+Test(release, v1_0_comes_back_node_by_node_while_one_node_holds_its_level)
+{
+    upgrade_and_go_back(&V1_0);
+}
+
 /* A node sends only a few files at once, so each backup must free its place. */
 static void make_backups_in_a_row(const struct release *release)
 {
@@ -300,6 +311,11 @@ Test(release, v0_4_makes_backups_in_a_row_from_a_node_of_today)
     make_backups_in_a_row(&V0_4);
 }
 
+Test(release, v1_0_makes_backups_in_a_row_from_a_node_of_today)
+{
+    make_backups_in_a_row(&V1_0);
+}
+
 /* ---- Folders that the programs have laid out ---- */
 
 static void carry_over(const struct release *release, const char *function)
@@ -322,6 +338,11 @@ Test(release, v0_4_has_left_the_folder_of_a_lone_node_that_opens_whole)
     carry_over(&V0_4, "open_a_lone_node");
 }
 
+Test(release, v1_0_has_left_the_folder_of_a_lone_node_that_opens_whole)
+{
+    carry_over(&V1_0, "open_a_lone_node");
+}
+
 Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
 {
     carry_over(&V0_3, "run_and_grow_the_folders_of_init");
@@ -330,6 +351,11 @@ Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
 Test(release, v0_4_has_made_folders_with_init_that_run_and_grow)
 {
     carry_over(&V0_4, "run_and_grow_the_folders_of_init");
+}
+
+Test(release, v1_0_has_made_folders_with_init_that_run_and_grow)
+{
+    carry_over(&V1_0, "run_and_grow_the_folders_of_init");
 }
 
 /* ---- Formats ---- */
@@ -436,6 +462,11 @@ Test(release, v0_3_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_i
 Test(release, v0_4_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
 {
     refuse_a_higher_level(&V0_4);
+}
+
+Test(release, v1_0_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V1_0);
 }
 
 /* ---- Users ---- */
@@ -594,4 +625,9 @@ Test(release, v0_3_has_stored_users_that_survive_the_upgrade_the_way_back_and_th
 Test(release, v0_4_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V0_4);
+}
+
+Test(release, v1_0_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
+{
+    carry_users(&V1_0);
 }
