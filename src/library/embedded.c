@@ -145,6 +145,7 @@ static struct mailraft_node *embedded_new(const struct mailraft_options *options
     setup->node.board = &node->board;
     setup->node.applied_index = &node->applied_index;
     setup->node.command_us = &node->command_us;
+    setup->node.apply_us = &node->apply_us;
     node->node = node_new(&setup->node, log);
     mutex_init(&node->mutex);
     wake_init(&node->changed);

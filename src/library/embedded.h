@@ -38,7 +38,7 @@ struct mailraft_node {
     struct mailraft_error failure; /* no class: none. The server's thread writes it before it closes the pile */
     struct board board;
     _Atomic raft_index applied_index; /* the applier writes these two (raft/settings.h) */
-    _Atomic int64_t command_us;
+    _Atomic int64_t command_us, apply_us;
 
     struct mutex mutex;       /* guards the rest */
     struct wake changed;      /* the status is new, the node stops or has ended, or the last call has returned */

@@ -1,6 +1,7 @@
 #include "library/submissions.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -26,6 +27,7 @@ struct submission {
     uint64_t flight; /* its number */
     int64_t sent_us;
     size_t ahead_count; /* of the requests that were on their way then */
+    int64_t apply_us;   /* the node's sum then */
 
     /* Once it is settled. */
     enum mailraft_outcome outcome;
@@ -59,6 +61,13 @@ void submissions_fini(struct submissions *queue)
 }
 
 /* ---- Submitting ---- */
+
+static void note_pause(struct mailraft_node *node, int64_t now_us)
+{
+    struct submissions *queue = &node->submissions;
+    if (queue->flying_count + node->abandoned_count == 0 && now_us - queue->measured_us >= IDLE_US)
+        window_restart(&queue->window);
+}
 
 static bool admit(const struct mailraft_node *node, size_t size, int timeout_ms, struct mailraft_error *err)
 {
@@ -101,6 +110,8 @@ bool mailraft_node_submit(struct mailraft_node *node, const void *request, size_
                           struct mailraft_error *err)
 {
     mutex_lock(&node->mutex);
+    if (node->submissions.unsettled == NULL)
+        note_pause(node, clock_now_us());
     bool is_admitted = admit(node, size, timeout_ms, err);
     if (is_admitted) {
         struct submission *submission = memory_resize(NULL, sizeof *submission + size);
@@ -127,16 +138,34 @@ static void settle(struct submission *submission, enum mailraft_outcome outcome,
     *submission->failure = *err;
 }
 
+static bool has_trials(const struct mailraft_node *node)
+{
+    const struct mailraft_machine *machine = node->options.machine;
+    return machine->size > offsetof(struct mailraft_machine, trial_end) && machine->needs_trial != NULL;
+}
+
+/* Returns how much of a submission's latency the state machine has taken. A follower may get the answer before it has
+ * applied the commands, so their usual time counts, too. Only the leader sees trials, so these may have taken all. */
+static int64_t machine_us(const struct mailraft_node *node, const struct submission *submission, int64_t latency_us)
+{
+    int64_t usual_us = node->command_us * (int64_t)(submission->ahead_count + 1);
+    int64_t measured_us = node->apply_us - submission->apply_us;
+    return has_trials(node) ? latency_us : MIN(latency_us, MAX(usual_us, measured_us));
+}
+
 /* An answer from an earlier view does not count, because it may have waited for an election. */
 static void measure(struct mailraft_node *node, const struct submission *submission, int64_t answered_us)
 {
     struct submissions *queue = &node->submissions;
     if (queue->view != node->status.view)
         return;
+    int64_t latency_us = answered_us - submission->sent_us;
     queue->measured_us = answered_us;
     window_measure(&queue->window, (struct window_sample){.ahead_count = submission->ahead_count,
                                                           .left_us = submission->deadline_us - submission->sent_us,
-                                                          .latency_us = answered_us - submission->sent_us,
+                                                          .behind_count = queue->flying_count,
+                                                          .latency_us = latency_us,
+                                                          .machine_us = machine_us(node, submission, latency_us),
                                                           .is_done = submission->outcome == MAILRAFT_OUTCOME_DONE,
                                                           .holds_back = queue->unsent != NULL});
 }
@@ -228,9 +257,7 @@ static void rewind_queue(struct submissions *queue, int64_t now_us)
 
 static bool keeps_order(const struct mailraft_node *node)
 {
-    const struct mailraft_machine *machine = node->options.machine;
-    bool has_trials = machine->size > offsetof(struct mailraft_machine, trial_end) && machine->needs_trial != NULL;
-    return !has_trials || node->status.keeps_order;
+    return !has_trials(node) || node->status.keeps_order;
 }
 
 static bool has_room_for_answer(const struct submissions *queue)
@@ -252,8 +279,7 @@ static bool may_send(const struct mailraft_node *node, int64_t now_us)
 static void send_all(struct mailraft_node *node, struct letter_list *letters, int64_t now_us)
 {
     struct submissions *queue = &node->submissions;
-    if (queue->flying_count + node->abandoned_count == 0 && now_us - queue->measured_us >= IDLE_US)
-        queue->window.tested_count = 0;
+    note_pause(node, now_us);
     for (struct submission *next; (next = queue->unsent) != NULL && may_send(node, now_us);
          queue->unsent = next->next) {
         if (next->stage == STAGE_WAITING && now_us >= next->deadline_us)
@@ -266,6 +292,7 @@ static void send_all(struct mailraft_node *node, struct letter_list *letters, in
             return;
         next->ahead_count = flying_count;
         next->sent_us = now_us;
+        next->apply_us = node->apply_us;
         letter_list_add(letters, calls_launch(node, (struct flight){.submission = next}, LETTER_PROPOSE, next->request,
                                               next->size));
         next->flight = letters->last->proposer.number;

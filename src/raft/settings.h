@@ -81,7 +81,8 @@ struct node_settings {
     bool (*machine_defragment)(void *context);
     struct headroom *headroom;         /* outlives the node; NULL: the real memory is not measured */
     _Atomic raft_index *applied_index; /* the applier keeps this up to date, before it answers; NULL: none */
-    _Atomic int64_t *command_us;       /* with is_embedded: the applier writes here how long a command takes */
+    _Atomic int64_t *command_us;       /* with is_embedded: the applier writes here how long a command takes, ... */
+    _Atomic int64_t *apply_us;         /* ... and adds up here how long all have taken */
     struct shortcut *shortcut;         /* node_new() sets this, if there is a state machine */
     struct board *board;               /* outlives the node; NULL: none */
 

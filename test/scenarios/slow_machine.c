@@ -126,6 +126,47 @@ Test(slow_machine, a_node_that_has_applied_commands_holds_back_its_first_burst)
     cr_assert_eq(outcomes[MAILRAFT_OUTCOME_NOT_EXECUTED] + outcomes[MAILRAFT_OUTCOME_UNCERTAIN], 0);
 }
 
+static void set_syncs(int64_t us)
+{
+    for (raft_id id = 1; id <= NODES; id++)
+        sim_disk_sync_us(sim, id, us, us);
+}
+
+Test(slow_machine, slow_commits_hold_no_burst_back)
+{
+    open_programs(0, false);
+    set_syncs(200 * MS);
+    timeout_ms = 1200;
+    for (int burst = 0; burst < 4; burst++, sim_run_us(sim, 2 * SECOND)) {
+        int done = run(burst < 2 ? follower : leader, import, 5 * MS)[MAILRAFT_OUTCOME_DONE];
+        cr_assert_eq(done, MAILRAFT_SUBMITTED_MAX, "burst %d: %d", burst, done);
+    }
+}
+
+Test(slow_machine, is_noticed_behind_slow_commits)
+{
+    open_programs(5 * MS, false);
+    set_syncs(200 * MS);
+    timeout_ms = 1000;
+    const int *outcomes = run(follower, import, 5 * MS);
+    cr_assert_gt(outcomes[MAILRAFT_OUTCOME_DONE], 50);
+    cr_assert_leq(outcomes[MAILRAFT_OUTCOME_UNCERTAIN], 50);
+}
+
+Test(slow_machine, a_stall_of_the_disks_is_forgotten_in_a_pause)
+{
+    open_programs(0, false);
+    timeout_ms = 600;
+    begin(leader, import, 5 * MS);
+    sim_run_us(sim, 15 * MS);
+    set_syncs(400 * MS);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(programs[leader].node->submissions.window.has_lagged);
+    set_syncs(MS);
+    sim_run_us(sim, SECOND);
+    cr_assert_eq(run(leader, import, 5 * MS)[MAILRAFT_OUTCOME_DONE], MAILRAFT_SUBMITTED_MAX);
+}
+
 Test(slow_machine, two_nodes_share_it)
 {
     open_programs(20 * MS, false);

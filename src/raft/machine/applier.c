@@ -42,6 +42,7 @@ struct applier {
     struct shortcut *shortcut;
     _Atomic raft_index *shown_index;   /* settings.applied_index */
     _Atomic int64_t *shown_command_us; /* settings.command_us */
+    _Atomic int64_t *shown_apply_us;   /* settings.apply_us */
     bool (*defragment)(void *context); /* settings.machine_defragment */
     const _Atomic raft_index *pin;     /* settings.machine_pin */
     struct headroom *headroom;
@@ -280,6 +281,7 @@ static void time_run(struct applier *applier, size_t from, size_t to, int64_t to
     int64_t command_us = took_us / (int64_t)(to - from);
     atomic_store_explicit(applier->shown_command_us, MIN(command_us, applier->command_us), memory_order_relaxed);
     applier->command_us = command_us;
+    atomic_fetch_add_explicit(applier->shown_apply_us, MAX(1, took_us), memory_order_relaxed);
 }
 
 /* Applies a run of the batch. False: the state machine does not know one of the entries. */
@@ -772,6 +774,7 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->shortcut = settings->shortcut;
     applier->shown_index = settings->applied_index;
     applier->shown_command_us = settings->command_us;
+    applier->shown_apply_us = settings->apply_us;
     applier->log = log;
     applier->run_us = settings->is_embedded ? settings->machine_stall_us / RUN_SHARE : 0;
     applier->run_max = settings->is_embedded ? 1 : SIZE_MAX;
