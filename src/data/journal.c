@@ -12,8 +12,8 @@ struct former {
     struct former *earlier;
     struct keyspace *keyspace;
     size_t bytes;
-    struct key *key;         /* NULL: the keyspace was cleared ... */
-    struct keyspace cleared; /* ... and held this */
+    struct key *key;          /* NULL: the keyspace was cleared ... */
+    struct keyspace *cleared; /* ... and held this */
     uint64_t hash;
     bool was_absent; /* `key` only holds the name */
 };
@@ -25,11 +25,11 @@ static void add_former(struct keyspace *keyspace, struct former former)
     struct journal *journal = keyspace->databases->journal;
     former.earlier = journal->newest;
     former.keyspace = keyspace;
-    former.bytes = sizeof former + count_of_key(FORMULA_CLOSE, former.key) + former.cleared.bytes[FORMULA_CLOSE];
-    if (former.key != NULL) /* its trees share most pieces with the new ones: see databases_tree_bytes() */
+    former.bytes = sizeof former + count_of_key(FORMULA_CLOSE, former.key);
+    if (former.cleared == NULL) /* its trees share most pieces with the new ones: see databases_tree_bytes() */
         former.bytes -= count_of_trees(key_trees(former.key));
     else
-        former.bytes += TABLE_BYTES_LEAST;
+        former.bytes += sizeof *former.cleared + former.cleared->bytes[FORMULA_CLOSE] + TABLE_BYTES_LEAST;
     journal->newest = memory_new(sizeof former);
     *journal->newest = former;
     journal->bytes += former.bytes;
@@ -59,7 +59,9 @@ void journal_keep_cleared(struct keyspace *keyspace)
 {
     if (keyspace->databases->journal->may_stay)
         remove_changed(keyspace);
-    add_former(keyspace, (struct former){.cleared = *keyspace});
+    struct keyspace *cleared = memory_new(sizeof *cleared);
+    *cleared = *keyspace;
+    add_former(keyspace, (struct former){.cleared = cleared});
 }
 
 /* ---- Undoing ---- */
@@ -85,7 +87,8 @@ static void put_back(const struct former *former)
     struct keyspace *keyspace = former->keyspace;
     if (former->key == NULL) {
         assert(keyspace->count == 0);
-        *keyspace = former->cleared;
+        *keyspace = *former->cleared;
+        memory_free(former->cleared);
         keyspace->databases->soonest_ms = keyspace->databases->soonest_field_ms = 0; /* tidying may have raised them */
         return;
     }
@@ -150,10 +153,11 @@ void databases_accept_journal(struct databases *databases)
         databases_count_step(databases);
         journal->newest = former->earlier;
         if (former->key == NULL)
-            tidy_add_waste(&former->cleared, keyspace_number(former->keyspace));
+            tidy_add_waste(former->cleared, keyspace_number(former->keyspace));
         else if (former->was_absent)
             key_free(former->key);
         else
             keyspace_release_key(former->keyspace, former->hash, former->key);
+        memory_free(former->cleared);
     }
 }

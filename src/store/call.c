@@ -171,6 +171,8 @@ struct collection *store_open(struct store_call *call, struct text name, enum va
 /* Returns whether there is room for all arguments, even if each becomes a leaf of its own in both trees. */
 static bool has_room_for_arguments(const struct store_call *call)
 {
+    if (call->is_admitted)
+        return true;
     size_t bytes = databases_bytes(call->databases);
     for (size_t i = 0; i < call->count; i++)
         bytes += 4 * (call->arguments[i].size + TREE_LEAF_BYTES);
@@ -291,11 +293,11 @@ static bool check_taken(struct store_call *call, const char *left_undone)
 {
     size_t bytes_max = taken_bytes_max(call);
     call->must_answer = true;
-    if (call->taken_bytes <= bytes_max)
+    if (call->taken_bytes <= bytes_max || call->is_admitted)
         return true;
     call->out->size = call->answer_began;
     reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was %s", bytes_max, left_undone);
-    return false;
+    return store_note_refusal(call, call->answer_began);
 }
 
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count)
@@ -513,6 +515,13 @@ uint64_t store_next_random(uint64_t *state)
 
 /* ---- Room ---- */
 
+bool store_note_refusal(const struct store_call *call, size_t began)
+{
+    if (call->refusal != NULL && call->refusal->size == 0)
+        mailraft_buffer_put(call->refusal, call->out->bytes + began, call->out->size - began);
+    return false;
+}
+
 bool store_is_disk_refusal(struct text answer)
 {
     return text_begins(answer, "-MISCONF");
@@ -608,6 +617,8 @@ static uint64_t own_ceiling(const struct store_call *call, uint64_t wanted_bytes
  * fills and clears the databases again and again could use up the memory of all nodes. */
 static bool has_room(const struct store_call *call, size_t bytes)
 {
+    if (call->is_admitted)
+        return true;
     size_t held = databases_bytes(call->databases);
     uint64_t limit = own_ceiling(call, bytes);
     if (held > limit || bytes > limit - held)
@@ -629,11 +640,12 @@ bool store_may_grow(struct store_call *call, size_t bytes)
     const char *reason = is_cache ? STORE_OOM_CACHE : "";
     if (ceiling_for(call, 0, bytes) < counted_ceiling(call, 0, bytes))
         reason = STORE_OOM_SHORT;
+    size_t began = call->out->size;
     reply_put_error(call->out, STORE_OOM "%s", reason);
     uint64_t held = databases_bytes(call->databases), ceiling = own_ceiling(call, bytes);
     if (bytes < ceiling)
         call->shortage = (struct shortage){bytes, (int64_t)(ceiling - held)};
-    return false;
+    return store_note_refusal(call, began);
 }
 
 size_t store_present_bytes(const struct store_call *call, struct text name)

@@ -100,6 +100,11 @@ struct store_call {
     struct blocking *blocking; /* NULL: the command must not wait, as in a transaction or a script */
     struct text user;          /* as the request's stamp names it; empty if there is none */
 
+    /* Gets the error of the first write that a limit refuses, so that the caller can undo its transaction or script.
+     * NULL for a single command, and below FEATURE_ATOMICITY. */
+    struct mailraft_buffer *refusal;
+    bool is_admitted; /* the transaction's room was checked as a whole, so no limit on memory refuses a write */
+
     struct store_figures *figures;      /* NULL: hits and misses are not counted */
     struct use_tracker *uses;           /* NULL: the uses of keys are not counted */
     struct use_tracker *followers_uses; /* gets the leader's uses from an entry; NULL: this node leads */
@@ -266,6 +271,14 @@ uint64_t store_next_random(uint64_t *state);
 #define STORE_OOM       "OOM command not allowed when used memory > 'maxmemory'."
 #define STORE_OOM_SHORT " A member of the cluster is short of memory." /* follows if the growth limit is the reason */
 #define STORE_OOM_CACHE " The write does not fit into this database's share of cache-databases."
+
+/* Notes in call->refusal that a limit has refused a write, and returns false. began: where its error begins. */
+bool store_note_refusal(const struct store_call *call, size_t began);
+
+static inline bool store_is_refused(const struct store_call *call)
+{
+    return call->refusal != NULL && call->refusal->size > 0;
+}
 
 /* Workers take their jobs with these commands. So they may pass the growth limit, although maxmemory refuses them. */
 static inline bool store_op_moves(enum store_op op)

@@ -105,6 +105,7 @@ void store_run(enum store_op op, struct store_call *call)
 {
     size_t began = call->out->size, taken_bytes = call->taken_bytes;
     uint64_t worked = call->worked;
+    bool was_refused = store_is_refused(call);
     for (int64_t room_before = INT64_MIN;;) {
         run_once(op, call);
         struct shortage shortage = call->shortage;
@@ -117,5 +118,7 @@ void store_run(enum store_op op, struct store_call *call)
         call->out->size = began;
         call->taken_bytes = taken_bytes;
         call->worked = worked;
+        if (call->refusal != NULL && !was_refused)
+            call->refusal->size = 0;
     }
 }

@@ -76,6 +76,7 @@ static bool reclaim_in_pool(const struct store_call *call, size_t pool, uint64_t
     size_t began = call->out->size, bytes_before = databases_bytes(call->databases);
     own.arguments = &argument;
     own.count = 1;
+    own.refusal = NULL;
     if (call->scripts != NULL && call->blocking == NULL) /* a waiter makes its room again when it is repeated */
         trial_run(scripts_trial(call->scripts), STORE_RECLAIM, 0, &own);
     else

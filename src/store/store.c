@@ -29,6 +29,7 @@
 #include "store/reclaim.h"
 #include "store/request.h"
 #include "store/store_state.h"
+#include "store/atomicity.h"
 #include "store/scripts/scripts.h"
 #include "store/users/stored_users.h"
 #include "store/waiting/waiters.h"
@@ -91,17 +92,9 @@ static void run_all(struct store *store, struct store_contents *contents, struct
         run_next(store, contents, call);
         if (!call->awaited)
             buffer_clear(call->out);
-        if (call->is_overworked && (contents->flags & STORE_TRIED) == 0)
+        if (store_is_refused(call) || (call->is_overworked && (contents->flags & STORE_TRIED) == 0))
             return;
     }
-}
-
-static void put_work_error(const struct store_contents *contents, struct mailraft_buffer *out)
-{
-    if ((contents->flags & STORE_TRANSACTION) != 0)
-        reply_put_error(out, "EXECABORT Transaction discarded because of: too much work. Nothing was changed");
-    else
-        reply_put_error(out, "ERR the request goes through too many keys or elements");
 }
 
 /* Returns whether an event is a flush that the history should keep undoable. */
@@ -169,7 +162,7 @@ static void see_key(void *context, enum key_event event, size_t database, const 
         news_put_event(&store->news, EVENT_EVICTED, "evicted", database, key_name(key));
 }
 
-/* Runs all operations. If they are too much work, takes back their changes, their answers, their news, and what they
+/* Runs all operations. If a limit refuses a write, takes back their changes, their answers, their news, and what they
  * mean for waiters. */
 static void run_all_or_none(struct store *store, struct store_contents *contents, struct store_call *call)
 {
@@ -178,7 +171,7 @@ static void run_all_or_none(struct store *store, struct store_contents *contents
     size_t began = call->out->size, news_size = store->news.out != NULL ? store->news.out->size : 0;
     databases_open_journal(store->databases, &journal, call->time_us);
     run_all(store, contents, call);
-    if (!call->is_overworked) {
+    if (!call->is_overworked && !store_is_refused(call)) {
         databases_accept_journal(store->databases);
         collection_clear(&ready);
         return;
@@ -190,17 +183,17 @@ static void run_all_or_none(struct store *store, struct store_contents *contents
         store->news.out->size = news_size;
     channels_load_events(store->databases, &store->news);
     call->out->size = began;
-    put_work_error(contents, call->out);
+    atomicity_put_error(contents, call);
 }
 
-/* Only a transaction that can be too much work pays for a journal. A trial has its own, and its effects none. */
 static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
 {
-    bool is_for_trial = contents->needs_trial || (contents->flags & STORE_TRIED) != 0;
-    bool is_costly = contents->is_costly || (contents->has_costly_option && call->feature_level >= FEATURE_REDIS_8);
+    buffer_clear(&store->refusal);
+    if (call->feature_level >= FEATURE_ATOMICITY && !call->is_repeated)
+        call->refusal = &store->refusal;
     if (!watched_are_unchanged(store, contents))
         reply_put_null_array(call->out, call->resp3);
-    else if (is_costly && !is_for_trial && call->feature_level >= FEATURE_ANSWERS)
+    else if (!atomicity_admit(contents, store->arguments, call))
         run_all_or_none(store, contents, call);
     else
         run_all(store, contents, call);
@@ -315,9 +308,9 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     scripts_begin(store->scripts, &contents, call.feature_level);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
-    if (verdict == MAILRAFT_TRIED && store->trial.is_overworked) {
+    if (verdict == MAILRAFT_TRIED && (store->trial.is_overworked || store_is_refused(&call))) {
         buffer_clear(answer);
-        put_work_error(&contents, answer);
+        atomicity_put_error(&contents, &call);
         verdict = MAILRAFT_REFUSED;
     }
     if (verdict != MAILRAFT_TRIED)
@@ -852,6 +845,7 @@ void store_free(struct store *store)
     scripts_free(store->scripts);
     memory_free(store->arguments);
     buffer_fini(&store->scratch);
+    buffer_fini(&store->refusal);
     load_abandon(store->load);
     use_tracker_free(store->uses);
     memory_publisher_fini(&store->memory);

@@ -15,6 +15,7 @@
  * Memory:    the leader logs a limit with each request: the smallest of all members. An operation that would grow the
  *            data beyond it is answered with -OOM, on every node alike. If the store is full already, the leader does
  *            not log such a request at all. With a policy, keys are evicted instead (eviction/eviction.h).
+ *            A transaction is refused as a whole (atomicity.h).
  * Levels:    each operation has a feature level (operations.def), and databases other than 0 need FEATURE_DATABASES.
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.

@@ -29,6 +29,7 @@ struct store {
     struct text *arguments;          /* of the operation that runs */
     size_t arguments_room;
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
+    struct mailraft_buffer refusal; /* of the transaction that runs (struct store_call) */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
     _Atomic uint64_t steps;         /* store_steps(): other threads read it, but seldom */
     struct trial trial;
@@ -50,8 +51,8 @@ bool store_prepare(void *context, const struct mailraft_proposal *proposal, stru
 /* Answers a request that could not be read. */
 void store_put_read_error(struct mailraft_buffer *out, const struct store_contents *contents);
 
-/* Repeats the leader's check of the memory when a transaction runs, so that it is refused as a whole. The leader skips
- * that check if expired keys may make room. Open the journal first, because making room changes hashes. */
+/* Repeats the leader's check of the memory when a transaction runs, because the leader skips that check if expired
+ * keys may make room. Open the journal first, because making room changes hashes. */
 bool store_check_transaction(const struct store_contents *contents, struct store_call *call);
 
 #endif

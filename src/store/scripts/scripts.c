@@ -77,6 +77,8 @@ struct scripts {
     struct store_call call; /* for its commands */
     unsigned database;
     bool may_write, has_written, has_long_command;
+    bool has_effect;                /* one of its commands has changed data, or published a message */
+    struct mailraft_buffer refusal; /* call.refusal, unless the script is part of a transaction */
 };
 
 /* ---- The interpreter's host ---- */
@@ -160,6 +162,14 @@ static void note_write(struct scripts *scripts, const struct store_operation *op
         scripts->call.reserve_quarters = has_changed ? QUARTERS_ALL : QUARTERS_IDLE;
 }
 
+/* As in Redis, a script may catch a refusal before its first effect, and then go on with a command such as DEL. */
+static void note_effect(struct scripts *scripts, const struct store_operation *operation)
+{
+    if (!scripts->has_effect && !operation->grows)
+        buffer_clear(&scripts->refusal);
+    scripts->has_effect = true;
+}
+
 /* Returns whether a request should be postponed, and not run a long command now. */
 static bool should_postpone(const struct scripts *scripts)
 {
@@ -217,6 +227,8 @@ static bool answer_command(struct scripts *scripts, const struct text *words, si
     run_command(scripts, op, &call);
     note_write(scripts, &STORE_OPERATIONS[op], scripts->trial->op_count > op_count);
     scripts->call.has_moved |= store_op_moves(op) && scripts->trial->op_count > op_count;
+    if (scripts->trial->op_count > op_count && out->bytes[began] != '-')
+        note_effect(scripts, &STORE_OPERATIONS[op]);
     store_bound_answer(&call, began);
     return true;
 }
@@ -311,9 +323,11 @@ static void remember(struct scripts *scripts, const struct store_call *call)
     if (find(scripts, name_of(&scripts->script)) != NULL)
         return;
     size_t op_count = scripts->trial->op_count;
+    struct store_call optional = *call;
+    optional.refusal = NULL;
     if (bytes > EVALUATED_BYTES_MAX || bytes > call->limit / LIMIT_SHARE)
-        change(scripts, STORE_FLUSHDB, KEYSPACE_EVALUATED, *call);
-    change(scripts, STORE_SET, KEYSPACE_EVALUATED, *call);
+        change(scripts, STORE_FLUSHDB, KEYSPACE_EVALUATED, optional);
+    change(scripts, STORE_SET, KEYSPACE_EVALUATED, optional);
     scripts->trial->cache_op_count += scripts->trial->op_count - op_count;
     call->out->size = began;
 }
@@ -357,6 +371,23 @@ static bool check_flags(unsigned flags, bool read_only, struct store_call *call)
     return false;
 }
 
+/* Runs the script's code, and returns whether its changes stay. They do not if it has caught the refusal of a write,
+ * because Redis refuses none behind the first, and scripts rely on that. */
+static bool interpret(struct scripts *scripts, struct mailraft_buffer *out)
+{
+    size_t began = out->size;
+    buffer_clear(&scripts->refusal);
+    if (scripts->call.refusal == NULL && scripts->call.feature_level >= FEATURE_ATOMICITY)
+        scripts->call.refusal = &scripts->refusal;
+    if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, out) != SCRIPT_RETURNED)
+        return false;
+    if (scripts->refusal.size == 0 || !scripts->has_effect)
+        return true;
+    out->size = began;
+    mailraft_buffer_put(out, scripts->refusal.bytes, scripts->refusal.size);
+    return false;
+}
+
 /* Runs the script that was compiled last. */
 static void execute(struct scripts *scripts, bool read_only, struct store_call *call)
 {
@@ -373,10 +404,10 @@ static void execute(struct scripts *scripts, bool read_only, struct store_call *
     scripts->call = *call;
     scripts->call.answer_bytes_max = scripts->lua_bytes_max;
     scripts->call.reserve_quarters = (flags & SCRIPT_ALLOW_OOM) != 0 ? QUARTERS_ALL : 0;
-    scripts->has_written = scripts->has_long_command = false;
+    scripts->has_written = scripts->has_effect = scripts->has_long_command = false;
     struct trial_mark mark = trial_mark(scripts->trial);
     size_t began = call->out->size;
-    if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, call->out) != SCRIPT_RETURNED)
+    if (!interpret(scripts, call->out))
         trial_undo(scripts->trial, mark);
     else
         trial_forget(scripts->trial, mark);
@@ -650,6 +681,7 @@ void scripts_free(struct scripts *scripts)
     for (size_t i = 0; i < USERS_KEPT; i++)
         forget_rights(scripts, &scripts->parsed[i]);
     buffer_fini(&scripts->denials);
+    buffer_fini(&scripts->refusal);
     transcript_fini(&scripts->transcript);
     memory_free(scripts);
 }

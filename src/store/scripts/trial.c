@@ -148,12 +148,14 @@ static bool check_room(struct trial *trial, const struct store_operation *operat
     size_t most = trial->given.effects_bytes_max, size = operation->read ? 0 : trial->op_bytes.size;
     for (size_t i = 0; i < call->count; i++)
         size += sizeof(uint32_t) + call->arguments[i].size;
+    size_t began = call->out->size;
     size_t kept_max = JOURNAL_BYTES + trial->bytes_before + trial->limit / 4;
     size_t trees_max = trial->tree_bytes_before + databases_bytes(trial->databases) + kept_max;
     if (size + HEADS_BYTES + most / WATCHES_SHARE <= most &&
         trial->journal.bytes <= trial->journal_bytes_before + kept_max &&
         databases_tree_bytes(trial->databases) <= trees_max)
-        return operation->read || store_check_disks(trial->given.room, operation->grows, size, call->out);
+        return operation->read || store_check_disks(trial->given.room, operation->grows, size, call->out) ||
+               store_note_refusal(call, began);
     trial->is_full = true;
     reply_put_error(call->out, "ERR the script is too large");
     return false;

@@ -380,9 +380,11 @@ static bool build(struct restoring *restoring)
         (good ? builder_end : builder_abandon)(&restoring->members);
     if (good)
         return true;
-    if (!restoring->has_answered && error_is(&err, &FULL_ERROR))
+    if (!restoring->has_answered && error_is(&err, &FULL_ERROR)) {
         reply_put_error(call->out, "OOM the payload is too large when it is unpacked");
-    else if (!restoring->has_answered)
+        return store_note_refusal(call, call->answer_began);
+    }
+    if (!restoring->has_answered)
         store_refuse(call, error_is(&err, &DAMAGED_ERROR) ? "Bad data format" : err.message);
     return false;
 }

@@ -326,6 +326,7 @@ struct replay {
     uint32_t feature_level; /* under which the act got its answer */
     const char *rest;       /* of the act's answer; it is not compared yet */
     uint64_t worked;        /* by the act so far, without its scripts */
+    bool must_be_whole;     /* the act is a transaction, of which a limit must not refuse a part */
     struct mailraft_buffer out;
 };
 
@@ -367,6 +368,8 @@ static bool is_refusal(const struct replay *replay, enum store_op op)
     if (cable_begins(answer, TOO_MUCH))
         return the_sim->work_max != 0 &&
                (store_op_is_read(op) || answer == replay->act->answer || replay->feature_level < FEATURE_ANSWERS);
+    if (replay->must_be_whole && (cable_begins(answer, "-OOM ") || cable_begins(answer, "-MISCONF ")))
+        sim_fail("a limit refuses only a part of the transaction at entry %" PRIu64, replay->act->index);
     if (cable_begins(answer, "-OOM "))
         return !store_op_is_read(op) && the_sim->memory_bytes_max != 0;
     if (cable_begins(answer, "-MISCONF "))
@@ -459,9 +462,14 @@ static void run_request(struct replay *replay)
     replay->feature_level = level_seen(replay);
     replay->rest = act->answer;
     replay->worked = 0;
+    bool is_atomic = replay->feature_level >= FEATURE_ATOMICITY && !act->is_query;
+
+    replay->must_be_whole = is_atomic && (contents.flags & STORE_TRANSACTION) != 0;
     if (the_sim->work_max != 0 && cable_begins(act->answer, TOO_MUCH_EXEC))
         return;
-    if (the_sim->memory_bytes_max != 0 && contents.grows && cable_begins(act->answer, "-OOM "))
+    if (the_sim->memory_bytes_max != 0 && (contents.grows || is_atomic) && cable_begins(act->answer, "-OOM "))
+        return;
+    if (is_atomic && contents.needs_trial && cable_begins(act->answer, "-MISCONF "))
         return;
     if ((contents.flags & STORE_TRANSACTION) != 0)
         expect_array(replay, "EXEC", contents.ops);

@@ -456,6 +456,15 @@ static const char *set_budgets(const char *value)
     return twins_answer();
 }
 
+Test(eviction, a_budget_refuses_a_whole_transaction)
+{
+    cr_assert_str_eq(set_budgets("1=20000:noeviction"), "+OK");
+    twins.database = 1;
+    cr_assert_str_eq(ask("setrange|filler|19599|x"), ":19600");
+    cr_assert_str_eq(ask("incr|count\tmset|a|1|b|1|c|1|d|1|e|1|f|1|g|1"), OOM STORE_OOM_CACHE);
+    cr_assert_str_eq(ask("dbsize"), ":1");
+}
+
 static void fill_cache(unsigned database)
 {
     twins.database = database;

@@ -874,6 +874,10 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
         for (int pops = 0; pops < 3; pops++)
             add_op(CASES[i].pop, CASES[i].two);
         apply_prepared();
+        cr_assert_eq(reply.size, strlen(POP_REFUSAL));
+        feature_level = FEATURE_ATOMICITY - 1;
+        apply_prepared();
+        feature_level = FEATURE_HIGHEST;
         cr_assert_gt(reply.size, 8 * sizeof element);
         assert_ends(POP_REFUSAL);
         cr_assert_str_eq(ask(CASES[i].count, "q"), ":2\r\n");
