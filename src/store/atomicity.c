@@ -43,13 +43,27 @@ static void add_growth(struct estimate *estimate, enum store_op op, const struct
         estimate->step_bytes += type == TYPE_ZSET ? ZSET_STEP_BYTES : STEP_BYTES;
 }
 
-/* Returns false if the arguments do not show how much memory the transaction needs. */
-static bool estimate_growth(struct store_contents contents, struct text *arguments, struct estimate *estimate)
+/* Returns the most that such a write can answer. Each argument may ask for the whole value, as it is by then. */
+static size_t answer_bytes(const struct estimate *estimate, const struct keyspace *keyspace, struct text name,
+                           size_t count)
 {
+    return count * (keyspace_key_bytes(keyspace, keyspace_peek(keyspace, name)) + estimate->bytes);
+}
+
+/* Fills in the estimate. Returns false if the answers of the writes may be too large. */
+static bool estimate_growth(struct store_contents contents, const struct databases *databases, struct text *arguments,
+                            struct estimate *estimate)
+{
+    size_t answered = 0;
+    bool has_renamed = false;
     for (size_t i = 0, count; i < contents.ops; i++) {
         enum store_op op = store_contents_take_op(&contents, arguments, &count);
-        if (returns_data(op, arguments, count))
-            return false;
+        has_renamed |= op == STORE_RENAME || op == STORE_RENAMENX || op == STORE_MOVE;
+        if (count > 0 && returns_data(op, arguments, count)) {
+            answered += answer_bytes(estimate, databases_at(databases, contents.database), arguments[0], count);
+            if (has_renamed || answered > store_answer_bytes_max(0))
+                return false;
+        }
         if (STORE_OPERATIONS[op].read || op == STORE_DEL || op == STORE_UNLINK)
             continue;
         add_growth(estimate, op, arguments, count);
@@ -80,7 +94,8 @@ bool atomicity_admit(const struct store_contents *contents, struct text *argumen
     if (call->feature_level < FEATURE_ATOMICITY)
         return true;
     struct estimate estimate = {.bytes = 0};
-    call->is_admitted = estimate_growth(*contents, arguments, &estimate) && has_room_for(call, &estimate);
+    call->is_admitted =
+        estimate_growth(*contents, call->databases, arguments, &estimate) && has_room_for(call, &estimate);
     call->keyspace = NULL;
     return call->is_admitted;
 }

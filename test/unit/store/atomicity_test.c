@@ -99,6 +99,7 @@ Test(atomicity, a_write_with_too_large_an_answer_undoes_its_transaction)
 {
     ask("setrange|large|17000000|x", ":");
     leave_room(1000000);
+    assert_refused(DEBIT "rename|large|new\tgetex|new", "-ERR the answer would be larger");
     assert_refused(DEBIT "getdel|large", "-ERR the answer would be larger");
     assert_refused(DEBIT "set|large|1|get", "-ERR the answer would be larger");
 }
