@@ -37,7 +37,7 @@ struct mailraft_node {
 
     struct mailraft_error failure; /* no class: none. The server's thread writes it before it closes the pile */
     struct board board;
-    _Atomic raft_index applied_index; /* the applier writes these two (raft/settings.h) */
+    _Atomic raft_index applied_index; /* the applier writes these three (raft/settings.h) */
     _Atomic int64_t command_us, apply_us;
 
     struct mutex mutex;       /* guards the rest */

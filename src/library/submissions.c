@@ -145,7 +145,8 @@ static bool has_trials(const struct mailraft_node *node)
 }
 
 /* Returns how much of a submission's latency the state machine has taken. A follower may get the answer before it has
- * applied the commands, so their usual time counts, too. Only the leader sees trials, so these may have taken all. */
+ * applied the commands, so their usual time counts, too. With trials, the whole latency counts,
+ * because only the leader could measure them. */
 static int64_t machine_us(const struct mailraft_node *node, const struct submission *submission, int64_t latency_us)
 {
     int64_t usual_us = node->command_us * (int64_t)(submission->ahead_count + 1);

@@ -9,7 +9,7 @@
 #define GROWTH          8       /* the window is at most this many times as large as one that has been tested */
 #define EXTRA_COUNT     4       /* submissions beyond those that fit, for fairness */
 #define COMMITS_AWAITED 2       /* a submission may wait for the commit that is under way, and then for its own */
-#define COMMITS_TO_TEST 6 /* a step of the opening needs time for this many: for itself, for the rest, and to spare */
+#define COMMITS_TO_TEST 6       /* two for a step of the opening, two for the rest of the burst, and two to spare */
 
 static int64_t target_us(int64_t left_us)
 {
@@ -49,7 +49,6 @@ void window_restart(struct window *window)
 {
     window->tested_count = 0;
     window->pace_ns = window->machine_pace_ns;
-    window->latency_us = 0;
 }
 
 static bool skips_steps(const struct window *window, int64_t left_us)
@@ -60,8 +59,8 @@ static bool skips_steps(const struct window *window, int64_t left_us)
 
 bool window_may_send(const struct window *window, size_t flying_count, int64_t left_us)
 {
-    if (window->tested_count == 0 && flying_count < WINDOW_INITIAL)
-        return true;
+    if (window->tested_count == 0)
+        return flying_count < WINDOW_INITIAL;
     if (flying_count >= MAX(WINDOW_INITIAL, GROWTH * window->tested_count) && !skips_steps(window, left_us))
         return false;
     int64_t latency_us = MAX(window->latency_us, window->commit_us + expected_us(window, flying_count + 1));

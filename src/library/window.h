@@ -41,7 +41,7 @@ struct window_sample {
 
 void window_measure(struct window *window, struct window_sample sample);
 
-/* Begins a new burst after a pause. Forgets all delays but those of commits and of the state machine. */
+/* Begins a new burst after a pause. Forgets all delays but those of the state machine. */
 void window_restart(struct window *window);
 
 /* Returns whether another submission may leave, which has this much time left. */

@@ -50,7 +50,7 @@ static size_t answer_bytes(const struct estimate *estimate, const struct keyspac
     return count * (keyspace_key_bytes(keyspace, keyspace_peek(keyspace, name)) + estimate->bytes);
 }
 
-/* Fills in the estimate. Returns false if the answers of the writes may be too large. */
+/* Fills in the estimate. Returns false if there is none, or if the answers of the writes may be too large. */
 static bool estimate_growth(struct store_contents contents, const struct databases *databases, struct text *arguments,
                             struct estimate *estimate)
 {
@@ -58,7 +58,9 @@ static bool estimate_growth(struct store_contents contents, const struct databas
     bool has_renamed = false;
     for (size_t i = 0, count; i < contents.ops; i++) {
         enum store_op op = store_contents_take_op(&contents, arguments, &count);
-        has_renamed |= op == STORE_RENAME || op == STORE_RENAMENX || op == STORE_MOVE;
+        if (op == STORE_MOVE) /* a key of any size may go to another pool */
+            return false;
+        has_renamed |= op == STORE_RENAME || op == STORE_RENAMENX;
         if (count > 0 && returns_data(op, arguments, count)) {
             answered += answer_bytes(estimate, databases_at(databases, contents.database), arguments[0], count);
             if (has_renamed || answered > store_answer_bytes_max(0))
@@ -85,19 +87,19 @@ static bool has_room_for(struct store_call *call, const struct estimate *estimat
     return true;
 }
 
-bool atomicity_admit(const struct store_contents *contents, struct text *arguments, struct store_call *call)
+bool atomicity_needs_journal(const struct store_contents *contents, struct text *arguments, struct store_call *call)
 {
     if (contents->needs_trial || call->is_repeated) /* a trial has a journal, and its effects have no limits */
-        return true;
+        return false;
     if (contents->is_costly || (contents->has_costly_option && call->feature_level >= FEATURE_REDIS_8))
-        return call->feature_level < FEATURE_ANSWERS;
+        return call->feature_level >= FEATURE_ANSWERS;
     if (call->feature_level < FEATURE_ATOMICITY)
-        return true;
+        return false;
     struct estimate estimate = {.bytes = 0};
     call->is_admitted =
         estimate_growth(*contents, call->databases, arguments, &estimate) && has_room_for(call, &estimate);
     call->keyspace = NULL;
-    return call->is_admitted;
+    return !call->is_admitted;
 }
 
 void atomicity_put_error(const struct store_contents *contents, const struct store_call *call)

@@ -13,9 +13,9 @@
 #include "store/call.h"
 #include "store/request.h"
 
-/* Returns whether a transaction may run without a journal of its own, and sets call->is_admitted if its room was
- * checked. arguments: has room for contents->arguments_max, and is overwritten. */
-bool atomicity_admit(const struct store_contents *contents, struct text *arguments, struct store_call *call);
+/* Returns whether a transaction needs a journal of its own. Also sets call->is_admitted.
+ * arguments: has room for contents->arguments_max, and is overwritten. */
+bool atomicity_needs_journal(const struct store_contents *contents, struct text *arguments, struct store_call *call);
 
 /* Puts the error for a request that was undone: call->refusal, or else that it was too much work. */
 void atomicity_put_error(const struct store_contents *contents, const struct store_call *call);

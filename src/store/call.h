@@ -103,7 +103,7 @@ struct store_call {
     /* Gets the error of the first write that a limit refuses, so that the caller can undo its transaction or script.
      * NULL for a single command, and below FEATURE_ATOMICITY. */
     struct mailraft_buffer *refusal;
-    bool is_admitted; /* the transaction's room was checked as a whole, so no limit on memory refuses a write */
+    bool is_admitted; /* the transaction's growth and answers were checked beforehand (atomicity.h) */
 
     struct store_figures *figures;      /* NULL: hits and misses are not counted */
     struct use_tracker *uses;           /* NULL: the uses of keys are not counted */

@@ -193,7 +193,7 @@ static void run_transaction(struct store *store, struct store_contents *contents
         call->refusal = &store->refusal;
     if (!watched_are_unchanged(store, contents))
         reply_put_null_array(call->out, call->resp3);
-    else if (!atomicity_admit(contents, store->arguments, call))
+    else if (atomicity_needs_journal(contents, store->arguments, call))
         run_all_or_none(store, contents, call);
     else
         run_all(store, contents, call);

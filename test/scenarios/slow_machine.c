@@ -145,9 +145,12 @@ Test(slow_machine, slow_commits_hold_no_burst_back)
 
 Test(slow_machine, is_noticed_behind_slow_commits)
 {
-    open_programs(5 * MS, false);
+    open_programs(0, false);
     set_syncs(200 * MS);
     timeout_ms = 1000;
+    run(follower, import, 5 * MS);
+    sim_run_us(sim, 2 * SECOND);
+    sim->library.apply_us = 5 * MS;
     const int *outcomes = run(follower, import, 5 * MS);
     cr_assert_gt(outcomes[MAILRAFT_OUTCOME_DONE], 50);
     cr_assert_leq(outcomes[MAILRAFT_OUTCOME_UNCERTAIN], 50);

@@ -77,7 +77,7 @@ struct scripts {
     struct store_call call; /* for its commands */
     unsigned database;
     bool may_write, has_written, has_long_command;
-    bool has_effect;                /* one of its commands has changed data, or published a message */
+    bool has_effect;                /* one of its commands has changed data */
     struct mailraft_buffer refusal; /* call.refusal, unless the script is part of a transaction */
 };
 
@@ -162,10 +162,12 @@ static void note_write(struct scripts *scripts, const struct store_operation *op
         scripts->call.reserve_quarters = has_changed ? QUARTERS_ALL : QUARTERS_IDLE;
 }
 
-/* As in Redis, a script may catch a refusal before its first effect, and then go on with a command such as DEL. */
-static void note_effect(struct scripts *scripts, const struct store_operation *operation)
+/* As in Redis, a script may catch a refusal before its first change, and go on to delete keys or to take a job. */
+static void note_effect(struct scripts *scripts, enum store_op op)
 {
-    if (!scripts->has_effect && !operation->grows)
+    if (STORE_OPERATIONS[op].publishes)
+        return;
+    if (!scripts->has_effect && (!STORE_OPERATIONS[op].grows || store_op_moves(op)))
         buffer_clear(&scripts->refusal);
     scripts->has_effect = true;
 }
@@ -228,7 +230,7 @@ static bool answer_command(struct scripts *scripts, const struct text *words, si
     note_write(scripts, &STORE_OPERATIONS[op], scripts->trial->op_count > op_count);
     scripts->call.has_moved |= store_op_moves(op) && scripts->trial->op_count > op_count;
     if (scripts->trial->op_count > op_count && out->bytes[began] != '-')
-        note_effect(scripts, &STORE_OPERATIONS[op]);
+        note_effect(scripts, op);
     store_bound_answer(&call, began);
     return true;
 }
@@ -371,8 +373,8 @@ static bool check_flags(unsigned flags, bool read_only, struct store_call *call)
     return false;
 }
 
-/* Runs the script's code, and returns whether its changes stay. They do not if it has caught the refusal of a write,
- * because Redis refuses none behind the first, and scripts rely on that. */
+/* Runs the script's code, and returns whether its changes stay. Scripts rely on Redis, which refuses no write after a
+ * script's first one. So a refusal undoes the changes even if the script has caught it. */
 static bool interpret(struct scripts *scripts, struct mailraft_buffer *out)
 {
     size_t began = out->size;

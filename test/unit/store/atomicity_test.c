@@ -129,5 +129,7 @@ Test(atomicity, a_script_may_catch_a_refusal_only_where_redis_would_give_it)
     assert_refused(EVAL("redis.call('decr', 'credit') redis.pcall(" TOO_LARGE ")"), "-OOM");
     assert_refused(EVAL("redis.pcall(" TOO_LARGE ") redis.call('decr', 'credit')"), "-OOM");
     ask(EVAL("return redis.pcall(" TOO_LARGE ").err and 7"), ":7");
+    ask(EVAL("redis.call('publish', 'c', 'm') redis.pcall(" TOO_LARGE ") return redis.call('rpoplpush', 'jobs', 'a')"),
+        "$1 b");
     ask(EVAL("redis.pcall(" TOO_LARGE ") redis.call('del', 'filler') return redis.call('decr', 'credit')"), ":8");
 }

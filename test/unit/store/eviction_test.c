@@ -463,6 +463,9 @@ Test(eviction, a_budget_refuses_a_whole_transaction)
     cr_assert_str_eq(ask("setrange|filler|19599|x"), ":19600");
     cr_assert_str_eq(ask("incr|count\tmset|a|1|b|1|c|1|d|1|e|1|f|1|g|1"), OOM STORE_OOM_CACHE);
     cr_assert_str_eq(ask("dbsize"), ":1");
+    twins.database = 0;
+    cr_assert_str_eq(ask("setrange|large|30000|x\tdbsize"), "*2 :30001 :1");
+    cr_assert_str_eq(ask("incr|count\tmove|large|1"), OOM STORE_OOM_CACHE);
 }
 
 static void fill_cache(unsigned database)
