@@ -36,7 +36,7 @@ static bool has_stuck_link_to_leader(const struct status *status)
 }
 
 enum probe { LIVE = 1, READY = 2, HEALTHY = 4 };
-enum { CHECK_COUNT = 12 };
+enum { CHECK_COUNT = 13 };
 
 struct checks {
     struct check {
@@ -59,6 +59,8 @@ static struct checks check(const struct facts *facts)
         {"disk", LIVE | READY | HEALTHY, status->vitals.disk_owes_us < DISK_STALL_US, "the disk does not answer"},
         {"started", READY | HEALTHY, published_us != 0, "the node still reads its log"},
         {"port", READY, facts->clients_max > 0, "the node has no address for clients"},
+        {"drain", READY, !status->stops && clock_now_us() >= status->drain_deadline_us,
+         "the node is about to stop or to be removed"},
         {"member", READY | HEALTHY, !status->excluded, "the node is not a member of the cluster"},
         {"data", READY | HEALTHY, !status->parted, "the node's data is wrong, and is being replaced"},
         {"leader", READY, health_has_leader(facts), "no leader answers this node"},

@@ -5,6 +5,8 @@
 
 #include "base/cargo/member.h"
 
+#define DRAIN_US 8000000 /* how long a drain may take; Docker kills a process ten seconds after its SIGTERM */
+
 /* How far a node is with its snapshots. */
 struct snapshot_status {
     bool loading;        /* the state machine is loading one */
@@ -121,9 +123,10 @@ struct status {
     struct digest digest;   /* this node's newest */
     struct snapshot_status snapshot;
     struct history_status history;
-    struct vitals vitals; /* but for the uuid and log_bytes, only in a status on the board (board.h) */
-    bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
-    bool stops;           /* it was told to stop */
+    struct vitals vitals;      /* but for the uuid and log_bytes, only in a status on the board (board.h) */
+    bool excluded;             /* this node is not a member: it was removed, or has not been added yet */
+    bool stops;                /* it was told to stop */
+    int64_t drain_deadline_us; /* its clients are to be drained by then (raft/departure.h); 0: they are not */
     bool holds_back; /* it does not begin to lead, because another cluster has its name (raft/members/namesakes.h) */
     raft_id joining_id, leaving_id; /* the change that is under way (raft/members/configuration.h) */
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */

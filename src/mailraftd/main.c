@@ -163,6 +163,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     config->node.machine_pin = service_pin(service);
     config->node.machine_defragment = store_defragment;
     config->node.watcher = service_pile(service);
+    config->node.drains = true;
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
     struct space *space = space_start(config->node.data_dir, err);

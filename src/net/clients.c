@@ -195,7 +195,8 @@ static void follow_refusal(struct clients *clients)
 {
     const struct clients_calls *calls = &clients->connections.calls;
     struct mailraft_error err;
-    if (calls->refuses == NULL || clients->connections.now_us < clients->listen_us)
+    if (calls->refuses == NULL || clients->doors[DOOR_MAIN].count == 0 || clients->stopping ||
+        clients->connections.now_us < clients->listen_us)
         return;
     clients->listen_us = 0;
     if (calls->refuses(calls->context) == clients->refuses)
@@ -429,6 +430,9 @@ static void begin_stop(struct clients *clients)
 static bool prolong_stop(struct clients *clients)
 {
     bool (*interrupted)(void *nothing) = clients->connections.settings.interrupted;
+    const struct clients_calls *calls = &clients->connections.calls;
+    if (calls->stop_deadline_us != NULL && clock_now_us() >= calls->stop_deadline_us(calls->context))
+        return false;
     size_t unsent_bytes = connections_count_unsent(&clients->connections);
     clients->idle_steps = unsent_bytes < clients->unsent_bytes ? 0 : clients->idle_steps + 1;
     clients->unsent_bytes = unsent_bytes;

@@ -81,9 +81,10 @@ struct clients_calls {
     bool (*must_log_in)(void *session); /* NULL: no session must */
     /* Reports that the client has closed its end while reading is paused. `ended` may follow. May be NULL. */
     void (*hung_up)(void *session);
-    bool (*refuses)(void *context);       /* returns whether `listen` must refuse connections now; NULL: never */
-    void (*mark_operator)(void *session); /* follows `opened` for a client of listen_operator or listen_unix */
-    void (*mark_sentinel)(void *session); /* likewise for listen_sentinel */
+    bool (*refuses)(void *context);             /* returns whether `listen` must refuse connections now; NULL: never */
+    void (*mark_operator)(void *session);       /* follows `opened` for a client of listen_operator or listen_unix */
+    void (*mark_sentinel)(void *session);       /* likewise for listen_sentinel */
+    int64_t (*stop_deadline_us)(void *context); /* see clients_stop(); NULL: there is none */
 };
 
 struct clients_settings {
@@ -127,7 +128,8 @@ bool clients_start(struct clients *clients, struct mailraft_error *err); /* rais
  * connection end can start the next process. It reads nothing more, hands out the letters that are on the pile, and
  * calls `stopping`. Then it waits for at most wait_us, until all clients have read their replies and closed their ends.
  * If replies are left, it waits on while any client reads: until 5 times wait_us after the last progress, but at most
- * 50 times wait_us in all, and not if it is `interrupted`. At last it closes the connections that are left. */
+ * 50 times wait_us in all, not beyond `stop_deadline_us`, and not if it is `interrupted`. At last it closes the
+ * connections that are left. */
 void clients_stop(struct clients *clients, int64_t wait_us);
 
 void clients_free(struct clients *clients); /* NULL is fine */

@@ -36,6 +36,7 @@ static void reject(struct server *server)
     struct message answer = {.curr_term = server->current_term,
                              .match_index = acknowledgeable(server),
                              .is_damaged = healing_is_due(server),
+                             .needs_drain = departure_needs_drain(server),
                              .rejected_index = prev_index,
                              .conflict_term = raft_log_term_at(log, prev_index),
                              .conflict_index = raft_log_last_index(log) + 1};
@@ -56,6 +57,7 @@ static void acknowledge(struct server *server, raft_id to, const struct link *li
                              .is_memory_critical = growth.is_critical,
                              .loading = server_loads(server),
                              .is_damaged = healing_is_due(server),
+                             .needs_drain = departure_needs_drain(server),
                              .wants_snapshot = server->digests.parted,
                              .round = round,
                              .digest = digest_newest(server)};

@@ -249,21 +249,6 @@ static void note_saved(struct server *server)
         succession_answered(server);
 }
 
-/* A leader hands leadership over first. A second request stops the node at once. */
-static void stop(struct server *server)
-{
-    bool again = server->stop_phase != RUNNING;
-    log_info(server->log, "Stopping cause=\"%s\"", again ? "told to, again" : "told to");
-    if (again) {
-        server->stop_phase = STOPPED;
-        return;
-    }
-    server->stop_deadline_us = server->now_us + SERVER_STOP_WAIT_US;
-    inbox_flush(server);
-    if (server->role != LEADER || !succession_stop(server))
-        server_finish(server, 0);
-}
-
 static enum mail open_letter(struct server *server)
 {
     switch (server->letter->kind) {
@@ -308,7 +293,10 @@ static enum mail open_letter(struct server *server)
         server_fail(server, server->letter->error);
         break;
     case LETTER_STOP:
-        stop(server);
+        departure_stop(server);
+        break;
+    case LETTER_DRAINED:
+        departure_drained(server);
         break;
     default:
         housekeeping_open_letter(server);
@@ -438,7 +426,12 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
 {
     inbox_drop(server);
     server_check(server);
-    int64_t wake_us = housekeeping_before_wait(server);
+    enum role role = server->role;
+    raft_id successor_id = server->handover.successor_id;
+    int64_t drain_us = departure_go_on(server);
+    if (server->role != role || server->handover.successor_id != successor_id) /* the role's deadline is out of date */
+        return MAIL_CHANGED;
+    int64_t wake_us = clock_earlier(drain_us, housekeeping_before_wait(server));
     if (has_finished(server)) {
         inbox_flush(server);
         server->stop_phase = STOPPED;

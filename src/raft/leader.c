@@ -64,6 +64,7 @@ static void handle_answer(struct server *server)
     replicas_check(server);
     install_heal(server);
     joining_answered(server);
+    departure_answered(server);
     succession_answered(server);
 }
 

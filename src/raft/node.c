@@ -52,8 +52,8 @@ void node_stop(struct node *node)
 
 void node_ask(struct node *node, struct letter_list *letters)
 {
-    bool urgent = letters->first != NULL && letters->first->kind == LETTER_DIARIES_WANTED;
     const struct letter *first = letters->first;
+    bool urgent = first != NULL && (first->kind == LETTER_DIARIES_WANTED || first->kind == LETTER_DRAINED);
     bool overtakes = first != NULL && ((first->kind == LETTER_PROPOSE && first->overtakes) ||
                                        first->kind == LETTER_CLIENTS_WANTED || first->kind == LETTER_CLIENTS_LISTED);
     pile_put_all(node->pile, urgent ? LANE_CONTROL : overtakes ? LANE_INNER : LANE_CLIENTS, letters);

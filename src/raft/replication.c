@@ -350,6 +350,7 @@ void replication_answered(struct server *server)
     const struct message *answer = server->message;
     int position = server_find(server, answer->server_id);
     server->peers[position].is_damaged = answer->is_damaged;
+    server->peers[position].needs_drain = answer->needs_drain;
     if (answer->match_index > raft_log_last_index(&server->raft_log))
         complain(server, "acknowledges entries that we do not have");
     else if (answer->entries_appended)

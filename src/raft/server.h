@@ -43,6 +43,7 @@
 #include "base/clock.h"
 #include "mail/mailbox.h"
 #include "raft/commit.h"
+#include "raft/departure.h"
 #include "raft/heartbeat.h"
 #include "raft/machine/applier.h"
 #include "raft/machine/compaction.h"
@@ -130,7 +131,7 @@ struct warnings {
 
 /* How far this node has come in stopping. The phase only moves down this list. */
 enum stop_phase {
-    RUNNING,
+    RUNNING,      /* also while the clients are drained (departure.h) */
     HANDING_OVER, /* the leader goes on leading until a follower has its whole log */
     HANDED_OVER,  /* that follower was told to stand: we send no heartbeats, and wait to hear it lead */
     FINISHING,    /* we only answer what clients have asked already */
@@ -217,6 +218,7 @@ struct server {
     struct warnings warnings;
 
     /* Stopping. */
+    struct departure_state departure;
     enum stop_phase stop_phase;
     int64_t finish_us;             /* earliest end of FINISHING: other members may ask until they know a new leader */
     int64_t stop_deadline_us;      /* latest end */

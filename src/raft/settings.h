@@ -71,6 +71,7 @@ struct node_settings {
     bool awaits_threads; /* node_run() leaves no thread behind, however long the disk or the machine hangs */
 
     const struct mailraft_machine *machine; /* borrowed; NULL: none, and proposals are refused */
+    bool drains;          /* the watcher drains its clients before a stop or a removal (departure.h) */
     struct pile *watcher; /* gets a LETTER_STATUS whenever the route to the leader changes; outlives the node; NULL:
                            * nobody watches */
     /* A count that the machine raises while a call advances. NULL: only the end of a call is progress. */

@@ -181,7 +181,7 @@ bool succession_declines(const struct server *server)
     int64_t lag_max_us = LAG_TIMEOUTS * server->settings.election_timeout_max_us;
     bool is_held_up = server_machine_is_busy(server) && server->now_us - server->machine.call_us >= lag_max_us;
     return distrusts_links(server) || server_disk_hangs(server) || server_machine_hangs(server) || is_held_up ||
-           healing_has_debt(server) || catchup_lag_us(server) >= lag_max_us || server->stop_phase != RUNNING;
+           healing_has_debt(server) || catchup_lag_us(server) >= lag_max_us || server->departure.stops;
 }
 
 /* ---- Reasons in the leader itself ---- */

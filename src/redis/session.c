@@ -10,6 +10,7 @@
 #include "redis/waiting/blocked.h"
 #include "redis/queue/continuation.h"
 #include "redis/finding/local_counts.h"
+#include "redis/drain.h"
 #include "redis/inquiry.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
@@ -341,6 +342,11 @@ static bool may_read(struct session *session, struct text input)
 static bool may_take(struct session *session, const struct text *words, size_t count)
 {
     struct text name = words[0];
+    if (drain_holds(session, words, count)) {
+        stand_in(session, NULL);
+        pause(session);
+        return false;
+    }
     if (subscriptions_delay(session, name) || tracking_delay(session, words, count)) {
         pause(session);
         return false;

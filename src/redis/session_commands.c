@@ -265,7 +265,8 @@ static void never_due(struct session *session)
 static void shut_down(struct session *session)
 {
     log_info(session->sessions->log, "Client %s has sent SHUTDOWN", session->peer);
-    session->sessions->settings.shut_down();
+    if (!session->sessions->status.stops) /* a second signal would cut the drain short */
+        session->sessions->settings.shut_down();
     session_await_time(session, CLOCK_NEVER, never_due);
     session->current->silent = true;
 }

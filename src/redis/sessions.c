@@ -22,6 +22,7 @@
 #include "redis/queue/convoy.h"
 #include "redis/queue/errand.h"
 #include "redis/waiting/census.h"
+#include "redis/drain.h"
 #include "redis/inquiry.h"
 #include "redis/statistics/latency.h"
 #include "redis/waiting/monitor.h"
@@ -365,6 +366,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
     if (removed && !sessions->ended)
         disconnect_all(sessions, "this node is not a member");
     sessions->ended = sessions->stopped || status->parted;
+    drain_take_status(sessions);
     outage_decide_refusal(sessions);
 }
 
@@ -468,6 +470,7 @@ static void gathered(void *context)
     tracking_send(sessions);
     if (monitor_send(sessions))
         accounts_ask_soon(sessions);
+    drain_go_on(sessions);
     queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);
@@ -534,7 +537,7 @@ static int64_t deadline_us(void *context)
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, time_out_us(sessions)), throttle_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, sessions->announcer.due_us), tracking_due_us(sessions));
-    until_us = clock_earlier(until_us, local_reads_due_us(sessions));
+    until_us = clock_earlier(clock_earlier(until_us, local_reads_due_us(sessions)), drain_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -588,6 +591,12 @@ static void stopping(void *context)
     sessions_end(context);
 }
 
+static int64_t stop_deadline_us(void *context)
+{
+    const struct sessions *sessions = context;
+    return sessions->status.stops ? sessions->drain.deadline_us : CLOCK_NEVER;
+}
+
 static bool must_log_in(void *context)
 {
     const struct session *session = context;
@@ -597,7 +606,7 @@ static bool must_log_in(void *context)
 static bool refuses(void *context)
 {
     const struct sessions *sessions = context;
-    return sessions->outage.refuses;
+    return sessions->outage.refuses || drain_refuses(sessions);
 }
 
 static void mark_operator(void *context)
@@ -626,6 +635,7 @@ struct clients_calls sessions_calls(struct sessions *sessions)
                                   .deadline_us = deadline_us,
                                   .due = due,
                                   .stopping = stopping,
+                                  .stop_deadline_us = stop_deadline_us,
                                   .refuses = refuses,
                                   .mark_operator = mark_operator,
                                   .mark_sentinel = mark_sentinel,

@@ -480,3 +480,25 @@ Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node)
     close(holder);
     cluster_free(cluster);
 }
+
+Test(http, a_node_that_drains_is_not_ready_but_haproxy_keeps_its_clients)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    start_nodes(cluster);
+    int holder, port = port_hold(&holder);
+    struct process haproxy = {0};
+    start_haproxy(&haproxy, cluster, port, "s/inter [^ ]*/inter 100ms/; s/roundrobin/first/");
+    await_health_checks(&haproxy, "succeeded");
+    redisContext *worker = redisConnect("127.0.0.1", port);
+    assert_answer(worker, "1", "RPUSH jobs job");
+    assert_answer(worker, "[\"jobs\", \"job\"]", "BRPOP jobs 0");
+    process_signal(&cluster_node(cluster, 1)->process, SIGTERM);
+    await_page(cluster, 1, "/readyz", 503, "[-]drain failed");
+    cr_assert_null(redisCommand(worker, "BRPOP jobs 0"), "the connection ends without an answer");
+    shell(cluster, "! redis-cli -p %d PING", cluster_node(cluster, 1)->client_port); /* the node has ended it */
+    cr_assert_eq(cluster_await_end(cluster, 1), 0);
+    redisFree(worker);
+    process_fini(&haproxy);
+    close(holder);
+    cluster_free(cluster);
+}

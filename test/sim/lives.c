@@ -388,6 +388,8 @@ void sim_stop(struct sim *sim, raft_id id)
     if (machine->life == NULL || machine->life->node == NULL)
         return; /* the node is not made yet */
     sim_trace(sim, "stop node %d", id);
+    machine->ghost.is_drain_excused = machine->ghost.stop_asked || !sim->serving || sim_server(sim, id) == NULL;
+    machine->ghost.stop_asked_us = sim->now_us;
     machine->ghost.stop_asked = true;
     life_enter(sim, machine->life);
     if (sim->embedding)

@@ -366,7 +366,7 @@ static void configure(struct service_settings *settings, const struct node_setti
         .sessions = {.id = node->id,
                      .members = node->members,
                      .present_as = the_sim->guides_clients ? PRESENT_CLUSTER : PRESENT_STANDALONE,
-                     .refuse_without_leader = the_sim->guides_clients,
+                     .refuse_without_leader = the_sim->guides_clients || the_sim->refuses_without_leader,
                      .client_timeout_us = the_sim->client_timeout_us,
                      .heartbeat_us = node->heartbeat_us,
                      .leader_timeout_us = 2 * node->election_timeout_max_us,
@@ -446,6 +446,7 @@ void serving_begin(struct life *life)
     node->machine_steps = &life->steps;
     node->machine_pin = service_pin(life->service);
     node->watcher = service_pile(life->service);
+    node->drains = true;
 }
 
 void serving_start(struct life *life)

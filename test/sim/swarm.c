@@ -42,7 +42,8 @@
 
 #define PROVING_US 10000000 /* how long a preferred voter may take to catch up and to prove its links */
 
-#define END_US 5000000 /* how long a node may take to stop */
+#define GRACE_US 1600000 /* how long a stop may serve a worker that has got a job (redis/drain.h) */
+#define END_US   5000000 /* how long a node may take to stop */
 
 static int64_t least(int64_t left, int64_t right)
 {
@@ -707,6 +708,8 @@ static void rush_fire(struct event *event)
         users_call(swarm->users);
     else
         propose_some(swarm);
+    if (swarm->workers != NULL)
+        workers_call(swarm->workers);
     if (--rush->calls > 0)
         event_schedule(swarm->sim, event, swarm->sim->now_us + sim_draw(swarm->sim, 0, swarm->delay_mended_us));
 }
@@ -744,7 +747,8 @@ static void check_hand_over(struct swarm *swarm, int rush_calls)
         sim_fail("node %d was told to stop%s, and has no successor after half an election timeout", leader->id,
                  rush_calls > 0 ? " under load" : "");
     event_cancel(sim, &rush.event);
-    if (!sim_run_until(sim, 20 * swarm->timeout_us, has_ended, leader))
+    if (!sim_run_until(sim, (sim->queues != NULL || swarm->tenants != NULL ? GRACE_US : 0) + 20 * swarm->timeout_us,
+                       has_ended, leader))
         sim_fail("node %d was told to stop, and still runs after 20 timeouts", leader->id);
     sim_restart(sim, leader->id);
     check_leader_comes(swarm);

@@ -100,8 +100,8 @@ void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
     sim_ask_barrier(sim, sim->machines[sim_draw(sim, 0, swarm->count)]->id);
 }
 
-/* Six traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
- * same, because 2, 5, 7, 11, 13 and 17 have no common divisor. */
+/* Seven traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
+ * same, because 2, 5, 7, 11, 13, 17 and 19 have no common divisor. */
 static struct traits draw_traits(struct sim *sim)
 {
     struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2, .priorities = sim->seed % 11 < 2};
@@ -119,6 +119,8 @@ static struct traits draw_traits(struct sim *sim)
     has.old_programs &= !has.library || sim_flip_coin();
     if (!has.serves)
         return has;
+    has.shipped = sim->seed % 19 < 6;
+    has.history |= has.shipped;
     has.tenants = sim->seed % 5 == 0;
     has.old_programs |=
         has.tenants && !has.priorities && sim_chance(sim, 0.2); /* the level rises while there are users */
@@ -224,6 +226,7 @@ static void draw_clients(struct swarm *swarm)
         return;
     }
     sim_serve(sim, timeout_us);
+    sim->refuses_without_leader = has->shipped;
     if (has->tenants)
         swarm->tenants = tenants_new(sim, swarm->timeout_us, has->locked);
     if (has->locked) {
@@ -271,11 +274,12 @@ static void trace_traits(struct sim *sim, const struct traits *has)
     sim_trace(sim,
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
-              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d library=%d",
+              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d library=%d "
+              "shipped=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
               has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
-              has->tenants, has->locked, has->evictions, has->priorities, has->library);
+              has->tenants, has->locked, has->evictions, has->priorities, has->library, has->shipped);
 }
 
 static void trace_swarm(const struct swarm *swarm)

@@ -291,6 +291,9 @@ struct ghost {
     raft_index awaiting_index;     /* its applied index while commands wait for its log, ... */
     int64_t awaiting_us;           /* ... and since when that is so; 0: none wait */
     bool stop_asked;               /* told to stop in this life, so it may be handing over */
+    int64_t stop_asked_us;         /* valid if stop_asked */
+    bool is_drain_excused;         /* something has kept its stop from reaching a leader in time (check_answers.c) */
+    uint64_t drained_life;         /* the number of its last life that stopped without such an excuse; 0: none */
     bool leads;                    /* whether it is a leader */
     id_set electors;               /* the voters at the time of its election */
     struct lineup lineup;          /* the newest in its log, after the last step of its server */
@@ -415,18 +418,19 @@ struct sim {
     uint64_t embedded_barriers, embedded_receipts; /* likewise */
     bool makes_backups;                            /* the programs do */
     struct library_load library;
-    bool embedding;            /* new lives run their node through the library */
-    bool counting;             /* new lives have a counter machine and a client */
-    bool serving;              /* new lives have the key-value service */
-    int64_t client_timeout_us; /* for that service */
-    bool guides_clients;       /* it presents itself as a Redis Cluster, and has refuse_without_leader */
-    raft_id portless_id;       /* this node has no address for clients; 0: all have one */
-    bool flushes;              /* clients flush a database */
-    int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
-    bool slow_scripts;         /* a trial may take longer than an election */
-    int64_t script_us;         /* each command of a trial takes this much longer, unless it is cancelled */
-    bool leases;               /* each life of a node draws the lease that it allows */
-    bool suspends;             /* a pause stops the monotonic clock */
+    bool embedding;              /* new lives run their node through the library */
+    bool counting;               /* new lives have a counter machine and a client */
+    bool serving;                /* new lives have the key-value service */
+    int64_t client_timeout_us;   /* for that service */
+    bool guides_clients;         /* it presents itself as a Redis Cluster, and has refuse_without_leader */
+    bool refuses_without_leader; /* it has only that setting, as from `mailraft init` and the chart */
+    raft_id portless_id;         /* this node has no address for clients; 0: all have one */
+    bool flushes;                /* clients flush a database */
+    int64_t refused_us;          /* when a leader last had a reason to leave no entry for a command */
+    bool slow_scripts;           /* a trial may take longer than an election */
+    int64_t script_us;           /* each command of a trial takes this much longer, unless it is cancelled */
+    bool leases;                 /* each life of a node draws the lease that it allows */
+    bool suspends;               /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     bool has_large_disks;        /* they report much free space; otherwise they report no size */

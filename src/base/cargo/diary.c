@@ -80,6 +80,8 @@ void diary_add(struct diary *diary, struct note note, const char *format, ...)
 static bool is_outlasted(const struct note *note, int64_t until_us)
 {
     bool is_standstill = note->kind == NOTE_PAUSED || note->kind == NOTE_STALLED;
+    if (note->kind == NOTE_HANDOVER) /* the leader's last heartbeat may have come in the same microsecond */
+        return note->at_us < until_us;
     return note->kind != NOTE_RESIGNED && note->at_us + (is_standstill ? STANDSTILL_KEPT_US : 0) <= until_us;
 }
 

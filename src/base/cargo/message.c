@@ -85,6 +85,8 @@ static void add_append_result(struct description *description, const struct mess
         add(description, " loading=1");
     if (message->is_damaged)
         add(description, " is_damaged=1");
+    if (message->needs_drain)
+        add(description, " needs_drain=1");
     if (!message->entries_appended)
         add(description, " rejected_index=%" PRIu64 " conflict_term=%" PRIu64 " conflict_index=%" PRIu64,
             message->rejected_index, message->conflict_term, message->conflict_index);

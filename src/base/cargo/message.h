@@ -180,6 +180,7 @@ struct message {
     bool is_memory_critical;   /* part of that report */
     bool loading;              /* the sender's state machine is loading a snapshot */
     bool is_damaged;           /* the sender has not healed damage to its files yet (raft/repair/healing.h) */
+    bool needs_drain;          /* the sender should not be removed without notice (raft/departure.h) */
     bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
 
     /* REQUEST_INSTALL_SNAPSHOT, RESPONSE_INSTALL_SNAPSHOT: prev_index and prev_term name the snapshot by its last

@@ -147,11 +147,12 @@ static bool begin_change(const struct server *server, struct inquiry *inquiry, s
     bool only_learner = admin->id == 0 && !configuration_has_voter(next, admin->leaving_id);
     if (!check_ids(next, inquiry) || (!only_learner && !check_voters(server, inquiry)) || !pass(inquiry))
         return false;
-    if (only_learner) {
+    if (only_learner && (is_changing(next) || !departure_awaits(server, admin->leaving_id))) {
         remove_learner(server, next, admin->leaving_id);
         return true;
     }
-    log_info(server->log, "Changing the voters joining=%d leaving=%d", admin->id, admin->leaving_id);
+    if (!only_learner)
+        log_info(server->log, "Changing the voters joining=%d leaving=%d", admin->id, admin->leaving_id);
     if (admin->id != 0 && !configuration_has(next, admin->id))
         add(server, next, admin->id, NEWCOMER);
     next->joining_id = admin->id;

@@ -221,10 +221,10 @@ static bool promote(const struct server *server, struct configuration *next)
     return true;
 }
 
-static bool dismiss(const struct server *server, struct configuration *next)
+static bool dismiss(struct server *server, struct configuration *next)
 {
     if (next->joining_id != 0 || next->leaving_id == 0 || next->leaving_id == server->settings.id ||
-        !quorum_would_answer(server, 0, next->leaving_id, next->index))
+        !quorum_would_answer(server, 0, next->leaving_id, next->index) || departure_delays_removal(server))
         return false;
     log_info(server->log, "Removing node %d", next->leaving_id);
     configuration_remove(next, next->leaving_id);

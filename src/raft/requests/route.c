@@ -109,10 +109,10 @@ static void describe_member(const struct server *server, int position, struct me
     }
 }
 
-/* Returns when a leader last answered this node. A planned hand-over is no outage. */
+/* Returns when a leader last answered this node. A planned hand-over or stop is no outage. */
 static int64_t answered_us(const struct server *server)
 {
-    if (server->handover.successor_id != 0)
+    if (server->handover.successor_id != 0 || server->stop_phase != RUNNING)
         return server->now_us;
     return server->led_us > server->heard_us ? server->led_us : server->heard_us;
 }
@@ -146,7 +146,8 @@ struct status *route_status(const struct server *server)
         .history = server->compaction.history,
         .vitals = {.log_bytes = compaction_bytes_after(server, 0), .cluster_uuid = server->cluster_uuid},
         .excluded = server->membership.excluded,
-        .stops = server->stop_phase != RUNNING,
+        .stops = server->departure.stops,
+        .drain_deadline_us = server->departure.deadline_us,
         .holds_back = server->namesakes.holds_back,
         .joining_id = server->configuration.joining_id,
         .leaving_id = server->configuration.leaving_id,

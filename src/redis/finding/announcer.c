@@ -78,7 +78,8 @@ void announcer_take_status(struct sessions *sessions)
     struct announcer *announcer = &sessions->announcer;
     raft_id old_id = announcer->leader_id, new_id = sessions->status.leader_id;
     bool was_open = announcer->is_open;
-    announcer->is_open = sessions->status.open && new_id != NO_ONE;
+    /* A node that stops may have no route to its successor any more, but its clients need to know that one. */
+    announcer->is_open = (sessions->status.open || sessions->status.stops) && new_id != NO_ONE;
     if (!announcer->is_open)
         return;
     announcer->leader_id = new_id;

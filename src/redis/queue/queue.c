@@ -335,6 +335,9 @@ static void send_request(struct exchange *exchange, bool is_tried)
     struct session *session = exchange->session;
     struct sessions *sessions = session->sessions;
     release(exchange);
+    if ((exchange->needs == NEEDS_COMMAND || exchange->needs == NEEDS_ADMIN) &&
+        exchange->number > session->queue.written_number)
+        session->queue.written_number = exchange->number;
     convoy_join(session, exchange->needs == NEEDS_COMMAND);
     struct departure departure = pipeline_depart(exchange, is_tried);
     struct letter *letter = new_request(exchange, departure);
@@ -394,11 +397,18 @@ static bool check_again(struct exchange *exchange)
     return false;
 }
 
+bool queue_is_cut(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    return session->sessions->drain.phase == DRAIN_CUTTING && exchange->number > session->queue.written_number &&
+           !session->is_sentinel;
+}
+
 /* No answer may leave during a step. The session sends again after it. */
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
-    while ((exchange = session->queue.unsent) != NULL) {
+    while ((exchange = session->queue.unsent) != NULL && !queue_is_cut(exchange)) {
         if (needs_new_check(exchange) && session->is_acting)
             return;
         if (needs_new_check(exchange) && !check_again(exchange))
@@ -541,14 +551,14 @@ bool queue_is_full(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
     bool is_crowded = session->choked || sessions->choked_bytes >= sessions->settings.flight_bytes_max;
-    return session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
+    return session->is_held || session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
            session->queue.counted >= (is_crowded ? COUNTED_CROWDED : COUNTED_MAX) || session->queue.throttled_bytes > 0;
 }
 
 static void read_on(struct session *session)
 {
     bool waits = session->line != NULL && !session->has_turn;
-    if (!session->paused || waits || session->closing || session->blocking != NULL ||
+    if (!session->paused || waits || session->closing || session->is_held || session->blocking != NULL ||
         session->queue.exchange_count > EXCHANGES_RESUME || session->queue.counted > COUNTED_RESUME)
         return;
     session->paused = false;
@@ -667,10 +677,21 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     session->queue.kept_bytes += exchange->counted;
 }
 
+/* Returns whether a blocking command ends with its connection, and not with an error. Workers exit at an error, but
+ * connect again if their server goes away. */
+static bool ends_silently(const struct exchange *exchange)
+{
+    const struct sessions *sessions = exchange->session->sessions;
+    return exchange->is_repeatable && (exchange->has_slept || !exchange->is_begun) &&
+           (sessions->drain.phase != DRAIN_NONE || sessions->removed);
+}
+
 void queue_give_up(struct exchange *exchange, bool is_uncertain, const char *reason)
 {
     struct mailraft_buffer error = {.bytes = NULL};
     abandon_flight(exchange);
+    if (ends_silently(exchange))
+        exchange->silent = exchange->session->closing = true;
     if (is_uncertain || exchange->has_effect)
         reply_put_error(&error, "UNCERTAIN %s: the command may or may not be executed", reason);
     else

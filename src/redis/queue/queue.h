@@ -60,6 +60,9 @@ void queue_wake_timers(struct sessions *sessions, int64_t now_us); /* lets those
 /* Sends the requests that may be sent now. */
 void queue_send(struct session *session);
 
+/* Returns whether a drain drops an exchange (redis/drain.h). Neither it nor a later one has changed any data. */
+bool queue_is_cut(const struct exchange *exchange);
+
 /* Returns whether a query at the end of the queue could be sent now. */
 bool queue_may_ask(const struct session *session);
 

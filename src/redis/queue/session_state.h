@@ -156,6 +156,7 @@ struct queue_state {
     struct exchange_queue exchanges; /* in the order of the requests. The first leaves as soon as it may (queue.h) */
     struct exchange *unsent; /* the first that is HELD; NULL: none. Only then is the session not in sessions->holding */
     uint64_t last_number;    /* of the newest exchange */
+    uint64_t written_number; /* of the newest one that was sent, and may change something; 0: none */
     size_t exchange_count;
     size_t counted;                   /* bytes of all its exchanges */
     size_t cache_bytes;               /* the part of `counted` that writes to caches */
@@ -276,6 +277,7 @@ struct session {
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
     bool closing;              /* nothing is read any more; the connection is closed when the queue is empty */
     bool is_dismissed;         /* it is closing because this node wants that, and not the client */
+    bool is_held;              /* nothing is read any more, but the connection lasts until the drain ends (drain.h) */
     bool has_hung_up;          /* the client sends no more than has come already, and may be gone */
     bool paused;               /* its connection is not read from */
     struct session_list *line; /* in which it waits for room: ->waiting, ->cache_writers or ->gathering; or NULL */
@@ -348,6 +350,16 @@ struct outage {
     int64_t began_us;        /* these three: valid if it lasts */
     int64_t checked_us;      /* client_timeout_us later, the next client may have stayed long enough */
     size_t closed;           /* clients that were disconnected */
+};
+
+/* See drain.h. */
+struct drain {
+    enum drain_phase { DRAIN_NONE, DRAIN_SERVING, DRAIN_FINISHING, DRAIN_CUTTING, DRAIN_DONE } phase;
+    bool has_clients;     /* there were some at its beginning, so it is logged */
+    int64_t deadline_us;  /* as in the last status */
+    int64_t cutting_us;   /* when DRAIN_FINISHING ends */
+    int64_t due_us;       /* when to look at the sessions again */
+    int64_t delivered_us; /* when a blocking command last got an element, also before the drain; 0: never */
 };
 
 /* See announcer.h. */
@@ -426,6 +438,7 @@ struct sessions {
     struct startup startup;
     struct announcer announcer;
     struct outage outage;
+    struct drain drain;
     bool removed; /* the node was a member, and is none any more */
     bool stopped; /* the node has stopped */
     bool ended;   /* nobody is served: the node has stopped, or its data is wrong */

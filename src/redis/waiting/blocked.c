@@ -34,6 +34,7 @@ struct blocked_clients {
     uint64_t last_number;
     struct mailraft_buffer receipts; /* that the store may not have yet ... */
     size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
+    bool was_refused;                /* the leader has refused the last receipts, as it does if the disks are full */
     struct mailraft_buffer timeouts; /* for STORE_TIME_OUT, until it is answered ... */
     size_t sent_timeout_count;       /* ... and how many of them are in the errand in flight */
 };
@@ -45,6 +46,7 @@ struct blocked {
     size_t sleeping_bytes; /* its share of sessions->sleeping_bytes */
     int64_t began_us, until_us;
     bool is_woken;               /* a wake-up came after the request was last sent */
+    bool is_withdrawn;           /* a drain ends the command, even if its time is not over */
     bool is_delivered, is_large; /* the answer */
     bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
     struct mailraft_buffer request, refusal; /* while exchange->bytes holds a request in its place */
@@ -68,8 +70,14 @@ static void put_reminder(struct sessions *sessions, struct store_request *reques
     store_request_op(request, STORE_ATTEND, (struct text[]){text_from_u64s(&process, 1), text_from("")}, 2);
 }
 
+bool blocked_awaits_receipts(const struct sessions *sessions)
+{
+    return sessions->blocked->receipts.size > 0 && !sessions->blocked->was_refused;
+}
+
 static void want_attend(struct sessions *sessions, bool is_urgent)
 {
+    is_urgent |= sessions->drain.phase != DRAIN_NONE && blocked_awaits_receipts(sessions);
     errand_want(&sessions->errands[ERRAND_WAITERS], is_urgent ? 0 : clock_now_us() + ERRAND_RENEWAL_US);
 }
 
@@ -77,6 +85,7 @@ static void end_attend(struct sessions *sessions, struct text answer)
 {
     struct blocked_clients *all = sessions->blocked;
     bool has_sent = text_equals(answer, text_from("+OK\r\n")) && all->sent_bytes > 0;
+    all->was_refused = !has_sent && all->sent_bytes > 0;
     if (has_sent) {
         all->receipts.size -= all->sent_bytes;
         memmove(all->receipts.bytes, all->receipts.bytes + all->sent_bytes, all->receipts.size);
@@ -218,11 +227,16 @@ static void await(struct blocked *blocked, enum exchange_needs needs, finish_fun
 
 static finish_function take_answer;
 
+/* Returns whether the client may get a null now. */
+static bool is_over(const struct blocked *blocked)
+{
+    return blocked->exchange->unblocker_id != 0 || clock_now_us() >= blocked->until_us;
+}
+
 /* Sends the STORE_AWAIT in exchange->bytes. head: where enum await_field is in it. */
 static void send_await(struct blocked *blocked, uint8_t *head, finish_function *finish)
 {
-    bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t),
-                  blocked->exchange->unblocker_id != 0 || clock_now_us() >= blocked->until_us);
+    bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t), blocked->is_withdrawn || is_over(blocked));
     blocked->is_woken = false;
     await(blocked, NEEDS_COMMAND, finish);
     want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
@@ -235,8 +249,25 @@ static void ask(struct session *session, void *context, const uint8_t *bytes, si
     send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
 }
 
+static bool is_null(struct text answer)
+{
+    return text_begins(answer, "*-1") || text_begins(answer, "$-1") || text_begins(answer, "_");
+}
+
+/* Ends a withdrawn command without an answer. A null would be false before its timeout. */
+static void withhold(struct exchange *exchange)
+{
+    exchange->silent = exchange->session->is_held = true;
+    if (exchange->session->sessions->drain.phase == DRAIN_NONE) /* the drain has ended meanwhile */
+        queue_dismiss(exchange->session);
+}
+
 static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
 {
+    if (!is_null((struct text){answer, size}))
+        blocked->exchange->session->sessions->drain.delivered_us = clock_now_us();
+    else if (blocked->is_withdrawn && !is_over(blocked))
+        withhold(blocked->exchange);
     blocked->is_delivered = true;
     blocked->is_large = size >= LARGE_ANSWER_BYTES;
     mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
@@ -253,11 +284,13 @@ static void answer_or_ask(struct session *session, void *context, const uint8_t 
         ask(session, context, bytes, size);
 }
 
-/* Returns whether a sleep has ended by a timeout that an errand may handle. */
+/* Returns whether a sleep has ended by a timeout or a withdrawal that an errand may handle. */
 static bool may_share_timeout(const struct blocked *blocked)
 {
     const struct session *session = blocked->exchange->session;
     const struct status *status = &session->sessions->status;
+    if (blocked->is_withdrawn)
+        return !blocked->is_woken && status->feature_level >= FEATURE_TIMEOUTS;
     return !blocked->is_woken && blocked->exchange->unblocker_id == 0 && clock_now_us() >= blocked->until_us &&
            blocked->until_us - blocked->began_us > SHORT_TIMEOUT_US && session->tracker == NULL && status->open &&
            status->feature_level >= FEATURE_TIMEOUTS;
@@ -275,9 +308,9 @@ static void end_sleep(struct session *session, void *context, const uint8_t *byt
     uint64_t timeout[TIMEOUT_FIELD_COUNT] = {session->waiter_number, blocked->exchange->number};
     text_put_u64s(&session->sessions->blocked->timeouts, timeout, TIMEOUT_FIELD_COUNT);
     int64_t slack_us = clock_earlier((blocked->until_us - blocked->began_us) / SLACK_SHARE, SLACK_US_MAX);
-    errand_want(errand, errand->sent_us + slack_us);
+    errand_want(errand, blocked->is_withdrawn ? 0 : errand->sent_us + slack_us);
     await(blocked, NEEDS_TIME, answer_or_ask);
-    queue_wake_at(blocked->exchange, clock_now_us() + ERRAND_RENEWAL_US);
+    queue_wake_at(blocked->exchange, clock_now_us() + (blocked->is_withdrawn ? DRAIN_US : ERRAND_RENEWAL_US));
 }
 
 /* Drops the newest receipt of a waiter, unless it has left. The store has its next command, which says the same. So a
@@ -303,7 +336,7 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     blocked->exchange->has_slept = true;
     await(blocked, NEEDS_TIME, end_sleep);
-    bool is_due = blocked->is_woken || blocked->exchange->unblocker_id != 0;
+    bool is_due = blocked->is_woken || blocked->is_withdrawn || blocked->exchange->unblocker_id != 0;
     queue_wake_at(blocked->exchange, is_due ? clock_now_us() : blocked->until_us);
 }
 
@@ -489,4 +522,23 @@ void blocked_wake_all(struct sessions *sessions)
     uint64_t number = 0;
     for (struct blocked *blocked; (blocked = next_blocked(sessions->blocked, &number)) != NULL;)
         wake(blocked);
+}
+
+/* ---- Draining ---- */
+
+void blocked_withdraw_all(struct sessions *sessions)
+{
+    uint64_t number = 0;
+    for (struct blocked *blocked; (blocked = next_blocked(sessions->blocked, &number)) != NULL;) {
+        blocked->is_withdrawn = true;
+        if (blocked->exchange->then.finish == end_sleep)
+            queue_wake_at(blocked->exchange, clock_now_us());
+    }
+    if (sessions->blocked->receipts.size > 0)
+        want_attend(sessions, true);
+}
+
+size_t blocked_count(const struct sessions *sessions)
+{
+    return sessions->blocked->by_number.tally.count;
 }

@@ -38,4 +38,11 @@ void blocked_wake(struct sessions *sessions, struct text command, struct text an
 /* Wakes all commands, because such reports may have been missed. */
 void blocked_wake_all(struct sessions *sessions);
 
+/* Lets all commands time out in the store now, for a drain (redis/drain.h). One that was served before gets its answer,
+ * because BLMOVE cannot be undone. The others get none before their timeout, and their sessions are held. */
+void blocked_withdraw_all(struct sessions *sessions);
+
+size_t blocked_count(const struct sessions *sessions);
+bool blocked_awaits_receipts(const struct sessions *sessions); /* some are not logged yet, and the leader takes them */
+
 #endif

@@ -1,8 +1,9 @@
 /* check_answers.c - checks in every run that a client sees a failover only as a pause (raft/requests/tags.h).
  *
- * - A node says that an outcome is uncertain only if, since the request was sent, it has stopped, loaded a snapshot,
+ * - A node says that an outcome is uncertain only if, since the request was sent, it has ended, loaded a snapshot,
  *   had wrong data, been no member, or used no tags. Or it has reached no leader, or applied no entry, for
  *   client_timeout_us.
+ * - A planned stop counts as such an end only if it has reached no leader within DRAIN_US, or was ordered twice.
  * - A node refuses a request because a later one has overtaken it only in the same cases, or if a leader has had a
  *   reason to leave no entry for it.
  * - A node uses tags only when a CONFIG entry that allows them is committed. */
@@ -29,11 +30,39 @@ static bool has_stalled(struct ghost *ghost, const struct server *server)
     return is_late;
 }
 
+static bool has_majority(const struct server *server)
+{
+    peer_set connected = 0;
+
+    for (int i = 0; i < server->peer_count; i++)
+        if (quorum_is_voter(server, i) && (i == server->self || server->peers[i].connected[CHANNEL_URGENT]))
+            connected |= (peer_set)1 << i;
+    return quorum_has(server, connected);
+}
+
+/* Judges a stop until its drain has ended. Only the circumstances count, and not what the drain says of itself. */
+static void follow_stop(struct machine *machine, const struct server *server)
+{
+    struct ghost *ghost = &machine->ghost;
+    int64_t waited_us = (the_sim->now_us - ghost->stop_asked_us) * (1000000 + the_sim->clock_drift_max) / 1000000;
+
+    if (!ghost->stop_asked || ghost->drained_life == machine->life->number)
+        return;
+    ghost->is_drain_excused |= waited_us >= DRAIN_US || ghost->outage_us >= ghost->stop_asked_us ||
+                               !has_majority(server) || server->failure.class != NULL || server->digests.parted ||
+                               server->membership.excluded || the_sim->refused_us >= ghost->stop_asked_us;
+    if (server->stop_phase != RUNNING && !ghost->is_drain_excused)
+        ghost->drained_life = machine->life->number;
+}
+
 void check_answers_step(struct machine *machine, const struct server *server)
 {
     struct ghost *ghost = &machine->ghost;
-    bool is_excused = server->stop_phase != RUNNING || server->machine.loads > 0 || server->digests.parted ||
-                      server->membership.excluded || server->format < FORMAT_TAGS;
+
+    follow_stop(machine, server);
+    bool is_excused = (server->stop_phase != RUNNING && ghost->drained_life != machine->life->number) ||
+                      server->machine.loads > 0 || server->digests.parted || server->membership.excluded ||
+                      server->format < FORMAT_TAGS;
     /* A node may be removed and added again between two steps. Then only this index shows it. */
     bool was_excluded =
         server->membership.excluded_index != 0 && server->membership.excluded_index != ghost->excluded_index;
@@ -48,7 +77,10 @@ void check_answers_step(struct machine *machine, const struct server *server)
 
 static bool has_reason(const struct machine *machine, int64_t asked_us, const char *error)
 {
-    if (machine->ghost.is_excused || machine->ghost.excused_us >= asked_us || sim_server(the_sim, machine->id) == NULL)
+    bool is_stop = machine->ghost.stop_asked && !machine->ghost.is_drain_excused && strstr(error, "node stops") != NULL;
+
+    if (machine->ghost.is_excused || machine->ghost.excused_us >= asked_us ||
+        (sim_server(the_sim, machine->id) == NULL && !is_stop))
         return true;
     if (strstr(error, "no answer from a leader within") != NULL || strstr(error, "does not know its users") != NULL)
         return has_timed_out(asked_us);

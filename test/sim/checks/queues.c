@@ -677,7 +677,7 @@ int queues_find_missing(const struct queues *queues, const bool *left_out)
         const struct machine *machine = sim_machine(queues->sim, call->given.node);
         bool is_gone = machine->life == NULL || machine->life->number != call->life || left_out[machine->position];
 
-        if (call->stage != FETCHED || !is_gone)
+        if (call->stage != FETCHED || !is_gone || machine->ghost.drained_life == call->life)
             return call->element;
     }
     return 0;

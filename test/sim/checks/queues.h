@@ -13,7 +13,7 @@
  *   keeps a call from popping an element, nor an element from being given back.
  * - An element that was taken is delivered or given back. It counts as delivered when the node has written it to the
  *   connection. There are two excuses: an LPOP with an unknown result, and a blocking call whose own node asked for the
- *   answer and then ended or was removed. */
+ *   answer and then ended or was removed. A planned stop that has reached a leader in time is no excuse. */
 #ifndef SIM_QUEUES_H
 #define SIM_QUEUES_H
 

@@ -126,12 +126,20 @@ static void hear(void *client, const uint8_t *bytes, size_t size)
 
 /* ---- Cables ---- */
 
+/* Returns whether the end of the cable shows that the call was not executed, because its node has drained. */
+static bool is_unexecuted(const struct worker *worker)
+{
+    uint64_t life = sim_machine(the_sim, worker->node)->ghost.drained_life;
+
+    return !worker->blocks && !worker->has_left && life != 0 && life == cable_life(worker->cable);
+}
+
 static void lose(void *client)
 {
     struct worker *worker = client;
 
     if (worker->number != 0)
-        end_call(worker, QUEUE_UNKNOWN, NULL);
+        end_call(worker, is_unexecuted(worker) ? QUEUE_REFUSED : QUEUE_UNKNOWN, NULL);
     *worker = (struct worker){.workers = worker->workers};
 }
 

@@ -94,6 +94,7 @@ static bool make(void)
     service = service_new(&service_settings);
     node_settings.machine = service_machine(service);
     node_settings.watcher = service_pile(service);
+    node_settings.drains = true;
     node = node_new(&node_settings, state_log);
     return service_start(service, node, state_log, &err);
 }

@@ -1,0 +1,171 @@
+#include "redis/drain.h"
+
+#include <inttypes.h>
+
+#include "base/clock.h"
+#include "redis/commands/local_commands.h"
+#include "redis/queue/outcomes.h"
+#include "redis/queue/precedence.h"
+#include "redis/queue/queue.h"
+#include "redis/transactions/transaction.h"
+#include "redis/waiting/blocked.h"
+
+#define GRACE_US     1500000 /* a worker is served for this long after it has got a job */
+#define SERVING_US   3000000 /* at most; the rest of DRAIN_US has room for two commits of two seconds */
+#define FINISHING_US 200000  /* at most, if there is a leader */
+#define POLL_US      10000
+
+static int64_t began_us(const struct drain *drain)
+{
+    return drain->deadline_us - DRAIN_US;
+}
+
+static void serve_again(struct sessions *sessions)
+{
+    struct session *session;
+    sessions->drain.phase = DRAIN_NONE;
+    TAILQ_FOREACH (session, &sessions->all, in_all) {
+        if (session->is_held)
+            queue_dismiss(session);
+        queue_send(session);
+    }
+}
+
+void drain_take_status(struct sessions *sessions)
+{
+    struct drain *drain = &sessions->drain;
+    if (sessions->status.drain_deadline_us == drain->deadline_us)
+        return;
+    drain->deadline_us = sessions->status.drain_deadline_us;
+    if (drain->deadline_us == 0) {
+        serve_again(sessions);
+        return;
+    }
+    drain->phase = DRAIN_SERVING;
+    drain->has_clients = sessions->count > 0;
+    if (drain->has_clients)
+        log_info(sessions->log, "Draining clients=%zu", sessions->count);
+    blocked_withdraw_all(sessions);
+}
+
+/* ---- New requests ---- */
+
+static bool may_begin(const struct session *session, const struct text *words, size_t count)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct command *command = command_named(words, count);
+    if (command == NULL || session->is_sentinel)
+        return true;
+    if (sessions->drain.phase == DRAIN_SERVING)
+        return !blocked_takes(command->op, words + 1, count - 1) || transaction_takes(session, words[0]);
+    return !sessions->status.stops && command->op == 0 && command->run != run_exec;
+}
+
+bool drain_holds(struct session *session, const struct text *words, size_t count)
+{
+    if (session->sessions->drain.phase == DRAIN_NONE || may_begin(session, words, count))
+        return false;
+    session->is_held = true;
+    precedence_remove_applicant(session);
+    return true;
+}
+
+bool drain_refuses(const struct sessions *sessions)
+{
+    return sessions->status.stops && sessions->drain.phase > DRAIN_SERVING;
+}
+
+/* ---- Requests under way ---- */
+
+static bool must_serve(const struct sessions *sessions, int64_t now_us)
+{
+    const struct drain *drain = &sessions->drain;
+    bool has_busy_worker = sessions->count > 0 && drain->delivered_us != 0 && now_us < drain->delivered_us + GRACE_US;
+    return (has_busy_worker || blocked_count(sessions) > 0) && now_us < began_us(drain) + SERVING_US;
+}
+
+/* Returns whether the drain waits for a session. It cannot wait for the command that has caused it. */
+static bool is_busy(const struct session *session)
+{
+    const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
+    if (first == NULL || session->is_sentinel)
+        return false;
+    if (first != session->blocking)
+        return true;
+    if (session->sessions->status.stops)
+        return session->command == NULL || session->command->run != run_shutdown;
+    return session->admin.stage == ADMIN_NEW;
+}
+
+/* Drops what DRAIN_CUTTING keeps from being sent. Returns how many sessions are still busy. */
+static size_t cut_and_count(struct sessions *sessions)
+{
+    struct session *session;
+    size_t count = 0;
+    TAILQ_FOREACH (session, &sessions->all, in_all) {
+        if (is_busy(session) && queue_is_cut(STAILQ_FIRST(&session->queue.exchanges))) {
+            session->is_held = true;
+            queue_clear(session);
+            precedence_remove_applicant(session);
+        }
+        count += is_busy(session);
+    }
+    return count;
+}
+
+static void finish(struct sessions *sessions)
+{
+    struct letter *letter = letter_new(LETTER_DRAINED);
+    letter->number = (uint64_t)sessions->drain.deadline_us;
+    queue_ask_alone(sessions, letter);
+    sessions->drain.phase = DRAIN_DONE;
+}
+
+static void give_up(struct sessions *sessions, const char *cause)
+{
+    struct session *session;
+    if (sessions->drain.has_clients)
+        log_warn(sessions->log, "Gave up the drain cause=\"%s\"", cause);
+    finish(sessions);
+    TAILQ_FOREACH (session, &sessions->all, in_all)
+        if (sessions->status.stops && is_busy(session))
+            outcomes_end(session, "this node stops");
+}
+
+static void advance(struct sessions *sessions, int64_t now_us)
+{
+    struct drain *drain = &sessions->drain;
+    if (drain->phase == DRAIN_SERVING && !must_serve(sessions, now_us)) {
+        drain->phase = DRAIN_FINISHING;
+        drain->cutting_us = now_us + FINISHING_US;
+    }
+    if (drain->phase == DRAIN_FINISHING && now_us >= drain->cutting_us && sessions->status.open)
+        drain->phase = DRAIN_CUTTING;
+    if (drain->phase != DRAIN_SERVING && cut_and_count(sessions) == 0 && !blocked_awaits_receipts(sessions)) {
+        if (drain->has_clients)
+            log_info(sessions->log, "Drained took_ms=%" PRId64, (now_us - began_us(drain)) / 1000);
+        finish(sessions);
+    } else if (now_us >= drain->deadline_us) {
+        give_up(sessions, "the time is over");
+    } else if (sessions->outage.lasts || sessions->ended) {
+        give_up(sessions, "no leader answers");
+    }
+}
+
+void drain_go_on(struct sessions *sessions)
+{
+    struct drain *drain = &sessions->drain;
+    if (drain->phase == DRAIN_NONE || sessions->stopped)
+        return;
+    int64_t now_us = clock_now_us();
+    drain->due_us = now_us + POLL_US;
+    if (drain->phase != DRAIN_DONE)
+        advance(sessions, now_us);
+    if (!sessions->status.stops && now_us >= drain->deadline_us)
+        serve_again(sessions);
+}
+
+int64_t drain_due_us(const struct sessions *sessions)
+{
+    return sessions->drain.phase == DRAIN_NONE || sessions->stopped ? CLOCK_NEVER : sessions->drain.due_us;
+}

@@ -1,0 +1,33 @@
+/* drain.h - brings the clients to rest before this node stops or is removed (raft/departure.h). Afterwards each command
+ * is either answered or not executed, so the connections can end without an error, as those of a Redis do.
+ *
+ * SERVING:    no blocking command begins, and those that sleep are withdrawn (waiting/blocked.h). All else is served
+ *             while a worker has just got a job, because it may lose the job if its next commands fail.
+ * FINISHING:  no command begins. Those that were read go on, so that most pipelines end whole.
+ * CUTTING:    only the writes that were sent go on, and all that came before them. The rest of each pipeline is
+ *             dropped, because it could take many more commits.
+ * DONE:       all answers are sent, and all receipts are logged. The server is told so.
+ *
+ * Held:      a session whose next command may not begin is *held*: nothing more of it is read. Its connection ends with
+ *            the node. So a client of Sentinel loses it only when there is a new leader to find.
+ * Giving up: in an outage, or at the deadline, the commands under way get their usual errors. Otherwise libraries would
+ *            repeat what may have been executed. A blocking command that has slept gets none (queue_give_up).
+ * Removal:   commands that need no store still begin, so that an operator can follow or cancel it. If the node is still
+ *            a member after the drain, it disconnects the held clients, and serves again.
+ * Threads:   the clients' thread. */
+#ifndef REDIS_DRAIN_H
+#define REDIS_DRAIN_H
+
+#include "redis/queue/session_state.h"
+
+void drain_take_status(struct sessions *sessions); /* after sessions->status was replaced */
+
+/* Returns whether a request must not begin, and holds its session then. */
+bool drain_holds(struct session *session, const struct text *words, size_t count);
+
+bool drain_refuses(const struct sessions *sessions); /* the port for clients must take no connections */
+
+void drain_go_on(struct sessions *sessions); /* at the end of each round */
+int64_t drain_due_us(const struct sessions *sessions);
+
+#endif

@@ -1,0 +1,314 @@
+/* Scenarios in which a node with clients is stopped or removed (redis/drain.h). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+
+#define CALLERS_MAX 32
+#define JOBS        400
+#define JOB         "[\"q\", \"job\"]"
+
+static struct sim *sim;
+static raft_id leader, follower;
+static struct caller *callers[CALLERS_MAX];
+static int caller_count;
+
+static void begin(uint64_t seed, int count)
+{
+    sim = sim_new(seed);
+    sim_serve(sim, 5 * SECOND);
+    sim->guides_clients = true;
+    for (raft_id id = 1; id <= count; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, count);
+        settings.disk_stall_us = 60 * SECOND;
+        settings.segment_bytes = settings.snapshot_log_bytes = 4 * 1024 * 1024;
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+    sim_run_us(sim, 2 * SECOND);
+    leader = sim_leader(sim);
+    follower = leader % count + 1;
+}
+
+static void finish(void)
+{
+    while (caller_count > 0)
+        caller_close(callers[--caller_count]);
+    sim_free(sim);
+}
+
+static struct caller *call(raft_id id)
+{
+    cr_assert_lt(caller_count, CALLERS_MAX);
+    return callers[caller_count++] = caller_open(sim, id);
+}
+
+static struct caller *wait_at(raft_id id, const char *command)
+{
+    struct caller *worker = call(id);
+    caller_say(worker, "%s", command);
+    sim_run_us(sim, 50 * MS);
+    return worker;
+}
+
+static void assert_next(struct caller *caller, const char *expected)
+{
+    const char *answer = caller_wait(caller);
+    cr_assert_str_eq(answer, expected, "%s comes in place of %s", answer, expected);
+}
+
+static bool has_ended(struct sim *unused, void *id)
+{
+    (void)unused;
+    return !sim_lives(sim, *(raft_id *)id);
+}
+
+static void await_end(raft_id id, int64_t within_us)
+{
+    cr_assert(sim_run_until(sim, within_us, has_ended, &id), "node %d still runs", id);
+}
+
+static void set_syncs(int64_t us)
+{
+    for (raft_id id = 1; id <= sim->machine_count; id++)
+        sim_disk_sync_us(sim, id, us, us);
+}
+
+/* ---- Idle workers ---- */
+
+Test(drain, ends_an_idle_worker_at_once_without_an_answer_and_takes_nothing_for_it)
+{
+    for (int kind = 0; kind < 3; kind++) {
+        begin(1, kind == 0 ? 1 : 3);
+        raft_id id = kind == 2 ? follower : leader;
+        struct caller *popper = wait_at(id, "BRPOP q 60"), *mover = wait_at(id, "BLMOVE q other LEFT LEFT 0");
+        struct caller *reader = wait_at(id, "XREAD BLOCK 0 STREAMS s $");
+        sim_stop(sim, id);
+        await_end(id, 150 * MS);
+        assert_next(popper, "lost");
+        assert_next(mover, "lost");
+        assert_next(reader, "lost");
+        sim_restart(sim, id);
+        served_settle(sim);
+        cr_assert_str_eq(caller_ask(call(id), "RPUSH q job"), "1");
+        cr_assert_str_eq(caller_ask(call(id), "LLEN q"), "1");
+        finish();
+    }
+}
+
+Test(drain, serves_a_worker_that_has_just_got_a_job_but_gives_it_no_other)
+{
+    begin(1, 3);
+    struct caller *worker = wait_at(leader, "BRPOP q 0");
+    caller_ask(call(follower), "RPUSH q job job");
+    assert_next(worker, JOB);
+    sim_stop(sim, leader);
+    sim_run_us(sim, 50 * MS);
+    cr_assert(sim_leader(sim) != leader && sim_leader(sim) != NO_ONE);
+    sim_run_us(sim, SECOND);
+    cr_assert_str_eq(caller_ask(worker, "INCR started"), "1");
+    cr_assert_str_eq(caller_ask(call(leader), "INCR finished"), "1");
+    cr_assert_str_eq(caller_ask(worker, "BRPOP q 0"), "lost");
+    cr_assert_str_eq(caller_ask(call(follower), "LLEN q"), "1");
+    finish();
+}
+
+Test(drain, names_the_successor_to_clients_of_sentinel_before_their_connections_end)
+{
+    begin(1, 3);
+    struct caller *subscriber = call(leader);
+    caller_ask(subscriber, "SUBSCRIBE +switch-master");
+    sim_stop(sim, leader);
+    cr_assert_not_null(strstr(caller_listen(subscriber), "+switch-master"));
+    finish();
+}
+
+/* ---- Busy clients ---- */
+
+static struct load {
+    const char *command, *check; /* the second counts how often the first was executed, or how often it was not */
+    int depth;                   /* of the pipeline */
+    int answers;
+    struct caller *caller;
+} loads[] = {{.command = "BRPOP q 0", .check = "LLEN q", .depth = 1},
+             {.command = "BLMOVE r moved LEFT LEFT 0", .check = "LLEN moved", .depth = 2},
+             {.command = "INCR one", .check = "INCRBY one 0", .depth = 1},
+             {.command = "INCR many", .check = "INCRBY many 0", .depth = 5},
+             {.command = "EVAL return(redis.call([[incr]],[[run]])) 0", .check = "INCRBY run 0", .depth = 1}};
+
+#define LOADS_END (loads + sizeof loads / sizeof *loads)
+
+/* Keeps the pipelines filled for a time, or until all connections have ended. Returns whether they have. */
+static bool run_loads(int64_t us)
+{
+    bool are_lost = false;
+    for (int64_t until_us = sim->now_us + us; sim->now_us < until_us && !are_lost; sim_run_us(sim, MS)) {
+        are_lost = true;
+        for (struct load *load = loads; load < LOADS_END; load++) {
+            for (; caller_has_answer(load->caller); load->answers++) {
+                const char *answer = caller_take(load->caller);
+                cr_assert(answer[0] != '-' && strcmp(answer, "nil") != 0, "%s gets %s", load->command, answer);
+            }
+            are_lost &= caller_is_lost(load->caller);
+            while (!caller_is_lost(load->caller) && caller_waits(load->caller) < load->depth)
+                caller_say(load->caller, "%s", load->command);
+        }
+    }
+    return are_lost;
+}
+
+static void start_loads(raft_id id)
+{
+    struct caller *producer = call(id);
+    for (int i = 0; i < 2 * JOBS / 10; i++)
+        caller_ask(producer, "RPUSH %s 0 1 2 3 4 5 6 7 8 9", i % 2 == 0 ? "q" : "r");
+    for (struct load *load = loads; load < LOADS_END; load++) {
+        load->caller = call(id);
+        load->answers = 0;
+    }
+    run_loads(30 * MS + sim_draw_us(sim, 20 * MS));
+}
+
+static void check_loads(raft_id id)
+{
+    for (struct load *load = loads; load < LOADS_END; load++) {
+        int count = atoi(caller_ask(call(id), "%s", load->check));
+        cr_assert_gt(load->answers, 0);
+        cr_assert_eq(load == loads ? JOBS - count : count, load->answers, "%s was executed without an answer",
+                     load->command);
+    }
+}
+
+static void stop_under_load(int64_t sync_us)
+{
+    for (uint64_t seed = 0; seed < 9; seed++) {
+        begin(seed, seed % 3 == 0 ? 1 : 3);
+        raft_id id = seed % 3 == 2 ? follower : leader;
+        start_loads(id);
+        set_syncs(sync_us);
+        run_loads(sim_draw_us(sim, sync_us));
+        sim_stop(sim, id);
+        cr_assert(run_loads(9 * SECOND));
+        set_syncs(MS);
+        await_end(id, SECOND);
+        sim_restart(sim, id);
+        served_settle(sim);
+        check_loads(id);
+        finish();
+    }
+}
+
+Test(drain, answers_all_that_it_executes)
+{
+    stop_under_load(2 * MS);
+}
+
+Test(drain, answers_all_that_it_executes_although_commits_take_two_seconds)
+{
+    stop_under_load(2 * SECOND);
+}
+
+Test(drain, executes_a_prefix_of_a_pipeline_that_would_take_too_long)
+{
+    begin(1, 3);
+    struct caller *client = call(follower);
+    set_syncs(SECOND);
+    for (int i = 0; i < 20; i++)
+        caller_say(client, i % 2 == 0 ? "INCR n" : "EVAL return(redis.call([[incr]],[[n]])) 0");
+    sim_run_us(sim, 50 * MS);
+    sim_stop(sim, follower);
+    int count = 0;
+    for (const char *answer; strcmp(answer = caller_wait(client), "lost") != 0;)
+        cr_assert_eq(atoi(answer), ++count, "%s", answer);
+    cr_assert(count > 0 && count < 20);
+    cr_assert_eq(atoi(caller_ask(call(leader), "INCRBY n 0")), count);
+    finish();
+}
+
+Test(drain, comes_before_a_removal)
+{
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        begin(seed, 3);
+        raft_id id = seed % 2 == 0 ? follower : leader, other = id % 3 + 1;
+        struct caller *idle = wait_at(id, "BRPOP none 0"), *admin = call(seed < 2 ? id : other);
+        start_loads(id);
+        caller_say(admin, "RAFT REMOVE %d", id);
+        cr_assert(run_loads(2 * SECOND));
+        assert_next(admin, "OK");
+        assert_next(idle, "lost");
+        check_loads(other);
+        finish();
+    }
+}
+
+Test(drain, ends_if_the_removal_is_cancelled)
+{
+    begin(1, 3);
+    struct caller *idle = wait_at(follower, "BRPOP none 0"), *worker = call(follower);
+    caller_ask(worker, "RPUSH q job job");
+    cr_assert_str_eq(caller_ask(worker, "BRPOP q 0"), JOB);
+    caller_say(call(leader), "RAFT REMOVE %d", follower);
+    sim_run_us(sim, 500 * MS);
+    cr_assert_str_eq(caller_ask(call(follower), "RAFT CANCEL"), "OK");
+    assert_next(idle, "lost");
+    cr_assert_str_eq(caller_ask(worker, "BRPOP q 0"), JOB);
+    finish();
+}
+
+/* ---- Giving up ---- */
+
+Test(drain, gives_up_at_its_deadline_whatever_the_timeouts)
+{
+    begin(1, 1);
+    sim_kill(sim, 1);
+    sim->client_timeout_us = 600 * SECOND;
+    sim_restart(sim, 1);
+    served_settle(sim);
+    struct caller *idle = wait_at(1, "BRPOP q 0");
+    sim_disk_hang(sim, 1, true);
+    struct caller *writer = wait_at(1, "INCR n");
+    sim_stop(sim, 1);
+    sim_run_us(sim, 7900 * MS);
+    cr_assert(!caller_has_answer(writer));
+    sim_run_us(sim, 200 * MS);
+    cr_assert(caller_has_answer(writer) && is_uncertain(caller_take(writer)));
+    assert_next(idle, "lost");
+    await_end(1, SECOND);
+    finish();
+}
+
+Test(drain, gives_up_at_a_second_signal_and_without_a_leader)
+{
+    for (int signals = 1; signals <= 2; signals++) {
+        begin(1, 3);
+        struct caller *idle = wait_at(follower, "BRPOP q 0");
+        sim_pause(sim, leader);
+        sim_pause(sim, follower % 3 + 1);
+        struct caller *writer = wait_at(follower, "INCR n");
+        for (int i = 0; i < signals; i++)
+            sim_stop(sim, follower);
+        await_end(follower, signals == 1 ? 1500 * MS : 50 * MS);
+        cr_assert(is_uncertain(caller_wait(writer)));
+        assert_next(idle, "lost");
+        finish();
+    }
+}
+
+Test(drain, waits_for_no_leader_if_all_nodes_stop)
+{
+    for (raft_id last = 1; last <= 3; last++) {
+        begin(1, 3);
+        struct caller *idle = wait_at(last, "BRPOP none 0");
+        caller_ask(call(last), "RPUSH q job");
+        cr_assert_str_eq(caller_ask(call(last), "BRPOP q 0"), JOB);
+        for (raft_id id = 1; id <= 3; id++)
+            sim_stop(sim, id);
+        await_end(last, 1100 * MS);
+        assert_next(idle, "lost");
+        finish();
+    }
+}
