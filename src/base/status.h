@@ -126,7 +126,7 @@ struct status {
     struct vitals vitals;      /* but for the uuid and log_bytes, only in a status on the board (board.h) */
     bool excluded;             /* this node is not a member: it was removed, or has not been added yet */
     bool stops;                /* it was told to stop */
-    int64_t drain_deadline_us; /* its clients are to be drained by then (raft/departure.h); 0: they are not */
+    int64_t drain_deadline_us; /* when the drain of its clients ends (raft/departure.h); 0: there is none */
     bool holds_back; /* it does not begin to lead, because another cluster has its name (raft/members/namesakes.h) */
     raft_id joining_id, leaving_id; /* the change that is under way (raft/members/configuration.h) */
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */

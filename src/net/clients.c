@@ -431,8 +431,11 @@ static bool prolong_stop(struct clients *clients)
 {
     bool (*interrupted)(void *nothing) = clients->connections.settings.interrupted;
     const struct clients_calls *calls = &clients->connections.calls;
-    if (calls->stop_deadline_us != NULL && clock_now_us() >= calls->stop_deadline_us(calls->context))
+    int64_t deadline_us = calls->stop_deadline_us != NULL ? calls->stop_deadline_us(calls->context) : CLOCK_NEVER;
+    if (clock_now_us() >= deadline_us)
         return false;
+    if (deadline_us != CLOCK_NEVER && connections_await_readers(&clients->connections))
+        clients->idle_steps = 0;
     size_t unsent_bytes = connections_count_unsent(&clients->connections);
     clients->idle_steps = unsent_bytes < clients->unsent_bytes ? 0 : clients->idle_steps + 1;
     clients->unsent_bytes = unsent_bytes;

@@ -632,6 +632,17 @@ size_t connections_count_unsent(const struct connections *connections)
     return bytes;
 }
 
+bool connections_await_readers(const struct connections *connections)
+{
+    const struct connection *connection;
+    TAILQ_FOREACH (connection, &connections->all, in_all) {
+        int unsent = 0;
+        if (ioctl(connection->socket, SIOCOUTQNSD, &unsent) == 0 && unsent > 0)
+            return true;
+    }
+    return connections->output_bytes > 0;
+}
+
 void connections_stop_reading(struct connections *connections)
 {
     connections->reading_ended = true;

@@ -67,7 +67,8 @@ void departure_answered(struct server *server)
 {
     struct departure_state *departure = &server->departure;
     if (!departure->stops || departure->has_handed_over || server->waiting || !route_may_lead(server) ||
-        server->commit_index < departure->timed_index || succession_best(server) == 0)
+        MIN(server->commit_index, server->raft_log.durable_index) < departure->timed_index ||
+        succession_best(server) == 0)
         return;
     int64_t quick_us = MIN(server->settings.election_timeout_min_us / 2, QUICK_COMMIT_US_MAX);
     if (departure->timed_index != 0 && server->now_us - departure->timed_us <= quick_us) {

@@ -5,7 +5,7 @@
  *
  * Stop:      the phases of server.h begin after the drain, at its deadline, or when a majority has gone.
  * Leading:   a leader hands over during the drain, and goes on as a follower. But it first times one commit, and keeps
- *            the lead while commits are slow. Otherwise the three syncs of an election would use up the drain's time.
+ *            the lead while that or its own disk is slow. Otherwise an election's syncs would use up the drain's time.
  * Removal:   a member says in each answer to the leader whether it needs a drain. The leader removes it only after that
  *            has ended, but waits for at most DRAIN_US, and not for a member that is down.
  * Threads:   the server's thread. */

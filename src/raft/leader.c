@@ -103,10 +103,12 @@ static void handle_message(struct server *server)
 
 /* ---- Deadlines ---- */
 
-/* The only voter goes on leading with a slow disk, because nobody could take its place. */
+/* The only voter goes on leading with a slow disk, because nobody could take its place. So does a leader that drains,
+ * because it could not follow a successor without saving the new term (departure.h). */
 static bool waits_for_disk(const struct server *server)
 {
-    return server->room.own == MAILRAFT_ROOM_ENOUGH && quorum_voters(server) == 1;
+    bool drains = server->departure.stops && server->stop_phase == RUNNING;
+    return server->room.own == MAILRAFT_ROOM_ENOUGH && (quorum_voters(server) == 1 || drains);
 }
 
 /* Steps down if no majority has answered for the maximum election timeout, because others may have elected a leader. */

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
+#include "redis/finding/outage.h"
 #include "redis/queue/outcomes.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
@@ -11,8 +12,9 @@
 #include "redis/waiting/blocked.h"
 
 #define GRACE_US     1500000 /* a worker is served for this long after it has got a job */
-#define SERVING_US   3000000 /* at most; the rest of DRAIN_US has room for two commits of two seconds */
-#define FINISHING_US 200000  /* at most, if there is a leader */
+#define SERVING_US   3000000 /* the longest DRAIN_SERVING; it leaves time for two commits of two seconds */
+#define FINISHING_US 200000  /* the longest DRAIN_FINISHING, if there is a leader */
+#define PATIENCE_US  5000000 /* a drain waits this long for a leader that it has lost, because that may only be slow */
 #define POLL_US      10000
 
 static int64_t began_us(const struct drain *drain)
@@ -58,7 +60,8 @@ static bool may_begin(const struct session *session, const struct text *words, s
         return true;
     if (sessions->drain.phase == DRAIN_SERVING)
         return !blocked_takes(command->op, words + 1, count - 1) || transaction_takes(session, words[0]);
-    return !sessions->status.stops && command->op == 0 && command->run != run_exec;
+    bool is_removal = !sessions->status.stops;
+    return is_removal && command->op == 0 && command->run != run_exec;
 }
 
 bool drain_holds(struct session *session, const struct text *words, size_t count)
@@ -84,7 +87,8 @@ static bool must_serve(const struct sessions *sessions, int64_t now_us)
     return (has_busy_worker || blocked_count(sessions) > 0) && now_us < began_us(drain) + SERVING_US;
 }
 
-/* Returns whether the drain waits for a session. It cannot wait for the command that has caused it. */
+/* Returns whether the drain waits for a session. It cannot wait for the command that has caused it: SHUTDOWN, or
+ * the RAFT command that removes this node. */
 static bool is_busy(const struct session *session)
 {
     const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
@@ -104,9 +108,8 @@ static size_t cut_and_count(struct sessions *sessions)
     size_t count = 0;
     TAILQ_FOREACH (session, &sessions->all, in_all) {
         if (is_busy(session) && queue_is_cut(STAILQ_FIRST(&session->queue.exchanges))) {
-            session->is_held = true;
             queue_clear(session);
-            precedence_remove_applicant(session);
+            queue_dismiss(session); /* its queue may have held messages, so it must get no later ones */
         }
         count += is_busy(session);
     }
@@ -130,6 +133,13 @@ static void give_up(struct sessions *sessions, const char *cause)
     TAILQ_FOREACH (session, &sessions->all, in_all)
         if (sessions->status.stops && is_busy(session))
             outcomes_end(session, "this node stops");
+    outage_decide_refusal(sessions);
+}
+
+static bool lacks_leader(const struct sessions *sessions, int64_t now_us)
+{
+    int64_t drain_us = began_us(&sessions->drain);
+    return sessions->outage.lasts && (sessions->outage.began_us <= drain_us || now_us >= drain_us + PATIENCE_US);
 }
 
 static void advance(struct sessions *sessions, int64_t now_us)
@@ -147,7 +157,7 @@ static void advance(struct sessions *sessions, int64_t now_us)
         finish(sessions);
     } else if (now_us >= drain->deadline_us) {
         give_up(sessions, "the time is over");
-    } else if (sessions->outage.lasts || sessions->ended) {
+    } else if (lacks_leader(sessions, now_us) || sessions->ended) {
         give_up(sessions, "no leader answers");
     }
 }
@@ -161,7 +171,7 @@ void drain_go_on(struct sessions *sessions)
     drain->due_us = now_us + POLL_US;
     if (drain->phase != DRAIN_DONE)
         advance(sessions, now_us);
-    if (!sessions->status.stops && now_us >= drain->deadline_us)
+    if (!sessions->status.stops && now_us >= drain->deadline_us + DRAIN_US) /* the removal is stuck */
         serve_again(sessions);
 }
 

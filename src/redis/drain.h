@@ -10,10 +10,10 @@
  *
  * Held:      a session whose next command may not begin is *held*: nothing more of it is read. Its connection ends with
  *            the node. So a client of Sentinel loses it only when there is a new leader to find.
- * Giving up: in an outage, or at the deadline, the commands under way get their usual errors. Otherwise libraries would
- *            repeat what may have been executed. A blocking command that has slept gets none (queue_give_up).
- * Removal:   commands that need no store still begin, so that an operator can follow or cancel it. If the node is still
- *            a member after the drain, it disconnects the held clients, and serves again.
+ * Giving up: in a lasting outage, or at the deadline, commands under way get their usual errors. Otherwise libraries
+ *            would repeat what may have been executed. A blocking command that has slept gets none (queue_give_up).
+ * Removal:   commands that need no store still begin, so that an operator can follow or cancel it. If it is cancelled
+ *            or stuck, the node disconnects the held clients, and serves again.
  * Threads:   the clients' thread. */
 #ifndef REDIS_DRAIN_H
 #define REDIS_DRAIN_H

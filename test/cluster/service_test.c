@@ -527,6 +527,27 @@ Test(service, a_node_that_stops_without_a_majority_answers_each_command_truthful
     cluster_free(cluster);
 }
 
+Test(service, a_node_that_stops_waits_for_a_client_that_reads_late)
+{
+    enum { BYTES = 15 * 1000 * 1000 }; /* more than the sockets hold */
+    struct cluster *cluster = serving_start(3, STEADY);
+    redisContext *client = serving_connect(cluster, 1);
+    assert_answer(client, "15000000", "SETRANGE large %d x", BYTES - 1);
+    redisAppendCommand(client, "GETDEL large");
+    redisAppendCommand(client, "RPUSH taken 1");
+    serving_flush(client);
+    assert_answer_of(cluster, 2, "[\"taken\", \"1\"]", "BLPOP taken 0");
+    process_signal(&cluster_node(cluster, 1)->process, SIGTERM);
+    assert_answer_of(cluster, 2, "nil", "BLPOP nothing 2.5"); /* the client's pause */
+    redisReply *reply;
+    cr_assert_eq(redisGetReply(client, (void **)&reply), REDIS_OK, "%s", client->errstr);
+    cr_assert_eq(reply->len, BYTES);
+    freeReplyObject(reply);
+    redisFree(client);
+    cr_assert_eq(cluster_await_end(cluster, 1), 0);
+    cluster_free(cluster);
+}
+
 /* When a leader stops on purpose, clients of the other nodes must not notice. */
 Test(service, clients_of_the_other_nodes_are_answered_while_a_leader_stops)
 {

@@ -212,6 +212,51 @@ Test(drain, answers_all_that_it_executes_although_commits_take_two_seconds)
     stop_under_load(2 * SECOND);
 }
 
+Test(drain, keeps_the_lead_although_its_own_disk_or_all_exceed_disk_stall_ms)
+{
+    for (int are_all_slow = 0; are_all_slow <= 1; are_all_slow++) {
+        begin(1, 3);
+        start_loads(leader);
+        sim_server(sim, leader)->settings.disk_stall_us = SECOND;
+        set_syncs(are_all_slow ? 2 * SECOND : MS);
+        sim_disk_sync_us(sim, leader, 2 * SECOND, 2 * SECOND);
+        sim_stop(sim, leader);
+        cr_assert(run_loads(are_all_slow ? 9 * SECOND : 3 * SECOND));
+        set_syncs(MS);
+        served_settle(sim);
+        check_loads(follower);
+        finish();
+    }
+}
+
+Test(drain, outlasts_two_seconds_without_a_majority)
+{
+    begin(1, 3);
+    start_loads(leader);
+    sim_pause(sim, follower);
+    sim_pause(sim, follower % 3 + 1);
+    sim_stop(sim, leader);
+    run_loads(2 * SECOND);
+    sim_resume(sim, follower);
+    sim_resume(sim, follower % 3 + 1);
+    cr_assert(run_loads(3 * SECOND));
+    check_loads(follower);
+    finish();
+}
+
+Test(drain, gives_back_an_element_that_it_could_not_fetch_in_time)
+{
+    begin(1, 3);
+    struct caller *worker = wait_at(follower, "BRPOP q 0");
+    set_syncs(3 * SECOND);
+    wait_at(leader, "RPUSH q job");
+    sim_stop(sim, follower);
+    assert_next(worker, "lost");
+    set_syncs(MS);
+    cr_assert_str_eq(caller_ask(call(leader), "BRPOP q 20"), JOB);
+    finish();
+}
+
 Test(drain, executes_a_prefix_of_a_pipeline_that_would_take_too_long)
 {
     begin(1, 3);
@@ -288,11 +333,12 @@ Test(drain, gives_up_at_a_second_signal_and_without_a_leader)
         struct caller *idle = wait_at(follower, "BRPOP q 0");
         sim_pause(sim, leader);
         sim_pause(sim, follower % 3 + 1);
-        struct caller *writer = wait_at(follower, "INCR n");
+        struct caller *writer = wait_at(follower, "INCR n"), *popper = wait_at(follower, "BRPOP q 0");
         for (int i = 0; i < signals; i++)
             sim_stop(sim, follower);
-        await_end(follower, signals == 1 ? 1500 * MS : 50 * MS);
+        await_end(follower, signals == 1 ? 5700 * MS : 50 * MS);
         cr_assert(is_uncertain(caller_wait(writer)));
+        cr_assert(is_uncertain(caller_wait(popper)));
         assert_next(idle, "lost");
         finish();
     }

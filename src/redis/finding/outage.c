@@ -57,7 +57,8 @@ static const char *hindrance_of(const struct sessions *sessions)
         return OUTCOMES_NAMESAKE;
     if (!sessions->outage.has_had_leader)
         return "no leader has answered this node yet";
-    if (!sessions->outage.lasts)
+    bool is_draining = sessions->drain.phase != DRAIN_NONE && sessions->drain.phase != DRAIN_DONE;
+    if (!sessions->outage.lasts || (is_draining && !sessions->outage.refuses)) /* a drain has its own patience */
         return NULL;
     return sessions->status.stops ? "this node stops" : NO_LEADER;
 }

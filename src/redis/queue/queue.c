@@ -682,7 +682,7 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 static bool ends_silently(const struct exchange *exchange)
 {
     const struct sessions *sessions = exchange->session->sessions;
-    return exchange->is_repeatable && (exchange->has_slept || !exchange->is_begun) &&
+    return exchange->is_repeatable && (exchange->is_waiter || !exchange->is_begun) &&
            (sessions->drain.phase != DRAIN_NONE || sessions->removed);
 }
 

@@ -115,6 +115,7 @@ struct exchange {
     bool is_logged;           /* the query was last sent through the log (pipeline.h) */
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
+    bool is_waiter;           /* the store has answered that such a command must wait */
     bool has_script;          /* the command needs a trial at the leader */
     bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
     bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */

@@ -1,6 +1,7 @@
 #include "redis/waiting/blocked.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -28,6 +29,8 @@
 #define SLACK_SHARE      20     /* ... by this part of its length, ... */
 #define SLACK_US_MAX     100000 /* ... but at most by this, as in an idle Redis */
 
+#define FETCHING_US 1000000 /* a drain fetches popped elements for this long */
+
 struct blocked_clients {
     struct tree by_number; /* a waiter's number -> the address of its struct blocked */
     struct forest forest;
@@ -47,6 +50,7 @@ struct blocked {
     int64_t began_us, until_us;
     bool is_woken;               /* a wake-up came after the request was last sent */
     bool is_withdrawn;           /* a drain ends the command, even if its time is not over */
+    bool can_undo;               /* the store can give back what the command takes */
     bool is_delivered, is_large; /* the answer */
     bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
     struct mailraft_buffer request, refusal; /* while exchange->bytes holds a request in its place */
@@ -59,7 +63,10 @@ static void put_attend(struct sessions *sessions, struct store_request *request)
 {
     struct blocked_clients *all = sessions->blocked;
     uint64_t process = sessions->process_id;
-    all->sent_bytes = all->receipts.size < RECEIPTS_BYTES_MAX ? all->receipts.size : RECEIPTS_BYTES_MAX;
+    size_t most = RECEIPTS_BYTES_MAX;
+    if (sessions->drain.phase != DRAIN_NONE) /* it has time for few commits */
+        most = MAX(most, errand_bytes_max(sessions) / 2 / RECEIPT_BYTES * RECEIPT_BYTES);
+    all->sent_bytes = MIN(all->receipts.size, most);
     const struct text arguments[] = {text_from_u64s(&process, 1), {all->receipts.bytes, all->sent_bytes}};
     store_request_op(request, STORE_ATTEND, arguments, 2);
 }
@@ -242,18 +249,6 @@ static void send_await(struct blocked *blocked, uint8_t *head, finish_function *
     want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
 }
 
-static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
-{
-    (void)session, (void)bytes, (void)size;
-    struct blocked *blocked = context;
-    send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
-}
-
-static bool is_null(struct text answer)
-{
-    return text_begins(answer, "*-1") || text_begins(answer, "$-1") || text_begins(answer, "_");
-}
-
 /* Ends a withdrawn command without an answer. A null would be false before its timeout. */
 static void withhold(struct exchange *exchange)
 {
@@ -262,11 +257,35 @@ static void withhold(struct exchange *exchange)
         queue_dismiss(exchange->session);
 }
 
+/* Returns whether a withdrawn pop should leave its element in the store. The receipt or the end of the lease then gives
+ * it back. If commits are slow, fetching it could outlast the drain, and lose it. */
+static bool is_too_late(const struct blocked *blocked)
+{
+    int64_t began_us = blocked->exchange->session->sessions->drain.deadline_us - DRAIN_US;
+    return blocked->is_withdrawn && blocked->can_undo && clock_now_us() >= began_us + FETCHING_US;
+}
+
+static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)session, (void)bytes, (void)size;
+    struct blocked *blocked = context;
+    if (is_too_late(blocked))
+        withhold(blocked->exchange);
+    else
+        send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
+}
+
+static bool is_null(struct text answer)
+{
+    return text_begins(answer, "*-1") || text_begins(answer, "$-1") || text_begins(answer, "_");
+}
+
 static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
 {
-    if (!is_null((struct text){answer, size}))
+    bool is_empty = is_null((struct text){answer, size});
+    if (!is_empty && answer[0] != '-')
         blocked->exchange->session->sessions->drain.delivered_us = clock_now_us();
-    else if (blocked->is_withdrawn && !is_over(blocked))
+    if (is_empty && blocked->is_withdrawn && !is_over(blocked))
         withhold(blocked->exchange);
     blocked->is_delivered = true;
     blocked->is_large = size >= LARGE_ANSWER_BYTES;
@@ -334,7 +353,7 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
     drop_receipt(session->sessions->blocked, session->waiter_number);
     if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
-    blocked->exchange->has_slept = true;
+    blocked->exchange->has_slept = blocked->exchange->is_waiter = true;
     await(blocked, NEEDS_TIME, end_sleep);
     bool is_due = blocked->is_woken || blocked->is_withdrawn || blocked->exchange->unblocker_id != 0;
     queue_wake_at(blocked->exchange, is_due ? clock_now_us() : blocked->until_us);
@@ -466,6 +485,7 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     struct blocked *blocked = memory_new(sizeof *blocked);
     *blocked =
         (struct blocked){.exchange = queue_current(session), .began_us = session->active_us, .until_us = CLOCK_NEVER};
+    blocked->can_undo = !store_op_moves(op) && op != STORE_XREAD && op != STORE_XREADGROUP;
     blocked->needs_start = reads_from_now(op, arguments, count);
     if (blocked->needs_start && blocked->exchange != STAILQ_FIRST(&session->queue.exchanges))
         precedence_add_straggler(blocked->exchange);

@@ -39,7 +39,7 @@ void blocked_wake(struct sessions *sessions, struct text command, struct text an
 void blocked_wake_all(struct sessions *sessions);
 
 /* Lets all commands time out in the store now, for a drain (redis/drain.h). One that was served before gets its answer,
- * because BLMOVE cannot be undone. The others get none before their timeout, and their sessions are held. */
+ * except a pop for which time is short. The others get none before their timeout, and their sessions are held. */
 void blocked_withdraw_all(struct sessions *sessions);
 
 size_t blocked_count(const struct sessions *sessions);
