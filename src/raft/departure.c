@@ -22,7 +22,12 @@ static void set_deadline(struct server *server, int64_t deadline_us)
 
 void departure_drained(struct server *server)
 {
-    server->departure.is_drained |= server->letter->number == (uint64_t)server->departure.deadline_us;
+    if (server->letter->number != 0) {
+        server->departure.is_drained |= server->letter->number == (uint64_t)server->departure.deadline_us;
+        return;
+    }
+    /* The drain takes a while, so a leader begins to hand over. In an idle cluster, it needs an answer for that. */
+    server->departure.timed_us = server->heartbeats.due_us = server->now_us;
 }
 
 /* ---- Stopping ---- */
@@ -47,9 +52,7 @@ void departure_stop(struct server *server)
     }
     server->departure.stops = true;
     set_deadline(server, server->now_us + DRAIN_US);
-    if (departure_needs_drain(server))
-        server->heartbeats.due_us = server->now_us; /* a leader of an idle cluster needs an answer to hand over */
-    else
+    if (!departure_needs_drain(server))
         begin_stop(server);
 }
 
@@ -66,7 +69,7 @@ static bool may_reach_leader(const struct server *server)
 void departure_answered(struct server *server)
 {
     struct departure_state *departure = &server->departure;
-    if (!departure->stops || departure->has_handed_over || server->waiting || !route_may_lead(server) ||
+    if (departure->timed_us == 0 || departure->has_handed_over || server->waiting || !route_may_lead(server) ||
         MIN(server->commit_index, server->raft_log.durable_index) < departure->timed_index ||
         succession_best(server) == 0)
         return;

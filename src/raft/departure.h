@@ -23,7 +23,7 @@ struct departure_state {
 
     /* Only for a leader. */
     raft_index timed_index;   /* the entry whose commit is timed; 0: none ... */
-    int64_t timed_us;         /* ... and when it was appended */
+    int64_t timed_us;         /* ... and since when; 0: the drain may still end at once */
     bool has_handed_over;     /* only once, because the other nodes may be stopping, too */
     raft_index removal_index; /* the CONFIG entry that names the next member to be removed ... */
     int64_t removal_us;       /* ... and since when we wait for that member */

@@ -44,6 +44,7 @@ void drain_take_status(struct sessions *sessions)
         return;
     }
     drain->phase = DRAIN_SERVING;
+    drain->due_us = 0;
     drain->has_clients = sessions->count > 0;
     if (drain->has_clients)
         log_info(sessions->log, "Draining clients=%zu", sessions->count);
@@ -168,9 +169,12 @@ void drain_go_on(struct sessions *sessions)
     if (drain->phase == DRAIN_NONE || sessions->stopped)
         return;
     int64_t now_us = clock_now_us();
+    bool is_first_round = drain->due_us == 0;
     drain->due_us = now_us + POLL_US;
     if (drain->phase != DRAIN_DONE)
         advance(sessions, now_us);
+    if (is_first_round && drain->phase != DRAIN_DONE && sessions->status.stops)
+        queue_ask_alone(sessions, letter_new(LETTER_DRAINED));              /* without a number, it means "not yet" */
     if (!sessions->status.stops && now_us >= drain->deadline_us + DRAIN_US) /* the removal is stuck */
         serve_again(sessions);
 }
