@@ -12,6 +12,9 @@
 #define BUFFER_BYTES_MIN 512 /* enough for each message of an election */
 #define PORTION_BYTES    (64 * 1024)
 
+/* A larger buffer is freed after its message. Otherwise a node would keep one for each leader that it has followed. */
+#define BUFFER_BYTES_KEPT (2 * 1024 * 1024)
+
 struct reader {
     struct arrival *arrival;
     struct mailbox_shared *shared;
@@ -120,6 +123,11 @@ static bool fill_buffer(struct reader *reader, struct mailraft_buffer *buffer, s
     return true;
 }
 
+static struct mailraft_buffer new_frame_buffer(void)
+{
+    return (struct mailraft_buffer){.bytes = memory_new(BUFFER_BYTES_MIN), .room = BUFFER_BYTES_MIN};
+}
+
 /* Reads the next frame. What follows its head is in the buffer then. */
 static bool read_frame(struct reader *reader, struct wire_sizes *sizes, struct mailraft_error *err)
 {
@@ -141,6 +149,10 @@ static bool read_message(struct reader *reader, struct mailraft_error *err)
         letter_free(letter);
         return false;
     }
+    if (reader->frame.room > BUFFER_BYTES_KEPT) {
+        buffer_fini(&reader->frame);
+        reader->frame = new_frame_buffer();
+    }
     return deliver(reader, letter) || error_raise(err, &NETWORK_ERROR, "we are stopping");
 }
 
@@ -153,7 +165,7 @@ static void read_connection(struct arrival *arrival, const struct hello *hello, 
         .shared = shared,
         .credit = shared->credits[arrival->position][hello->channel],
         .rules = wire_rules_of(hello->sender, (enum channel)hello->channel, shared->entry_bytes_max),
-        .frame = {.bytes = memory_new(BUFFER_BYTES_MIN), .room = BUFFER_BYTES_MIN},
+        .frame = new_frame_buffer(),
     };
     struct letter *connected = letter_new(LETTER_CONNECTED);
     connected->hello = hello_introduction(hello);

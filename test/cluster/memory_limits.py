@@ -287,6 +287,21 @@ def no_load_takes_more_than_1_gib():
     run_worst_loads(1024)
 
 
+def a_node_keeps_no_large_buffer_for_a_former_leader():
+    def lead_and_write(id):
+        wait_for("the transfer", lambda: leader() == id or member(id).execute_command("RAFT TRANSFER", id))
+        assert member(id).set("large", b"v" * 7 * MIB) and member(id).delete("large") and member(5).dbsize() == 0
+
+    def resident():
+        return bytes_of(nodes[5].pid, "RssAnon")
+
+    start(*[128] * 5)
+    before = resident()
+    for id in 1, 2, 3, 4:
+        lead_and_write(id)
+    wait_for(lambda: f"less than {resident() - before} more bytes", lambda: resident() < before + 20 * MIB)
+
+
 def one_small_member_stops_the_growth_of_all():
     start(4096, 4096, 128, max_memory_bytes="1gb", client_timeout_ms=3000)
     if leader() == 3:

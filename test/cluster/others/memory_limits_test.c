@@ -8,6 +8,7 @@ TestSuite(memory_limits, .timeout = 900);
 #define SCRIPTED(Name) TEST_DOES(memory_limits, Name, isolated_run("test/cluster/memory_limits.py", #Name))
 
 SCRIPTED(no_load_takes_more_than_128_mib)
+SCRIPTED(a_node_keeps_no_large_buffer_for_a_former_leader)
 SCRIPTED(one_small_member_stops_the_growth_of_all)
 SCRIPTED(requests_of_32_mib_need_the_memory_of_all_members)
 SCRIPTED(a_small_disk_takes_no_requests_of_32_mib)
