@@ -20,14 +20,15 @@ static void set_deadline(struct server *server, int64_t deadline_us)
         route_tell(server);
 }
 
+/* A leader begins to hand over at the next answer of a follower. In an idle cluster, it needs a heartbeat for that. */
+void departure_draining(struct server *server)
+{
+    server->departure.timed_us = server->heartbeats.due_us = server->now_us;
+}
+
 void departure_drained(struct server *server)
 {
-    if (server->letter->number != 0) {
-        server->departure.is_drained |= server->letter->number == (uint64_t)server->departure.deadline_us;
-        return;
-    }
-    /* The drain takes a while, so a leader begins to hand over. In an idle cluster, it needs an answer for that. */
-    server->departure.timed_us = server->heartbeats.due_us = server->now_us;
+    server->departure.is_drained |= server->letter->number == (uint64_t)server->departure.deadline_us;
 }
 
 /* ---- Stopping ---- */

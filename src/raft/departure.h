@@ -29,8 +29,9 @@ struct departure_state {
     int64_t removal_us;       /* ... and since when we wait for that member */
 };
 
-void departure_stop(struct server *server);    /* for a LETTER_STOP. A second one stops the node at once */
-void departure_drained(struct server *server); /* for a LETTER_DRAINED */
+void departure_stop(struct server *server);     /* for a LETTER_STOP. A second one stops the node at once */
+void departure_draining(struct server *server); /* for a LETTER_DRAINING */
+void departure_drained(struct server *server);  /* for a LETTER_DRAINED */
 
 /* Begins or ends a drain. Called between any two letters. Returns when to call it again at the latest. */
 int64_t departure_go_on(struct server *server);

@@ -295,6 +295,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_STOP:
         departure_stop(server);
         break;
+    case LETTER_DRAINING:
+        departure_draining(server);
+        break;
     case LETTER_DRAINED:
         departure_drained(server);
         break;

@@ -174,7 +174,7 @@ void drain_go_on(struct sessions *sessions)
     if (drain->phase != DRAIN_DONE)
         advance(sessions, now_us);
     if (is_first_round && drain->phase != DRAIN_DONE && sessions->status.stops)
-        queue_ask_alone(sessions, letter_new(LETTER_DRAINED));              /* without a number, it means "not yet" */
+        queue_ask_alone(sessions, letter_new(LETTER_DRAINING));
     if (!sessions->status.stops && now_us >= drain->deadline_us + DRAIN_US) /* the removal is stuck */
         serve_again(sessions);
 }
