@@ -53,7 +53,8 @@ def chaos(variant: str) -> Job:
 
 SETUP = [Job("packages", "make packages"), Job("clients", "test/cluster/clients/install .build/clients", ("packages",))]
 RELEASES = background("build-releases", "make release-program")
-LINT = background("lint", "make lint", "build-plain")
+# Under nice, the linters get little time until all tests have ended.
+LINT = replace(background("lint", "make lint", "build-plain"), deadline_s=2400)
 DEB = background("deb", "make deb")
 FUZZ = test("plain", "fuzz", "fuzz-corpus")
 
