@@ -106,8 +106,8 @@ static const struct bad_config {
      "count_downtime, script_timeout_ms, lua_time_limit_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, tracking_keys, max_request_bytes, "
      "max_clients, max_memory_bytes, max_memory_policy, cache_databases, take_over, "
-     "present_as, refuse_without_leader, list_all_clients, debug_commands, disabled_commands, keyspace_events, "
-     "slowlog, "
+     "present_as, refuse_without_leader, disconnect_without_leader, list_all_clients, debug_commands, "
+     "disabled_commands, keyspace_events, slowlog, "
      "latency_threshold_ms, acllog_max_len, trusted_network, protected_mode, requirepass, unlock_default_user, tls, "
      "log"},
 

@@ -3,7 +3,8 @@
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs \
-        sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios test-new-user
+        sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios test-new-user \
+        test-workers
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -160,6 +161,8 @@ test-sim: $(B)/scenarios $(B)/sim
 run-unit run-unit_sim run-scenarios: run-%: $(B)/%
 	@test/run "$*" $(B)/$*.log $< $(if $(FILTER),--filter '$(FILTER)')
 
+ISOLATED_PYTHON := unshare --map-root-user --net --pid --mount-proc --kill-child /usr/bin/python3 -B
+
 RUN_CLUSTER = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
               MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
               $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
@@ -199,6 +202,18 @@ test-clients:
 	@test/cluster/clients/install .build/clients
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
 	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
+
+WORKER_TESTS := restarts lone outages
+
+test-workers:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs
+	@test/cluster/clients/install .build/clients
+	@$(if $(RELEASE),$(MAKE_ALL) RELEASES=$(RELEASE) release-program)
+	@for test in $(or $(FILTER),$(WORKER_TESTS)); do \
+	    MAILRAFTD=$(if $(RELEASE),$(call release_program,$(RELEASE)),$(B)/mailraftd) MAILRAFT_TOOL=$(B)/mailraft \
+	    MAILRAFT_MOVE=$(B)/mailraft-move CLIENTS=.build/clients ROUNDS=$(or $(ROUNDS),20) \
+	    test/run "workers: $$test" $(B)/workers.log $(ISOLATED_PYTHON) test/cluster/workers.py $$test || exit; done
 
 test-chart:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -243,8 +258,8 @@ chaos:
 soak:
 	@bin/install-packages $(RUN_PACKAGES) python3-redis iproute2 iptables
 	@$(MAKE_ALL) $(JOBS) programs
-	@MAILRAFTD=$(B)/mailraftd test/run "soak" $(B)/soak.log unshare --map-root-user --net --pid --mount-proc \
-	    --kill-child /usr/bin/python3 -B test/soak/main.py '$(MINUTES)' $(B)/soak-kept $(SEED)
+	@MAILRAFTD=$(B)/mailraftd test/run "soak" $(B)/soak.log \
+	    $(ISOLATED_PYTHON) test/soak/main.py '$(MINUTES)' $(B)/soak-kept $(SEED)
 
 # Tests the simulator with planted faults. MUTANTS="name name" selects some of them.
 sim-mutants:
@@ -391,6 +406,8 @@ help-tests:
 	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
+	@echo 'make test-workers         run real workers of job queues through ROUNDS=n restarts (default: 20), and outages.'
+	@echo '                          FILTER=outages selects one test. RELEASE=commit tests the node of a release.'
 	@echo 'make test-chart           test the image, and the chart with a control plane. Needs root. QUICK=1: a part.'
 	@echo '                          FILTER=word selects the tests with this word in their names.'
 	@echo 'make kubernetes-yaml      render conf/kubernetes.yaml from the chart'

@@ -316,11 +316,11 @@ bool remote_read_address(struct text host, struct text port, struct address *add
 
 /* ---- Connecting ---- */
 
-/* Returns whether an error in reply to PING still shows a server that takes our commands. */
+/* Returns whether a reply to ECHO shows a server that takes our commands. */
 static bool is_past_login(struct answer answer)
 {
-    return text_begins(answer.text, "NOPERM") || text_begins(answer.text, "MASTERDOWN") ||
-           text_begins(answer.text, "LOADING");
+    return answer.type == '$' || text_begins(answer.text, "NOPERM") || text_begins(answer.text, "MASTERDOWN") ||
+           text_begins(answer.text, "LOADING") || text_begins(answer.text, "ERR unknown command");
 }
 
 /* A server that lacks a command repeats its arguments in the error. Those of AUTH must not be shown. */
@@ -337,8 +337,8 @@ static void log_in(struct remote *remote, const struct client_settings *settings
     for (const char *const *next = settings->passwords; !remote->failed && *next != NULL && answer.type != '+'; next++)
         answer = remote_ask(remote,
                             (const char *[]){"AUTH", user != NULL ? user : *next, user != NULL ? *next : NULL, NULL});
-    if (settings->passwords[0] == NULL)
-        answer = remote_ask(remote, (const char *[]){"PING", NULL});
+    if (settings->passwords[0] == NULL) /* a node without a leader may end the connection at a PING */
+        answer = remote_ask(remote, (const char *[]){"ECHO", "hello", NULL});
     if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && is_past_login(answer)))
         return;
     struct text reason = answer.type == '-' ? without_arguments(answer.text) : answer.text;

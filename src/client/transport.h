@@ -21,7 +21,7 @@ struct client_settings {    /* the texts are borrowed */
     const char *certificate, *key;                /* likewise; NULL: none is shown */
     int32_t timeout_s;                            /* how long the node may stay silent */
     int32_t connect_s;                            /* the limit until the login is done; 0: ten seconds */
-    bool greets;                                  /* without a password, PING takes the place of the login */
+    bool greets;                                  /* without a password, ECHO takes the place of the login */
 };
 
 /* Writes the address of the settings for messages, and returns the text. */

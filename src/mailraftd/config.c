@@ -88,6 +88,7 @@ static const struct config_key TOP[] = {
     {"take_over", KEY_OBJECT, .inner = TAKE_OVER},
     {"present_as", KEY_CHOICE, TO(service.sessions.present_as), .choices = CONFIG_PRESENTATIONS},
     {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
+    {"disconnect_without_leader", KEY_FLAG, TO(service.sessions.disconnect_without_leader)},
     {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
     {"debug_commands", KEY_FLAG, TO(service.sessions.debug_commands)},
     {"disabled_commands", KEY_TEXT, TO(disabled_commands), 0, CONFIG_COMMANDS_MAX},

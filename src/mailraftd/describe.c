@@ -107,6 +107,7 @@ static void write_settings(const struct config *config, bool is_large, char *tex
     add_number(object, "lua_time_limit_ms", (uint64_t)sessions->lua_limit_ms);
     add_text(object, "present_as", CONFIG_PRESENTATIONS[sessions->present_as]);
     add_flag(object, "refuse_without_leader", sessions->refuse_without_leader);
+    add_flag(object, "disconnect_without_leader", sessions->disconnect_without_leader);
     add_flag(object, "tls.client_certificates", config->service.clients.port.checks_others);
     add_disabled_commands(object, config->disabled_commands);
     add_saved_settings(object, &sessions->first);

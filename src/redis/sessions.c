@@ -75,6 +75,7 @@ static const struct queue_hooks HOOKS = {.check_again = acl_check_again,
                                          .place_reply = tracking_place_reply,
                                          .clear_way = tracking_clear_way,
                                          .follow_answer = tracking_follow_answer,
+                                         .may_abort = outage_may_abort,
                                          .end_unblocked = client_end_unblocked};
 
 struct sessions *sessions_new(const struct sessions_settings *settings, const struct connection_calls *connection,

@@ -16,6 +16,7 @@ import urllib.error
 import urllib.request
 
 import redis
+from lib.hosts import add_bridge, add_host, host, run
 from processes import patient, spawn
 
 PATIENCE_S = 60
@@ -26,26 +27,13 @@ IDS = (1, 2, 3)
 LARGE = b"x" * 5000
 
 
-def run(*words):
-    subprocess.run([str(word) for word in words], check=True)
-
-
-def host(id):
-    return f"10.77.0.{id}"
-
-
 class Node:
     """A node behind a port of the bridge. Its network card makes packets of the size that a real wire carries."""
 
     def __init__(self, folder, id):
         self.id, self.log_path = id, f"{folder}/log{id}"
-        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE,
-                                  stdout=subprocess.PIPE)
-        holder.stdout.readline()
-        self.holder, self.inside = holder, ("nsenter", f"--net=/proc/{holder.pid}/ns/net")
-        run("ip", "link", "add", f"port{id}", "type", "veth", "peer", "name", "eth0", "netns", holder.pid)
-        run("ip", "link", "set", f"port{id}", "master", "bridge0", "up")
-        run(*self.inside, "sh", "-ec", f"ip addr add {host(id)}/24 dev eth0; ip link set eth0 gso_max_segs 1 up;"
+        self.inside = add_host(id)
+        run(*self.inside, "sh", "-ec", "ip link set eth0 gso_max_segs 1;"
             "ip route replace 10.77.0.0/24 dev eth0 congctl cubic;"  # the usual default, which fills buffers
             "echo 0 > /proc/sys/net/ipv4/tcp_slow_start_after_idle")
         spawn(*self.inside, os.environ["MAILRAFTD"], f"{folder}/config.json", "--id", str(id), log=self.log_path)
@@ -94,7 +82,7 @@ def start(folder):
                          "clients": False}
     with open(f"{folder}/config.json", "w") as file:
         json.dump(config, file)
-    run("sh", "-ec", f"ip link add bridge0 type bridge; ip addr add {host(100)}/24 dev bridge0; ip link set bridge0 up")
+    add_bridge()
     return [Node(folder, id) for id in IDS]
 
 

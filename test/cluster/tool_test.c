@@ -112,6 +112,17 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
     cluster_free(cluster);
 }
 
+Test(tool, works_in_an_outage_of_a_node_that_disconnects_its_clients)
+{
+    struct cluster *cluster = serving_start(2, STEADY ",\"disconnect_without_leader\":true,\"client_timeout_ms\":2000");
+    tool_expect(cluster, 0, "All is well", "mailraft status --config node1.json " WAIT);
+    cluster_kill(cluster, 2);
+    tool_await(cluster, 1, "closed the connection", "redis-cli -p %d PING", cluster_node(cluster, 1)->client_port);
+    tool_await(cluster, 3, "no leader", "mailraft status --config node1.json");
+    tool_expect(cluster, 3, "old.snap", "mailraft backup --allow-stale old.snap --config node1.json");
+    cluster_free(cluster);
+}
+
 Test(tool, does_not_take_its_own_node_for_a_dead_one_on_the_same_host)
 {
     int holder;

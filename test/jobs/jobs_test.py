@@ -75,6 +75,13 @@ def jobs_with_one_lock_take_turns():
     assert run(first, second)[0] and second.began >= first.began + first.took_s
 
 
+def an_exclusive_job_runs_alone():
+    first, alone = Job("first", "true"), Job("alone", "true", is_exclusive=True)
+    assert run(first, alone)[0] and alone.began >= first.began + first.took_s
+    alone, last = Job("alone", "true", is_exclusive=True), Job("last", "true")
+    assert run(alone, last)[0] and last.began >= alone.began + alone.took_s
+
+
 def the_budget_goes_to_the_first_jobs_and_the_others_are_named():
     passed, output = run(Job("build", "true"), Job("newest", "true", ("build",), estimate_s=100),
                          Job("large", "false large", estimate_s=100), Job("small", "touch ran", estimate_s=50),

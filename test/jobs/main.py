@@ -108,6 +108,7 @@ def run_ci() -> bool:
         *(build(variant, "cluster-programs") for variant in SANITIZERS),
         LINT,
         *changed_jobs(),
+        replace(test("plain", "workers", "test-workers ROUNDS=1"), is_exclusive=True),
     ]
     passed = Runner(jobs, LOGS / "ci", CHANGED_BUDGET_S).run()
     print("\nLeft to make test-release, unless the table has them:\n"
@@ -144,6 +145,8 @@ def release_parts() -> dict[str, list[Job]]:
         "seeds": [build("plain", "sim-programs"), test("plain", "seeds", "sim SEEDS=150 FIRST_SEED=30"),
                   test("plain", "more-seeds", "sim SEEDS=2000 FIRST_SEED=1000")],
     }
+    for name in variable("WORKER_TESTS"):
+        parts[f"workers-{name}"] = [build("plain", "programs"), test("plain", "workers", f"test-workers FILTER={name}")]
     faults = sorted(patch.stem for patch in Path("test/sim/mutants").glob("*.patch"))
     for i in range(FAULT_PARTS):
         share = " ".join(faults[i::FAULT_PARTS])
@@ -168,7 +171,8 @@ def run_release(names: list[str]) -> bool:
 if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # the jobs end with this process
     # Each job has its own settings. Inherited ones could make it test less.
-    for inherited in "MAKEFLAGS", "MAKELEVEL", "CC", "SANITIZE", "WERROR", "FILES", "FILTER", "SEED", "TARGET":
+    for inherited in ("MAKEFLAGS", "MAKELEVEL", "CC", "SANITIZE", "WERROR", "FILES", "FILTER", "SEED", "TARGET",
+                      "RELEASE", "ROUNDS"):
         os.environ.pop(inherited, None)
     os.environ["FORBID_SKIPS"] = "1"  # see test/run
     match sys.argv[1:]:

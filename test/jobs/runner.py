@@ -38,6 +38,7 @@ class Job:
     lock: str = ""               # jobs with the same lock take turns, because they write the same files
     is_background: bool = False  # runs under nice, so it must have no tests that count time
     deadline_s: int = 1200
+    is_exclusive: bool = False   # no other job runs beside it
     estimate_s: int = 0          # of processor time; only optional jobs have one
 
     state: State = field(default=State.WAITING, init=False)
@@ -77,6 +78,7 @@ class Runner:
     def can_begin(self, job: Job) -> bool:
         others = self.running.values()
         return (all(self.jobs[name].state is State.PASSED for name in job.needs)
+                and not any(job.is_exclusive or other.is_exclusive for other in others)
                 and len(others) < RUNNING_MAX
                 and (job.is_background or sum(not other.is_background for other in others) < FOREGROUND_MAX)
                 and not (job.lock and any(other.lock == job.lock for other in others)))

@@ -367,6 +367,7 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .members = node->members,
                      .present_as = the_sim->guides_clients ? PRESENT_CLUSTER : PRESENT_STANDALONE,
                      .refuse_without_leader = the_sim->guides_clients || the_sim->refuses_without_leader,
+                     .disconnect_without_leader = the_sim->disconnects,
                      .client_timeout_us = the_sim->client_timeout_us,
                      .heartbeat_us = node->heartbeat_us,
                      .leader_timeout_us = 2 * node->election_timeout_max_us,

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
+#include "redis/commands/commands.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/accounts.h"
 #include "redis/waiting/tracking.h"
@@ -133,6 +134,12 @@ void outage_go_on(struct sessions *sessions, int64_t now_us)
         close_clients(sessions, now_us);
     else
         begin(sessions, now_us);
+}
+
+bool outage_may_abort(const struct session *session, const struct command *command)
+{
+    bool is_at_operator_port = session->is_operator && !session_is_unix(session);
+    return !is_at_operator_port && !session->is_sentinel && (command == NULL || (command->flags & CMD_ADMIN) == 0);
 }
 
 void outage_put_error(struct mailraft_buffer *reply)

@@ -26,6 +26,10 @@ void outage_decide_refusal(struct sessions *sessions);
 int64_t outage_due_us(const struct sessions *sessions);
 void outage_go_on(struct sessions *sessions, int64_t now_us);
 
+/* Returns whether disconnect_without_leader applies. It spares the ports for operators and for Sentinel, and commands
+ * for operators, such as RAFT. It does not spare the Unix socket, because workers use that. command: may be NULL. */
+bool outage_may_abort(const struct session *session, const struct command *command);
+
 /* Both put the error -MASTERDOWN. */
 void outage_put_error(struct mailraft_buffer *reply);
 void outage_refuse_ping(struct mailraft_buffer *reply);

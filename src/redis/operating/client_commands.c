@@ -109,7 +109,7 @@ static const char *flags_of(const struct session *session, char text[12])
         text[size++] = 'R';
     if (session->tracker != NULL && session->tracker->options.is_broadcast)
         text[size++] = 'B';
-    if (session->local[0] == '/')
+    if (session_is_unix(session))
         text[size++] = 'U';
     if (session->client.no_evict)
         text[size++] = 'e';

@@ -51,6 +51,9 @@ struct queue_hooks {
 
     /* Ends an exchange that has an unblocker_id, and may change its answer. answer: NULL if the client is gone. */
     void (*end_unblocked)(const struct exchange *exchange, struct mailraft_buffer *answer);
+
+    /* Returns whether a connection may end in place of the error for a command, which may be NULL. */
+    bool (*may_abort)(const struct session *session, const struct command *command);
 };
 
 #endif

@@ -408,7 +408,7 @@ bool queue_is_cut(const struct exchange *exchange)
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
-    while ((exchange = session->queue.unsent) != NULL && !queue_is_cut(exchange)) {
+    while ((exchange = session->queue.unsent) != NULL && !queue_is_cut(exchange) && !session->is_aborted) {
         if (needs_new_check(exchange) && session->is_acting)
             return;
         if (needs_new_check(exchange) && !check_again(exchange))
@@ -515,9 +515,26 @@ bool queue_admit(struct session *session, size_t answer_bytes)
     return !session->choked;
 }
 
+/* Applies disconnect_without_leader to an answer that is about to leave. command: NULL if it is not known. The queue is
+ * cleared at the end of the round, because the caller may be walking through the exchanges. */
+static void abort_at_failure(struct session *session, const struct command *command,
+                             const struct mailraft_buffer *answer)
+{
+    if (!session->sessions->settings.disconnect_without_leader ||
+        !session->sessions->hooks->may_abort(session, command))
+        return;
+    struct text text = text_from_buffer(answer);
+    if (text_begins(text, "-CLUSTERDOWN ") || text_begins(text, "-UNCERTAIN ") || text_begins(text, "-MASTERDOWN ")) {
+        log_debug(session->sessions->log, "Client %s is closed: %.*s", session->peer, (int)text.size - 3,
+                  text.bytes + 1);
+        session->is_aborted = true;
+        queue_dismiss(session);
+    }
+}
+
 static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
 {
-    if (silent || answer->size == 0)
+    if (silent || answer->size == 0 || session->is_aborted)
         return;
     session->sessions->output_bytes += answer->size;
     if (!session->sessions->connection.send(session->connection, answer))
@@ -535,6 +552,9 @@ static bool may_leave(const struct exchange *first)
 static void leave(struct exchange *first, struct mailraft_buffer *answer)
 {
     struct session *session = first->session;
+    bool is_from_script = first->has_script && !first->is_given_up; /* the text of such an error is the user's */
+    if (!first->silent && !is_from_script)
+        abort_at_failure(session, first->command, answer);
     send_answer(session, first->silent, answer);
     if (session->tracker != NULL)
         session->sessions->hooks->follow_answer(first);
@@ -599,7 +619,7 @@ void queue_flush(struct session *session)
         queue_clear(session);
         first = NULL;
     }
-    if (first != NULL && first->state == EXCHANGE_WAITING && first->needs == NEEDS_TURN) {
+    if (first != NULL && first->state == EXCHANGE_WAITING && first->needs == NEEDS_TURN && !session->is_aborted) {
         queue_finish(first, NULL, 0); /* calls queue_flush() again */
         return;
     }
@@ -622,6 +642,8 @@ void queue_flush_dismissed(struct sessions *sessions)
         sessions->has_dismissed = false;
         struct session *session;
         TAILQ_FOREACH (session, &sessions->all, in_all) {
+            if (session->is_aborted)
+                queue_clear(session);
             if (session->is_shut_out)
                 queue_send(session); /* refuses the requests that wait for a route */
             if (session->closing)
@@ -690,6 +712,7 @@ void queue_give_up(struct exchange *exchange, bool is_uncertain, const char *rea
 {
     struct mailraft_buffer error = {.bytes = NULL};
     abandon_flight(exchange);
+    exchange->is_given_up = true;
     if (ends_silently(exchange))
         exchange->silent = exchange->session->closing = true;
     if (is_uncertain || exchange->has_effect)
@@ -727,6 +750,8 @@ void queue_end_step(struct session *session)
     session->reply = (struct mailraft_buffer){.bytes = NULL};
     if (exchange == NULL && STAILQ_EMPTY(&session->queue.exchanges) && session->tracker == NULL) {
         count_error(session->sessions, &reply);
+        if (session->reply_mode == REPLY_ON)
+            abort_at_failure(session, session->command, &reply);
         send_answer(session, session->reply_mode != REPLY_ON, &reply);
     } else if (exchange == NULL) {
         queue_answer(queue_put(session), &reply);
@@ -766,6 +791,8 @@ bool queue_push_before(struct session *session, struct mailraft_buffer *message,
 {
     struct sessions *sessions = session->sessions;
     const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
+    if (session->is_aborted)
+        return true;
     if (first == next || (session->queue.exchange_count == 1 && queue_may_block(first))) {
         sessions->output_bytes += message->size;
         return sessions->connection.push(session->connection, message);

@@ -125,6 +125,7 @@ struct exchange {
     bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
     uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */
     bool wants_error;         /* ... and an error takes the place of the answer for a timeout */
+    bool is_given_up;         /* its answer comes from queue_give_up() */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
     bool has_effect;          /* its transaction is executed, and its deferred commands run (deferred.h) */
 
@@ -250,7 +251,7 @@ struct session {
     bool must_log_in;
     bool is_login_put_off; /* this node could not judge its last attempt to log in */
     bool is_shut_out;      /* a change of its user has disconnected it (login.h) */
-    bool is_operator;      /* it came by the port for operators or the Unix socket, so an outage does not end it */
+    bool is_operator;      /* it came by the port for operators or the Unix socket, so outage.h does not send it away */
     bool is_sentinel;      /* it came by the address where this node is only a Sentinel; an outage does not end it */
     int early_requests;    /* sent while must_log_in was set; 0 after a login */
 
@@ -278,6 +279,7 @@ struct session {
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
     bool closing;              /* nothing is read any more; the connection is closed when the queue is empty */
     bool is_dismissed;         /* it is closing because this node wants that, and not the client */
+    bool is_aborted;           /* it is dismissed, and gets no more answers (Failures in queue.h) */
     bool is_held;              /* nothing is read any more, but the connection lasts until the drain ends (drain.h) */
     bool has_hung_up;          /* the client sends no more than has come already, and may be gone */
     bool paused;               /* its connection is not read from */
@@ -300,6 +302,11 @@ struct session {
     struct tracker *tracker;             /* NULL: tracking is off */
     struct exchange *subscribing;        /* the newest that needs a ticket; NULL: none */
 };
+
+static inline bool session_is_unix(const struct session *session)
+{
+    return session->local[0] == '/';
+}
 
 /* ---- All sessions ---- */
 

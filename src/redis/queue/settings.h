@@ -55,9 +55,10 @@ struct sessions_settings {
     bool has_config_file;
     enum presentation present_as;
     enum start_kind start;
-    bool is_portless;           /* no client can connect. The sessions log nothing, and only run errands */
-    bool refuse_without_leader; /* see outage.h */
-    bool list_all_clients;      /* see roll_call.h */
+    bool is_portless;               /* no client can connect. The sessions log nothing, and only run errands */
+    bool refuse_without_leader;     /* see outage.h */
+    bool disconnect_without_leader; /* see Failures in queue.h */
+    bool list_all_clients;          /* see roll_call.h */
     int64_t client_timeout_us;
     struct script_timeouts script_timeouts;
     int64_t lua_limit_ms;          /* stops no script: in Redis, other clients get -BUSY after this time */

@@ -1,4 +1,5 @@
 // jobs.js LIBRARY PORT ROLE NODES - sends or does jobs with a library for Node.js, as ../libraries_test.c describes.
+// ../lib/applications.py describes what differs if NODES is "restart".
 'use strict';
 
 const assert = require('assert');
@@ -59,9 +60,23 @@ function bullmqWithFlows({ FlowProducer, Queue, Worker }) {
     };
 }
 
+function bullmqThroughRestarts({ Queue, Worker }) {
+    const lines = process.env.CONNECT;
+    const connection = lines ? new Function('require', `${lines}; return connection`)(require) : address;
+    const options = { connection, concurrency: CONCURRENCY };
+    const queue = isWorker ? new Worker('jobs', work, options) : new Queue('jobs', { connection });
+    queue.on('error', report);
+    return (number) => queue.add('job', { number }).then(() => console.log(`sent ${number}`), (error) => {
+        report(error);
+        console.log(`failed ${number}`);
+    });
+}
+
 // Each function prepares a library, starts the work if this is the worker, and returns a function that sends one job.
 const LIBRARIES = {
     'bullmq': (bullmq) => {
+        if (nodes === 'restart')
+            return bullmqThroughRestarts(bullmq);
         if (!nodeDies)
             return bullmqWithFlows(bullmq);
         const { Queue, Worker } = bullmq;

@@ -1,4 +1,6 @@
-"""jobs.py LIBRARY PORT ROLE NODES - sends or does jobs with a Python library, as ../libraries_test.c describes."""
+"""jobs.py LIBRARY PORT ROLE NODES - sends or does jobs with a Python library, as ../libraries_test.c describes.
+
+../lib/applications.py describes what differs if NODES is "restart"."""
 
 import asyncio
 import os
@@ -10,8 +12,10 @@ import redis
 
 CONCURRENCY = 20
 
-library, port, role = sys.argv[1:4]
+library, port, role, nodes = sys.argv[1:]
 url = f"redis://127.0.0.1:{port}/0"
+manual = {"__name__": __name__}  # what the manual's lines define
+exec(os.environ.get("CONNECT", ""), manual)
 
 
 def say(line):
@@ -29,9 +33,10 @@ def celery():
     from celery import Celery
 
     warnings.filterwarnings("ignore", message="You're running the worker with superuser")
-    app = Celery(broker=url)
+    app = manual.get("app") or Celery(broker=url)
     task = app.task(work, ignore_result=True)
-    arguments = ["--quiet", "worker", "--pool=solo"]
+    arguments = ["--quiet", "worker", f"--hostname={os.getpid()}",
+                 "--concurrency=2" if nodes == "restart" else "--pool=solo"]
     return lambda: app.worker_main(arguments), lambda numbers: [task.delay(number) for number in numbers]
 
 
@@ -57,6 +62,14 @@ def rq():
 
     queue = Queue(connection=redis.Redis.from_url(url))
     return serve, lambda numbers: queue.enqueue_many([Queue.prepare_data("__main__.work", [n]) for n in numbers])
+
+
+def forking_rq():
+    from rq import Queue, Worker
+
+    queue = manual.get("queue", Queue(connection=redis.Redis.from_url(url)))
+    serve = manual.get("run_worker", lambda: Worker([queue], connection=queue.connection).work())
+    return serve, lambda numbers: [queue.enqueue("__main__.work", number) for number in numbers]
 
 
 def run_all(loop, function, items):
@@ -120,14 +133,23 @@ def channels_groups(layer_name):
     return lambda: run_all(loop, receive, channels), lambda numbers: run_all(loop, send, numbers)
 
 
+def send_and_report(numbers):
+    try:
+        send(numbers)
+        say(f"sent {numbers[0]}")
+    except Exception as error:
+        print(repr(error), file=sys.stderr)
+        say(f"failed {numbers[0]}")
+
+
 def end_with_input():
-    sys.stdin.read()
+    os.read(0, 1)  # a forked child would inherit the lock of sys.stdin
     os._exit(0)
 
 
 serve, send = {
     "celery": celery,
-    "rq": rq,
+    "rq": forking_rq if nodes == "restart" else rq,
     "channels_redis": channels_redis,
     "channels_redis/core.py": lambda: channels_groups("channels_redis.core.RedisChannelLayer"),
     "channels_redis/pubsub.py": lambda: channels_groups("channels_redis.pubsub.RedisPubSubChannelLayer"),
@@ -138,5 +160,5 @@ if role == "worker":
     serve()
 else:
     for line in sys.stdin:
-        send(line.split())
+        (send_and_report if nodes == "restart" else send)(line.split())
     os._exit(0)  # Channels would complain about connections that are still open

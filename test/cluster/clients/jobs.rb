@@ -1,11 +1,13 @@
 # jobs.rb LIBRARY PORT ROLE NODES - sends or does jobs with Sidekiq, as ../libraries_test.c describes.
-_, port, role = ARGV
+# ../lib/applications.py describes what differs if NODES is "restart".
+_, port, role, nodes = ARGV
 require role == 'worker' ? 'sidekiq/cli' : 'sidekiq'
 
 $stdout.sync = true
 Redis.silence_deprecations = true
 Sidekiq.logger = Sidekiq::Logger.new($stderr, level: :warn)
-Sidekiq.redis = { url: "redis://127.0.0.1:#{port}/0" }
+lines = ENV.fetch('CONNECT', '')
+lines.empty? ? Sidekiq.redis = { url: "redis://127.0.0.1:#{port}/0" } : eval(lines)
 
 class Job
   include Sidekiq::Worker
@@ -22,4 +24,12 @@ if role == 'worker'
   Thread.new { $stdin.read && exit!(0) }
   Sidekiq::CLI.instance.run
 end
-$stdin.each_line { |line| Job.perform_bulk(line.split.map { |number| [number] }) }
+$stdin.each_line do |line|
+  Job.perform_bulk(line.split.map { |number| [number] })
+  print "sent #{line}" if nodes == 'restart'
+rescue StandardError => e
+  raise unless nodes == 'restart'
+
+  warn e.inspect
+  print "failed #{line}"
+end

@@ -1,7 +1,7 @@
 """readme_incr.py PAGE PORT - runs the manual's lines for django-redis, and then calls incr() for each line of input.
 
 For each call it prints "incr returned N", "incr raised at once: ERROR", or "incr raised after falling back". The last
-means that django-redis has taken an error reply as a reason to try GET and SET."""
+means that django-redis has taken an error reply as a reason to try GET and SET. An empty PAGE means no lines."""
 
 import re
 import sys
@@ -20,8 +20,9 @@ def has_fallen_back(error):
 
 
 page, port = sys.argv[1:]
-(lines,) = re.findall(r"^    import redis\n(?:    .*\n)+", Path(page).read_text(encoding="utf-8"), re.MULTILINE)
-exec(textwrap.dedent(lines), {})
+if page:
+    (lines,) = re.findall(r"^    import redis\n(?:    .*\n)+", Path(page).read_text(encoding="utf-8"), re.MULTILINE)
+    exec(textwrap.dedent(lines), {})
 
 url = f"redis://127.0.0.1:{port}/0"
 settings.configure(CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": url}})

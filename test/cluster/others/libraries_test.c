@@ -277,6 +277,20 @@ Test(libraries, the_lines_of_the_readme_make_the_newest_django_redis_raise_witho
     count_without_a_leader(&NEWEST_PYTHON);
 }
 
+Test(libraries, django_redis_raises_without_these_lines_if_its_node_disconnects)
+{
+    struct process client = {0};
+    skip_without(&PYTHON, "django_redis");
+    struct cluster *cluster = serving_start(2, STEADY ",\"client_timeout_ms\":2000,\"disconnect_without_leader\":true");
+    int leader = cluster_settle(cluster), follower = 3 - leader;
+    start_client(&client, "django", &PYTHON, SOURCES "readme_incr.py", "", cluster_node(cluster, follower), NULL, NULL);
+    assert_incr(&client, "returned 1");
+    cluster_pause(cluster, leader);
+    assert_incr(&client, "raised at once");
+    process_fini(&client);
+    cluster_free(cluster);
+}
+
 /* ---- Jobs ----
  *
  * A producer at node 2 sends numbered jobs to a worker at node 1 (cluster/clients/jobs.*), while three leaders are

@@ -93,6 +93,8 @@ void check_no_answer(raft_id node, int64_t asked_us, const char *error)
 {
     bool is_no_answer = strncmp(error, "UNCERTAIN", 9) == 0 || strncmp(error, "CLUSTERDOWN", 11) == 0;
 
+    if (is_no_answer && the_sim->disconnects)
+        sim_fail("node %d has disconnect_without_leader, but answers %s", node, error);
     if (is_no_answer && !the_sim->scripted && !has_reason(sim_machine(the_sim, node), asked_us, error))
         sim_fail("node %d lives and could learn the outcome of a request, but answers %s", node, error);
 }

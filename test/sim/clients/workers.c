@@ -131,7 +131,8 @@ static bool is_unexecuted(const struct worker *worker)
 {
     uint64_t life = sim_machine(the_sim, worker->node)->ghost.drained_life;
 
-    return !worker->blocks && !worker->has_left && life != 0 && life == cable_life(worker->cable);
+    return !the_sim->disconnects && !worker->blocks && !worker->has_left && life != 0 &&
+           life == cable_life(worker->cable);
 }
 
 static void lose(void *client)

@@ -213,3 +213,78 @@ Test(outage, refuses_while_the_node_cannot_serve_for_another_reason)
         cr_assert_not(refuses(), "%zu", i);
     }
 }
+
+/* ---- Disconnecting in place of an error ---- */
+
+static struct client *open_with_disconnecting(void)
+{
+    desk_sessions()->settings.disconnect_without_leader = true;
+    return client_open();
+}
+
+static void assert_last_words(struct client *client, const char *expected)
+{
+    cr_assert_str_eq(client_hears(client), expected);
+    cr_assert(client_is_closing(client));
+}
+
+Test(outage, a_disconnected_client_gets_the_earlier_answers_and_no_later_one)
+{
+    struct client *client = open_with_disconnecting();
+    client_says(client, "INCR a\r\nINCR b\r\nINCR c\r\nINCR d\r\nECHO e\r\nBLPOP f 0\r\n");
+    desk_reply(1, OUTCOME_UNCERTAIN, 0, "");
+    desk_applies(2, ":3\r\n");
+    cr_assert_not(client_is_closing(client));
+    desk_applies(0, ":1\r\n");
+    assert_last_words(client, ":1\r\n");
+    desk_applies(3, ":4\r\n");
+    cr_assert_str_empty(client_hears(client));
+    cr_assert_str_eq(desk_asked(), "incr a; incr b; incr c; incr d");
+}
+
+Test(outage, each_kind_of_command_can_end_with_its_connection)
+{
+    static const char *const REQUESTS[] = {"GET a\r\n",         "SET a 1\r\nECHO b\r\n", "BLPOP a 0\r\n",
+                                           "WATCH a\r\n",       "SUBSCRIBE a\r\n",       "EVAL return 0\r\n",
+                                           "PING\r\nECHO b\r\n"};
+    begin();
+    for (size_t i = 0; i < sizeof REQUESTS / sizeof *REQUESTS; i++) {
+        struct client *client = open_with_disconnecting();
+        client_says(client, REQUESTS[i]);
+        desk_waits(6 * SECOND);
+        assert_last_words(client, "");
+    }
+}
+
+Test(outage, the_port_for_operators_keeps_its_errors_but_not_the_unix_socket)
+{
+    struct client *owner = open_with_disconnecting(), *worker = client_open();
+    sessions_calls(desk_sessions()).mark_operator(client_session(owner));
+    sessions_calls(desk_sessions()).mark_operator(client_session(worker));
+    strcpy(client_session(worker)->local, "/run/redis.sock:0");
+    begin();
+    client_says(owner, "PING\r\nGET a\r\n");
+    client_says(worker, "GET a\r\n");
+    desk_waits(6 * SECOND);
+    cr_assert_str_eq(client_hears(owner), DOWN "-CLUSTERDOWN no answer from a leader within 5000 ms; not executed\r\n");
+    cr_assert_not(client_is_closing(owner));
+    assert_last_words(worker, "");
+}
+
+Test(outage, a_command_for_operators_keeps_its_error_at_any_port)
+{
+    begin();
+    struct client *client = open_with_disconnecting();
+    client_says(client, "RAFT BACKUP\r\n");
+    desk_waits(6 * SECOND);
+    cr_assert_not_null(strstr(client_hears(client), "-CLUSTERDOWN"));
+}
+
+Test(outage, an_error_of_a_script_ends_no_connection)
+{
+    struct client *client = open_with_disconnecting();
+    client_says(client, "EVAL return 0\r\n");
+    desk_applies(0, "-UNCERTAIN whether the parcel has arrived\r\n");
+    cr_assert_str_eq(client_hears(client), "-UNCERTAIN whether the parcel has arrived\r\n");
+    cr_assert_not(client_is_closing(client));
+}

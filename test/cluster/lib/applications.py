@@ -1,0 +1,122 @@
+"""Runs a producer and workers of each library for job queues (clients/jobs.*), and counts their jobs.
+
+They get the arguments that others/libraries_test.c describes, with "restart" as NODES. The producer then prints
+"sent N" if its library has acknowledged a job, and "failed N" otherwise. $CONNECT has the manual's lines, if any."""
+import os
+import re
+import subprocess
+import textwrap
+import threading
+from collections import Counter
+from pathlib import Path
+
+from lib.daemon import CLIENTS, SOURCE
+from processes import poll, spawn
+
+PYTHON = CLIENTS / "python/bin/python3"
+PROGRAMS = {"Sidekiq": ("/usr/bin/ruby", "jobs.rb"), "Celery": (PYTHON, "jobs.py"), "RQ": (PYTHON, "jobs.py"),
+            "BullMQ": ("node", "jobs.js")}
+WORKERS = 2     # processes of each library
+AHEAD = 20      # a busy producer is at most this many jobs ahead of the workers
+PAUSE_S = 0.01  # before each job
+PATIENCE_S = 90
+
+
+def lines_for(name):
+    page = (SOURCE / "conf/manual/job-queues.md").read_text()
+    return textwrap.dedent(re.search(rf"^### {name}\n\n((?:    .*\n)+)", page, re.MULTILINE)[1])
+
+
+class Application:
+    def __init__(self, name, lines, folder):
+        self.name, self.lines, self.folder = name, lines, folder
+        self.ordered = 0
+        self.newest = [0] * WORKERS  # the highest job that each worker has done
+        self.seen = {"sent": Counter(), "failed": Counter(), "done": Counter()}
+        self.is_busy = False
+        self.workers = [self.start("worker", i) for i in range(WORKERS)]
+        self.producer = self.start("producer", 0)
+
+    def start(self, role, i):
+        """The lower priority keeps the applications from starving the nodes, which would have machines of their own."""
+        program, script = PROGRAMS[self.name]
+        with open(f"{self.name}-{role}{i}.log", "w") as log:
+            process = spawn("nice", program, SOURCE / "test/cluster/clients" / script, self.name.lower(), "6379", role,
+                            "restart", cwd=self.folder, env=os.environ | {"CONNECT": self.lines, "CLIENTS": CLIENTS},
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
+        threading.Thread(target=self.listen, args=(process, i), daemon=True).start()
+        return process
+
+    def listen(self, process, i):
+        for line in process.stdout:
+            event, _, number = line.partition(" ")
+            if event in self.seen:
+                self.seen[event][int(number)] += 1
+            if event == "done":
+                self.newest[i] = max(self.newest[i], int(number))
+
+    def is_sending(self):
+        return len(self.seen["sent"]) + len(self.seen["failed"]) < self.ordered
+
+    def backlog(self):
+        return sum(number in self.seen["sent"] for number in range(max(self.newest) + 1, self.ordered + 1))
+
+    def order(self):
+        """Gives the producer its next job, if that is due."""
+        if self.is_busy and not self.is_sending() and self.backlog() < AHEAD and self.producer.poll() is None:
+            self.ordered += 1
+            print(self.ordered, file=self.producer.stdin, flush=True)
+
+    def lost(self):
+        return set(self.seen["sent"]) - set(self.seen["done"])
+
+    def repeated(self):
+        return [number for number, times in dict(self.seen["done"]).items() if times > 1]
+
+    def exits(self):
+        return sum(worker.poll() is not None for worker in self.workers)
+
+    def __str__(self):
+        return (f"{self.name:8} {len(self.seen['sent']):6} jobs, {len(self.lost())} lost, {len(self.repeated())} "
+                f"repeated, {len(self.seen['failed'])} not acknowledged, {self.exits()} of {WORKERS} workers exited")
+
+
+class Applications(list):
+    """All libraries at once. folder: has the files for the manual's lines; None: they connect to 127.0.0.1:6379."""
+
+    def __init__(self, folder=None):
+        super().__init__(Application(name, lines_for(name) if folder else "", folder) for name in PROGRAMS)
+        self.ordering = threading.Lock()
+        threading.Thread(target=self.produce, daemon=True).start()
+
+    def produce(self):
+        while not threading.Event().wait(PAUSE_S):
+            with self.ordering:
+                for each in self:
+                    each.order()
+
+    def __str__(self):
+        return "\n".join(map(str, self))
+
+    def await_all(self, what, holds):
+        poll(lambda: all(map(holds, self)) or any(each.exits() for each in self), PATIENCE_S)
+        assert not any(each.exits() for each in self), f"a worker has exited; see {Path.cwd()}\n{self}"
+        behind = ", ".join(each.name for each in self if not holds(each))
+        assert not behind, f"{behind} {what}; see {Path.cwd()}\n{self}"
+
+    def make_busy(self):
+        """Waits until every worker has done a new job, so that a worker that hangs fails the test."""
+        before = {each: each.ordered for each in self}
+        for each in self:
+            each.is_busy = True
+        self.await_all("must take jobs", lambda each: min(each.newest) > before[each])
+
+    def make_idle(self):
+        with self.ordering:
+            for each in self:
+                each.is_busy = False
+        self.await_all("must catch up", lambda each: not each.is_sending() and each.backlog() == 0)
+
+    def await_all_jobs(self):
+        self.make_idle()
+        self.await_all("must lose no job", lambda each: not each.lost())
