@@ -107,7 +107,7 @@ static const struct bad_config {
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, tracking_keys, max_request_bytes, "
      "max_clients, max_memory_bytes, max_memory_policy, cache_databases, take_over, "
      "present_as, refuse_without_leader, disconnect_without_leader, list_all_clients, debug_commands, "
-     "disabled_commands, keyspace_events, slowlog, "
+     "disabled_commands, keyspace_events, redeliver_pops, slowlog, "
      "latency_threshold_ms, acllog_max_len, trusted_network, protected_mode, requirepass, unlock_default_user, tls, "
      "log"},
 

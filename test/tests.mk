@@ -203,7 +203,7 @@ test-clients:
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
 	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
 
-WORKER_TESTS := restarts lone outages
+WORKER_TESTS := restarts lone outages faults
 
 test-workers:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -406,7 +406,7 @@ help-tests:
 	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
-	@echo 'make test-workers         run real workers of job queues through ROUNDS=n restarts (default: 20), and outages.'
+	@echo 'make test-workers         run real workers of job queues through ROUNDS=n restarts and faults (default: 20).'
 	@echo '                          FILTER=outages selects one test. RELEASE=commit tests the node of a release.'
 	@echo 'make test-chart           test the image, and the chart with a control plane. Needs root. QUICK=1: a part.'
 	@echo '                          FILTER=word selects the tests with this word in their names.'

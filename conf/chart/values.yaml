@@ -16,6 +16,7 @@ settings:
   history_ms: 86400000
   refuse_without_leader: true
   # cache_databases: "1=128mb" # makes database 1 a cache of that size: conf/manual/caches.md
+queues: false # the settings of `mailraft init --queues`: conf/manual/job-queues.md
 
 secretName: "" # a Secret with the keys "password" and "secret". Default: the name of the objects.
 tls:

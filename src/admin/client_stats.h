@@ -1,7 +1,7 @@
 /* client_stats.h - the figures about clients and their commands that a service publishes for operators. The figures of
  * the node itself are on its board (base/board.h).
  *
- * Threads:   the clients' thread writes, and the store's for evictions. Any thread may read. Nobody ever waits. */
+ * Threads:   the clients' thread writes, and the store's for the data. Any thread may read. Nobody ever waits. */
 #ifndef ADMIN_CLIENT_STATS_H
 #define ADMIN_CLIENT_STATS_H
 
@@ -24,7 +24,7 @@ struct client_stats {        /* all zeros at first */
     _Atomic uint64_t clients, connections, failed_logins;
     _Atomic uint64_t maxmemory;    /* 0: not set */
     _Atomic uint64_t capacity_max; /* up to which maxmemory raises the capacity of a lone node */
-    _Atomic uint64_t evictable_bytes, evicted_keys;
+    _Atomic uint64_t evictable_bytes, evicted_keys, returned_elements;
     struct cache_stats caches[STATS_DATABASES];
     struct command_times {
         const char *_Atomic name; /* a constant; NULL: the command was never used */

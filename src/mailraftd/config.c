@@ -93,6 +93,7 @@ static const struct config_key TOP[] = {
     {"debug_commands", KEY_FLAG, TO(service.sessions.debug_commands)},
     {"disabled_commands", KEY_TEXT, TO(disabled_commands), 0, CONFIG_COMMANDS_MAX},
     {"keyspace_events", KEY_TEXT, TO(service.sessions.first.events), 0, sizeof((struct first_settings){0}).events - 1},
+    {"redeliver_pops", KEY_TEXT, TO(service.sessions.first.patterns), 0, REDELIVERY_BYTES_MAX},
     {"slowlog", KEY_OBJECT, .inner = SLOWLOG},
     {"latency_threshold_ms", KEY_WHOLE, TO(service.sessions.first.threshold_ms), 0, INT64_MAX},
     {"acllog_max_len", KEY_WHOLE, TO(service.sessions.first.denial_count_max), 0, INT64_MAX, DENIAL_COUNT_USUAL},
@@ -331,6 +332,19 @@ bool config_check_budgets(const struct config *config, uint64_t limit, struct ma
                        config->path != NULL ? "max_memory_bytes" : "maxmemory");
 }
 
+static bool set_patterns(struct json_object *object, struct config *config, struct mailraft_error *err)
+{
+    struct first_settings *first = &config->service.sessions.first;
+    first->has_patterns = json_object_object_get_ex(object, "redeliver_pops", NULL);
+    const char *mistake = redelivery_check(text_from(first->patterns));
+    if (mistake != NULL)
+        return error_raise(err, &CONFIG_ERROR, "redeliver_pops: %s", mistake);
+    uint32_t level = config->node.feature_allowed;
+    return first->patterns[0] == '\0' || level == 0 || level >= FEATURE_REDELIVERY ||
+           error_raise(err, &CONFIG_ERROR, "redeliver_pops: needs a feature_level_max of at least %d",
+                       FEATURE_REDELIVERY);
+}
+
 static bool set_budgets(struct json_object *object, struct config *config, struct mailraft_error *err)
 {
     struct first_settings *first = &config->service.sessions.first;
@@ -406,7 +420,7 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
     config->service.sessions.first.has_maxmemory = json_object_object_get_ex(object, "max_memory_bytes", NULL);
     config->service.sessions.first.has_policy = json_object_object_get_ex(object, "max_memory_policy", NULL);
     return check_listen(config, err) && check_numbers(config, err) && check_events(config, err) &&
-           check_disabled(config, err) && set_budgets(object, config, err);
+           check_disabled(config, err) && set_budgets(object, config, err) && set_patterns(object, config, err);
 }
 
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err)

@@ -81,6 +81,8 @@ static void add_saved_settings(struct json_object *object, const struct first_se
         add_text(object, "cache_databases", budgets_text(first->budgets, budgets));
     if (first->has_events)
         add_text(object, "keyspace_events", news.events);
+    if (first->has_patterns)
+        add_text(object, "redeliver_pops", first->patterns);
 }
 
 /* With a difference in one of these, the cluster's behaviour depends on who leads, or on which node a client asks. */

@@ -76,6 +76,7 @@ struct service *service_new(const struct service_settings *settings)
     service->machine = store_machine(service->store);
     service->settings.sessions.store = service->store;
     service->settings.sessions.is_portless = !clients_can_connect(&settings->clients);
+    service->settings.sessions.client_stall_us = settings->clients.client_stall_us;
     service->settings.sessions.unix_path = service->settings.clients.listen_unix;
     service->settings.sessions.unix_mode = settings->clients.unix_mode;
     service->settings.sessions.refuse_without_leader &= settings->clients.listen.port != 0;
@@ -116,8 +117,9 @@ static void ask(void *context, struct letter_list *letters)
 
 static bool start_clients(struct service *service, struct log *log, struct mailraft_error *err)
 {
-    const struct connection_calls connection = {connection_send, connection_admit, connection_push,
-                                                connection_load, connection_pause, connection_close};
+    const struct connection_calls connection = {connection_send,         connection_admit, connection_push,
+                                                connection_load,         connection_pause, connection_close,
+                                                connection_acknowledged, connection_reset};
     service->settings.sessions.shortcut = node_shortcut(service->node);
     service->sessions = sessions_new(&service->settings.sessions, &connection, service->pile, ask, service, log);
     const struct clients_calls calls = sessions_calls(service->sessions);

@@ -171,6 +171,7 @@ struct connection_load {
     size_t room;                            /* how much more output would make the connection full */
     size_t input_bytes;                     /* of the buffer for this client's unused requests */
     size_t output_bytes;                    /* that wait for this client */
+    uint64_t given_bytes;                   /* all output that the session has given, even if it was thrown away */
     size_t total_bytes;                     /* of the input and output of all clients */
     bool lacks_memory;                      /* connection_admit() would refuse now, because memory is short */
     const struct connection_totals *totals; /* NULL: not counted */
@@ -178,9 +179,16 @@ struct connection_load {
 
 struct connection_load connection_load(const struct connection *connection); /* (thread) */
 
+/* (thread) Returns how many of the given_bytes the client's machine has certainly acknowledged. At the Unix socket, all
+ * that were written count. Also works during `closed`. Costs a system call. */
+uint64_t connection_acknowledged(const struct connection *connection);
+
 void connection_pause(struct connection *connection, bool paused); /* (thread) stops reading, or goes on */
 
 /* (thread) Reads nothing more, and closes the connection when everything has been sent. */
 void connection_close(struct connection *connection);
+
+/* (thread) Ends the connection in this round, and logs why. Unsent output is thrown away, also that in the kernel. */
+void connection_reset(struct connection *connection, const char *reason);
 
 #endif

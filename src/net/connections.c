@@ -97,6 +97,14 @@ static int count_unread(const struct connection *connection)
     return unread;
 }
 
+/* With TLS, the socket holds more bytes than the session has given. So the result is a little too low, until all are
+ * acknowledged. The kernel keeps its count after a reset. */
+uint64_t connection_acknowledged(const struct connection *connection)
+{
+    uint64_t unread = is_unix(&connection->peer) ? 0 : (uint64_t)count_unread(connection);
+    return connection->written_bytes - MIN(connection->written_bytes, unread);
+}
+
 bool connection_has_read_after(struct connection *connection, int64_t since_us)
 {
     int unread = count_unread(connection);
@@ -206,14 +214,27 @@ void connection_lose(struct connection *connection, const char *reason)
     break_off(connection);
 }
 
+static void reset_at_close(const struct connection *connection)
+{
+    (void)setsockopt(connection->socket, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
+}
+
 void connection_throw_out(struct connection *connection, const struct mailraft_error *err)
 {
     char name[ENDPOINT_TEXT_MAX];
     complaints_put(&connection->set->complaints, LOG_INFO, err, "Closed the connection of client %s",
                    name_of(connection, name));
     if (connection->blocked) /* without a reset, the kernel would keep the unread bytes for minutes */
-        (void)setsockopt(connection->socket, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
+        reset_at_close(connection);
     break_off(connection);
+}
+
+void connection_reset(struct connection *connection, const char *reason)
+{
+    struct mailraft_error err;
+    error_raise(&err, &NETWORK_ERROR, "%s", reason);
+    reset_at_close(connection);
+    connection_throw_out(connection, &err);
 }
 
 void connection_throw_out_stranger(struct connection *connection)

@@ -138,6 +138,7 @@ void sending_send(struct connection *connection)
     connection->set->totals.writes += before > 0;
     bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
     uncount_output(connection, before - connection->output.bytes);
+    connection->written_bytes += before - connection->output.bytes;
     connection->has_reads &= connection->output.bytes > 0;
     connection->sent_bytes =
         connection->output.bytes > 0 ? connection->sent_bytes + before - connection->output.bytes : 0;
@@ -157,6 +158,7 @@ static bool takes_output(const struct connection *connection)
 
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes)
 {
+    connection->given_bytes += bytes->size;
     if (!takes_output(connection) || bytes->size == 0)
         return true;
     connection->set->output_bytes += bytes->size;
@@ -226,6 +228,7 @@ struct connection_load connection_load(const struct connection *connection)
     return (struct connection_load){.room = waiting < full ? full - waiting : 0,
                                     .input_bytes = connection->input_room,
                                     .output_bytes = waiting,
+                                    .given_bytes = connection->given_bytes,
                                     .total_bytes = connection->set->input_bytes + connection->set->output_bytes,
                                     .lacks_memory = lacks_memory(connection->set),
                                     .totals = &connection->set->totals};

@@ -10,6 +10,7 @@
 #include "redis/queue/queue.h"
 #include "redis/transactions/transaction.h"
 #include "redis/waiting/blocked.h"
+#include "redis/waiting/receipts.h"
 
 #define GRACE_US     1500000 /* a worker is served for this long after it has got a job */
 #define SERVING_US   3000000 /* the longest DRAIN_SERVING; it leaves time for two commits of two seconds */
@@ -152,7 +153,7 @@ static void advance(struct sessions *sessions, int64_t now_us)
     }
     if (drain->phase == DRAIN_FINISHING && now_us >= drain->cutting_us && sessions->status.open)
         drain->phase = DRAIN_CUTTING;
-    if (drain->phase != DRAIN_SERVING && cut_and_count(sessions) == 0 && !blocked_awaits_receipts(sessions)) {
+    if (drain->phase != DRAIN_SERVING && cut_and_count(sessions) == 0 && !receipts_are_pending(sessions)) {
         if (drain->has_clients)
             log_info(sessions->log, "Drained took_ms=%" PRId64, (now_us - began_us(drain)) / 1000);
         finish(sessions);

@@ -8,6 +8,7 @@
 #include "redis/queue/outcomes.h"
 #include "redis/users/acl.h"
 #include "redis/waiting/blocked.h"
+#include "redis/waiting/receipts.h"
 #include "redis/queue/continuation.h"
 #include "redis/finding/local_counts.h"
 #include "redis/drain.h"
@@ -81,6 +82,7 @@ void session_free(struct session *session)
     tree_remove(&session->sessions->forest, &session->sessions->by_id, session->id, text_from(""));
     forest_sweep(&session->sessions->forest, SIZE_MAX);
     stand_in(session, NULL);
+    receipts_end_session(session);
     queue_clear(session);
     precedence_remove_applicant(session);
     transaction_forget(session);

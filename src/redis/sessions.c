@@ -19,6 +19,7 @@
 #include "redis/users/acl.h"
 #include "redis/users/acl_log.h"
 #include "redis/waiting/blocked.h"
+#include "redis/waiting/receipts.h"
 #include "redis/queue/convoy.h"
 #include "redis/queue/errand.h"
 #include "redis/waiting/census.h"
@@ -75,6 +76,7 @@ static const struct queue_hooks HOOKS = {.check_again = acl_check_again,
                                          .place_reply = tracking_place_reply,
                                          .clear_way = tracking_clear_way,
                                          .follow_answer = tracking_follow_answer,
+                                         .note_sent = receipts_note_sent,
                                          .may_abort = outage_may_abort,
                                          .end_unblocked = client_end_unblocked};
 
@@ -113,6 +115,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     STAILQ_INIT(&sessions->free_exchanges);
     precedence_init(sessions);
     blocked_init(sessions);
+    receipts_init(sessions);
     subscriptions_init(sessions);
     announcer_init(sessions);
     tracking_init(sessions);
@@ -156,6 +159,7 @@ void sessions_free(struct sessions *sessions)
     for (int i = 0; i <= MEMBERS_MAX; i++)
         testimony_fini(&sessions->testimonies[i]);
     blocked_fini(sessions);
+    receipts_fini(sessions);
     subscriptions_fini(sessions);
     tracking_fini(sessions);
     sweeper_fini(sessions);
@@ -358,6 +362,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
         memory_set_capacity_max(store_figures(sessions->settings.store)->memory, evictor_capacity_max(sessions));
     }
     announcer_take_status(sessions);
+    config_take_status(sessions);
     finish_awaiting(sessions, NEEDS_STATUS);
     if (status->open)
         finish_awaiting(sessions, NEEDS_LEADER);
@@ -539,6 +544,7 @@ static int64_t deadline_us(void *context)
     until_us = clock_earlier(clock_earlier(until_us, time_out_us(sessions)), throttle_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, sessions->announcer.due_us), tracking_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, local_reads_due_us(sessions)), drain_due_us(sessions));
+    until_us = clock_earlier(until_us, receipts_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -552,6 +558,7 @@ static void due(void *context, int64_t now_us)
     while (time_out_us(sessions) <= now_us)
         outcomes_time_out(TAILQ_FIRST(&sessions->unanswered), now_us);
     queue_wake_timers(sessions, now_us);
+    receipts_poll(sessions, now_us);
     if (sessions->status_asked_us != 0 && sessions->status_asked_us + STATUS_WAIT_US <= now_us) {
         sessions->status_asked_us = 0;
         finish_awaiting(sessions, NEEDS_STATUS);

@@ -30,6 +30,7 @@
 #define FEATURE_REDIS_8      8 /* INCREX, XDELEX and its like, newer payloads, and Redis 8's answers on groups */
 #define FEATURE_LUA_CURSORS  8 /* the cursors of SCAN survive Lua's tostring */
 #define FEATURE_ATOMICITY    9 /* a transaction has no effect if a limit refuses one of its writes */
+#define FEATURE_REDELIVERY   9 /* the elements of some keys return unless they have reached their clients */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

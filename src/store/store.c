@@ -32,6 +32,7 @@
 #include "store/atomicity.h"
 #include "store/scripts/scripts.h"
 #include "store/users/stored_users.h"
+#include "store/waiting/redelivery.h"
 #include "store/waiting/waiters.h"
 
 #define QUERY_BYTES_SHORT (1024 * 1024) /* a query may answer this much even if memory is short */
@@ -481,7 +482,7 @@ static void note_pools(struct store *store)
     use_tracker_fit(store->uses, store->databases, &store->maxmemory);
 }
 
-static void load_maxmemory(struct store *store)
+static void load_settings(struct store *store)
 {
     struct maxmemory settings = maxmemory_load(store->databases), *old = &store->maxmemory;
     if (settings.policy != old->policy || settings.bytes != old->bytes ||
@@ -489,6 +490,9 @@ static void load_maxmemory(struct store *store)
         news_put(&store->news, (struct report){.kind = REPORT_MEMORY});
     store->maxmemory = settings;
     store->has_new_settings = false;
+    store->figures.returned = redelivery_count(store->databases);
+    if (store->memory.stats != NULL)
+        store->memory.stats->returned_elements = store->figures.returned;
     note_pools(store);
 }
 
@@ -513,7 +517,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     figure_add(&store->figures.expired_fields, databases_expired_fields(store->databases) - fields_before);
     known_users_follow(store->users, store->databases);
     if (store->has_new_settings)
-        load_maxmemory(store);
+        load_settings(store);
     if (store->capacity != UINT64_MAX) {
         store->last_capacity = store->capacity;
         store->last_growth_limit = store->growth_limit;
@@ -718,7 +722,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     known_users_save(store->users, databases);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
     leases_load(store->leases, databases);
-    load_maxmemory(store);
+    load_settings(store);
     note_figures(store, databases_bytes(databases));
     note_deadline(store, leases_deadline_us(databases, store->last.feature_level));
 }

@@ -1,7 +1,6 @@
-"""workers.py TEST - real workers of job queues, through restarts and outages. It is run as lone.py is.
+"""workers.py TEST - real workers of job queues, through restarts, outages and faults. It is run as lone.py is.
 
 $ROUNDS sets the length of the tests. The nodes have the default timeouts, so the machine must be quiet."""
-import json
 import os
 import signal
 import time
@@ -16,37 +15,46 @@ from processes import end, spawn
 ROUNDS = int(os.environ["ROUNDS"])
 IDS = 1, 2, 3
 OUTAGE_S = 10
+FAULT_S = 4  # longer than the lease of a node
 hosts = {}
+
+
+def await_health():
+    return tool("status", "--wait", "60", *config(1))
 
 
 def run_nodes(*ids):
     for id in ids:
         with open(f"log{id}", "a") as log:
             nodes[id] = spawn(*hosts[id], MAILRAFTD, config(id)[1], stdout=log, stderr=log)
-    tool("status", "--wait", "60", *config(1))
+    await_health()
 
 
-def start_cluster(**settings):
+def start_cluster(*options):
     """Starts the cluster of the manual, and returns its applications."""
     add_bridge()
     hosts.update({id: add_host(id) for id in IDS})
     Path("hosts").write_text(Path("/etc/hosts").read_text() + "".join(f"\n{host(id)} raft{id}\n" for id in IDS))
     run("mount", "--bind", "hosts", "/etc/hosts")
-    tool("init", "--dir", "my cluster", *(f"raft{id}" for id in IDS))
-    for path in (Path(config(id)[1]) for id in IDS):
-        path.write_text(json.dumps(json.loads(path.read_text()) | settings))
+    tool("init", "--dir", "my cluster", *options, *(f"raft{id}" for id in IDS))
     run_nodes(*IDS)
     return Applications("my cluster/client")
 
 
 def leader_last():
-    leader = tool("status", "--wait", "60", *config(1))["leader"]
+    leader = await_health()["leader"]
     return sorted(IDS, key=lambda id: id == leader)
 
 
-def restart_under(applications, restart):
+def restart_each_node():
+    for id in leader_last():
+        assert end(nodes[id], signal.SIGTERM) == 0
+        run_nodes(id)
+
+
+def restart_under(applications, restart, rounds=ROUNDS):
     """Each round restarts once with busy workers, and once with idle ones."""
-    for _ in range(ROUNDS):
+    for _ in range(rounds):
         applications.make_busy()
         restart()
         applications.make_busy()
@@ -58,15 +66,34 @@ def restart_under(applications, restart):
     assert not any(each.repeated() for each in applications)
 
 
+# ---- Faults ----
+
+def kill_for_a_while(id):
+    kill(id)
+    time.sleep(FAULT_S)
+    run_nodes(id)
+
+
+def freeze(id):
+    """The node is restarted in the end. Otherwise its workers would stay there, and miss the next fault."""
+    nodes[id].send_signal(signal.SIGSTOP)
+    time.sleep(FAULT_S)
+    nodes[id].send_signal(signal.SIGCONT)
+    await_health()
+    assert end(nodes[id], signal.SIGTERM) == 0
+    run_nodes(id)
+
+
+def cut_off(id):
+    run("ip", "link", "set", f"port{id}", "down")
+    time.sleep(FAULT_S)
+    run("ip", "link", "set", f"port{id}", "up")
+
+
 # ---- Tests ----
 
 def restarts():
-    def restart():
-        for id in leader_last():
-            assert end(nodes[id], signal.SIGTERM) == 0
-            run_nodes(id)
-
-    restart_under(start_cluster(), restart)
+    restart_under(start_cluster(), restart_each_node)
 
 
 def lone():
@@ -79,14 +106,14 @@ def lone():
 
 
 def outages():
-    """The workers' node lives, but loses its majority. Only busy workers may lose a job."""
+    """The workers' node lives, but loses its majority. Only busy workers may drop a job."""
     def interrupt():
         kill(*(followers := leader_last()[:2]))
         time.sleep(OUTAGE_S)
         run_nodes(*followers)
         applications.make_busy()
 
-    applications = start_cluster(disconnect_without_leader=True)
+    applications = start_cluster("--queues")
     applications.make_busy()
     applications.await_all_jobs()
     interrupt()
@@ -94,7 +121,19 @@ def outages():
     applications.make_busy()
     for _ in range(1 + ROUNDS // 5):
         interrupt()
-    applications.make_idle()
+    applications.await_delivery()
+    print(applications)
+
+
+def faults():
+    """The leader fails, at which the Sentinels have put the workers. Planned restarts before that repeat no job."""
+    applications = start_cluster("--queues")
+    restart_under(applications, restart_each_node, 1 + ROUNDS // 10)
+    for round in range(ROUNDS):
+        applications.make_busy()
+        (kill_for_a_while, freeze, cut_off)[round % 3](leader_last()[-1])
+    applications.make_busy()
+    applications.await_delivery()
     print(applications)
 
 

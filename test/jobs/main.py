@@ -108,7 +108,7 @@ def run_ci() -> bool:
         *(build(variant, "cluster-programs") for variant in SANITIZERS),
         LINT,
         *changed_jobs(),
-        replace(test("plain", "workers", "test-workers ROUNDS=1"), is_exclusive=True),
+        replace(test("plain", "workers", "test-workers ROUNDS=1 FILTER='restarts lone'"), is_exclusive=True),
     ]
     passed = Runner(jobs, LOGS / "ci", CHANGED_BUDGET_S).run()
     print("\nLeft to make test-release, unless the table has them:\n"

@@ -76,6 +76,11 @@ void caller_say(struct caller *caller, const char *format, ...)
     va_end(values);
 }
 
+void caller_delay(struct caller *caller, int64_t us)
+{
+    cable_delay(caller->cable, us);
+}
+
 int caller_waits(const struct caller *caller)
 {
     return caller->waits;

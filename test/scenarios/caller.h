@@ -14,6 +14,7 @@ void caller_close(struct caller *caller); /* also while it waits for answers; NU
 
 /* Sends a command at once. The words are separated by spaces. */
 __attribute__((format(printf, 2, 3))) void caller_say(struct caller *caller, const char *format, ...);
+void caller_delay(struct caller *caller, int64_t us); /* no new answer arrives before this time has passed */
 /* Number of answers that were not taken yet, whether they have arrived or not. */
 int caller_waits(const struct caller *caller);
 

@@ -35,6 +35,7 @@ struct cable {
     uint64_t life;                 /* number of the life that has accepted the cable; 0: none yet */
     struct connection *connection; /* in that life; NULL: not accepted yet, or not used any more */
     bool is_kept_alive;
+    uint64_t carried_bytes; /* that have reached the client */
     struct cable_calls calls;
     void *client; /* NULL: the client has closed the cable, or knows that it is closed */
 };
@@ -169,6 +170,7 @@ static void arrive_at_client(struct cable *cable, const struct load *load)
         cable->client = NULL;
         cable->calls.closed(client);
     } else {
+        cable->carried_bytes += load->size;
         cable->calls.bytes(client, load->bytes, load->size);
     }
 }
@@ -238,6 +240,12 @@ void cable_keep_alive(struct cable *cable)
     cable->is_kept_alive = true;
 }
 
+void cable_delay(struct cable *cable, int64_t us)
+{
+    if (cable->down.latest_us < the_sim->now_us + us)
+        cable->down.latest_us = the_sim->now_us + us;
+}
+
 uint64_t cable_life(const struct cable *cable)
 {
     return cable->life;
@@ -274,6 +282,16 @@ void cable_reply(struct cable *cable, const void *bytes, size_t size)
     strand_add_bytes(&cable->down, bytes, size);
 }
 
+uint64_t cable_carried_bytes(const struct cable *cable)
+{
+    return cable->carried_bytes;
+}
+
+void cable_drop_replies(struct cable *cable)
+{
+    strand_empty(&cable->down);
+}
+
 void cable_hang_up(struct cable *cable)
 {
     cable->connection = NULL;
@@ -288,6 +306,8 @@ void cables_life_ended(struct sim *sim, const struct life *life, bool silently)
         if (cable->life != life->number)
             continue;
         cable->connection = NULL;
+        if (silently && sim->redelivers && cable->is_kept_alive)
+            cable_drop_replies(cable);
         if (!silently || cable->is_kept_alive)
             strand_add(&cable->down, LOAD_CLOSE, NULL, 0, sim_draw(sim, 0, NOTICE_US));
     }

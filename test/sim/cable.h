@@ -5,7 +5,7 @@
  * end is in sim_clients.c.
  *
  * When a process dies, its cables are closed. When the machine loses power, the client hears nothing any more, and has
- * to give up by itself. */
+ * to give up by itself. With sim->redelivers, a power cut also drops the replies in cables that are kept alive. */
 #ifndef SIM_CABLE_H
 #define SIM_CABLE_H
 
@@ -27,8 +27,9 @@ void cable_close(struct cable *cable); /* by the client; its functions are not c
 /* Hangs up, but lets the client see all that the node still writes. resets: the node's connection breaks. Otherwise the
  * node only learns that no more bytes will come. */
 void cable_leave(struct cable *cable, bool resets);
-void cable_keep_alive(struct cable *cable);     /* a power cut closes this cable, too */
-uint64_t cable_life(const struct cable *cable); /* the number of the life that has accepted it; 0: none */
+void cable_keep_alive(struct cable *cable);        /* a power cut closes this cable, too */
+void cable_delay(struct cable *cable, int64_t us); /* no new reply arrives before this time has passed */
+uint64_t cable_life(const struct cable *cable);    /* the number of the life that has accepted it; 0: none */
 
 /* ---- Replies that a client has gathered as text ---- */
 
@@ -46,7 +47,9 @@ struct connection;
 /* Accepts the cable. */
 void cable_answer(struct cable *cable, struct connection *connection);
 void cable_reply(struct cable *cable, const void *bytes, size_t size);
-void cable_hang_up(struct cable *cable); /* after all sent bytes; the connection gets no more calls */
+uint64_t cable_carried_bytes(const struct cable *cable); /* that have reached the client */
+void cable_drop_replies(struct cable *cable);            /* that are still on their way */
+void cable_hang_up(struct cable *cable);                 /* after all sent bytes; the connection gets no more calls */
 
 /* Functions of the node's end. They are called in the node's life. */
 void clients_ring(struct clients *clients, struct cable *cable);                        /* a client opens a cable */

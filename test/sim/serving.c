@@ -418,6 +418,8 @@ void serving_begin(struct life *life)
     settings.sessions.start = the_sim->machine_count == 1 ? START_WITH_DATA : START_AS_MEMBER;
     if (the_sim->evictions != NULL && sim_flip_coin())
         settings.sessions.first = (struct first_settings){.has_policy = true, .policy = flooder_draw_policy(the_sim)};
+    settings.sessions.first.has_patterns = the_sim->redelivers;
+    strcpy(settings.sessions.first.patterns, QUEUES_PATTERN);
     settings.sessions.first.has_budgets = the_sim->evictions != NULL && sim_flip_coin();
     if (settings.sessions.first.has_budgets)
         flooder_draw_budgets(the_sim, settings.sessions.first.budgets);

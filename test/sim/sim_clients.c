@@ -21,6 +21,7 @@ struct connection {
     struct cable *cable;
     void *session; /* NULL: no session yet */
     struct mailraft_buffer input, output;
+    uint64_t given_bytes;
     bool paused, closing;
     bool ended;                                               /* the client has closed the connection */
     enum { SENDING, SHUT, TOLD_HUNG_UP, TOLD_ENDED } sending; /* whether the client is, and what the session knows */
@@ -143,6 +144,7 @@ static void note_arrivals(struct clients *clients, raft_index committed)
 
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes)
 {
+    connection->given_bytes += bytes->size;
     if (connection->closing)
         return true;
     mailraft_buffer_put(&connection->output, bytes->bytes, bytes->size);
@@ -167,7 +169,13 @@ struct connection_load connection_load(const struct connection *connection)
 {
     size_t waiting = connection->output.size;
 
-    return (struct connection_load){.room = ROOM_BYTES / (1 + waiting * waiting), .output_bytes = waiting};
+    return (struct connection_load){
+        .room = ROOM_BYTES / (1 + waiting * waiting), .output_bytes = waiting, .given_bytes = connection->given_bytes};
+}
+
+uint64_t connection_acknowledged(const struct connection *connection)
+{
+    return cable_carried_bytes(connection->cable);
 }
 
 void connection_pause(struct connection *connection, bool paused)
@@ -180,6 +188,14 @@ void connection_pause(struct connection *connection, bool paused)
 
 void connection_close(struct connection *connection)
 {
+    connection->closing = true;
+}
+
+void connection_reset(struct connection *connection, const char *reason)
+{
+    (void)reason;
+    cable_drop_replies(connection->cable);
+    buffer_clear(&connection->output);
     connection->closing = true;
 }
 

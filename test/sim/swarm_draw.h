@@ -43,6 +43,7 @@ struct traits {
     bool evictions;                                              /* a client floods the store, and policies are set */
     bool shipped;     /* as from `mailraft init` and the chart: refuse_without_leader, and a history */
     bool disconnects; /* the nodes have disconnect_without_leader */
+    bool redelivers;  /* the nodes have redeliver_pops, and the cables of workers may be slow */
     bool locked;      /* the default user is locked, so tenants are the only clients */
 };
 

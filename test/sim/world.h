@@ -425,6 +425,7 @@ struct sim {
     bool guides_clients;         /* it presents itself as a Redis Cluster, and has refuse_without_leader */
     bool refuses_without_leader; /* it has only that setting, as from `mailraft init` and the chart */
     bool disconnects;            /* it has disconnect_without_leader */
+    bool redelivers;             /* its config has QUEUES_PATTERN as redeliver_pops */
     raft_id portless_id;         /* this node has no address for clients; 0: all have one */
     bool flushes;                /* clients flush a database */
     int64_t refused_us;          /* when a leader last had a reason to leave no entry for a command */

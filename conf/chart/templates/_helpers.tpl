@@ -14,6 +14,12 @@ missing, and has its default in the templates, too. */}}
 {{- $_ = set $config.listen "sentinel" (print $any ":26379") }}
 {{- $_ = set $config "present_as" (.Values.settings.present_as | default "replicas") }}
 {{- end }}
+{{- $forQueues := dict "redeliver_pops" "queue:* rq:queue:* celery celery??[369]" "disconnect_without_leader" true }}
+{{- range $key, $value := $forQueues }}
+{{- if and $.Values.queues (not (hasKey ($.Values.settings | default dict) $key)) }}
+{{- $_ = set $config $key $value }}
+{{- end }}
+{{- end }}
 {{- if .Values.tls.secretName }}
 {{- $_ = set $config "tls" (dict "cert_file" "tls.crt" "key_file" "tls.key" "ca_file" "ca.crt") }}
 {{- end }}

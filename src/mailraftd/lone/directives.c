@@ -103,6 +103,7 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("notify-keyspace-events", TEXT, NULL, "keyspace_events"),
     TRANSLATED("maxmemory-policy", TEXT, NULL, "max_memory_policy"),
     TRANSLATED("cache-databases", WORDS, NULL, "cache_databases"), /* mailraft's own */
+    TRANSLATED("redeliver-pops", WORDS, NULL, "redeliver_pops"),   /* likewise */
     TRANSLATED("count-downtime", YES_NO, "yes", "count_downtime"), /* likewise */
     REFUSED("import-mode", YES_NO, "no", "keys always expire. mailraft-move --follow holds the dates by itself"),
     TRANSLATED("busy-reply-threshold lua-time-limit", NUMBER, "5000", NULL),

@@ -470,6 +470,8 @@ static bool translate_data(struct translation *work)
         warn(work, "maxmemory", "is no whole number with a unit, and counts as 0");
     if (value_of(work, "cache-databases") != NULL)
         put(work, "cache_databases", json_object_new_string(value_of(work, "cache-databases")));
+    if (value_of(work, "redeliver-pops") != NULL)
+        put(work, "redeliver_pops", json_object_new_string(value_of(work, "redeliver-pops")));
     if (value_of(work, "notify-keyspace-events") != NULL)
         put(work, "keyspace_events", json_object_new_string(value_of(work, "notify-keyspace-events")));
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)

@@ -149,7 +149,7 @@ static int run_node(const struct takeover *takeover, const struct address *clien
     clients->port = (struct tls_port){.tls = NULL};
     sessions->start = START_EMPTY;
     sessions->present_as = PRESENT_STANDALONE;
-    sessions->first.has_events = false;
+    sessions->first.has_events = sessions->first.has_patterns = false;
     sessions->first.policy = import_policy(&sessions->first);
     secret_set_all(sessions->password, (const char *[]){password->text}, 1);
     unsetenv("NOTIFY_SOCKET");

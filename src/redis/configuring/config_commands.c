@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "config/config_keys.h"
 #include "redis/configuring/evictor.h"
@@ -31,6 +32,7 @@
 #define MAXMEMORY "maxmemory"
 #define CACHES    "cache-databases"
 #define POLICY    "maxmemory-policy"
+#define PATTERNS  "redeliver-pops"
 
 struct setting {
     const char *name;
@@ -254,10 +256,16 @@ static const char *check_caches(struct sessions *sessions, struct text value)
     return mistake;
 }
 
-/* Returns false if the cluster's feature level is known to be too low for keyspace notifications. */
-static bool may_have_events(const struct sessions *sessions)
+static const char *check_patterns(struct sessions *sessions, struct text value)
 {
-    return !sessions->status.open || sessions->status.feature_level >= FEATURE_TYPES;
+    (void)sessions;
+    return redelivery_check(value);
+}
+
+/* Returns false if the cluster's feature level is known to be lower. */
+static bool may_have(const struct sessions *sessions, uint32_t feature)
+{
+    return !sessions->status.open || sessions->status.feature_level >= feature;
 }
 
 static const struct setting SETTINGS[] = {
@@ -284,6 +292,7 @@ static const struct setting SETTINGS[] = {
     {"port", .get = get_port, .number = {.max = UINT16_MAX}},
     {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max),
      .number = {.min = 1024 * 1024, .max = INT64_MAX, .is_size = true}},
+    {PATTERNS, .fixed = "", .set = check_patterns},
     {"requirepass", .get = get_password},
     {"save", .fixed = "", .check = check_save},
     {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, .min = -1, .max = INT64_MAX}},
@@ -330,25 +339,34 @@ static bool matches_one(const struct setting *setting, const struct text *patter
     return false;
 }
 
+/* Returns whether only the store knows a setting's value. */
+static bool is_stored(const struct setting *setting, const struct sessions *sessions)
+{
+    return (setting->set == check_events && may_have(sessions, FEATURE_TYPES)) ||
+           (setting->set == check_patterns && may_have(sessions, FEATURE_REDELIVERY));
+}
+
 /* Answers CONFIG GET. context: a bool for each setting, which says whether it is wanted. bytes: the answer to
- * STORE_GET_SETTINGS or STORE_GET_EVENTS, or an error if the feature level is too low; NULL: EVENTS is left out. */
+ * STORE_GET_SETTINGS or STORE_GET_EVENTS, or an error if the feature level is too low; NULL: EVENTS and PATTERNS are
+ * left out. */
 static void put_settings(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     const bool *is_wanted = context;
     struct mailraft_buffer found = {.bytes = NULL};
     size_t found_count = 0;
-    struct text events = {bytes, size};
+    struct text rest = {bytes, size};
     struct maxmemory memory;
-    memory = evictor_settings(session->sessions, maxmemory_take_answer(&events, &memory) ? &memory : NULL);
+    memory = evictor_settings(session->sessions, maxmemory_take_answer(&rest, &memory) ? &memory : NULL);
+    struct text events = text_begins(rest, "$") ? reply_take(&rest) : rest;
     for (size_t i = 0; i < SETTING_COUNT; i++) {
         char text[VALUE_BYTES_MAX];
-        bool is_stored = SETTINGS[i].set == check_events && may_have_events(session->sessions);
-        if (!is_wanted[i] || (is_stored && events.size == 0))
+        struct text stored = SETTINGS[i].set == check_events ? events : rest;
+        if (!is_wanted[i] || (is_stored(&SETTINGS[i], session->sessions) && size == 0))
             continue;
         reply_put_text(&found, SETTINGS[i].name);
         snprintf(text, sizeof text, "%" PRIu64, maxmemory_limit(&memory, throttle_capacity(session->sessions)));
-        if (is_stored && events.bytes[0] == '$')
-            mailraft_buffer_put(&found, events.bytes, events.size);
+        if (is_stored(&SETTINGS[i], session->sessions) && text_begins(stored, "$"))
+            mailraft_buffer_put(&found, stored.bytes, stored.size);
         else if (SETTINGS[i].set == check_policy)
             reply_put_text(&found, POLICY_NAMES[maxmemory_policy_in(&memory, session->database)]);
         else if (SETTINGS[i].set == check_caches)
@@ -364,8 +382,8 @@ static void put_settings(struct session *session, void *context, const uint8_t *
     buffer_fini(&found);
 }
 
-/* Runs CONFIG GET. The command waits for a leader only if the client asks for EVENTS alone, because operators must be
- * able to inspect a node without a leader. */
+/* Runs CONFIG GET. The command waits for a leader only if the client asks for EVENTS or PATTERNS alone, because
+ * operators must be able to inspect a node without a leader. */
 void run_config_get(struct session *session, const struct text *arguments, size_t count)
 {
     bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false, needs_memory = false;
@@ -373,16 +391,19 @@ void run_config_get(struct session *session, const struct text *arguments, size_
     for (size_t i = 0; i < SETTING_COUNT; i++) {
         is_wanted[i] = matches_one(&SETTINGS[i], arguments + 2, count - 2);
         wanted_count += is_wanted[i];
-        needs_store |= is_wanted[i] && SETTINGS[i].set == check_events && may_have_events(session->sessions);
+        needs_store |= is_wanted[i] && is_stored(&SETTINGS[i], session->sessions);
         needs_memory |= is_wanted[i] && (SETTINGS[i].set == check_maxmemory || SETTINGS[i].set == check_policy ||
                                          SETTINGS[i].set == check_caches);
     }
+    const struct setting *patterns = setting_of(text_from(PATTERNS));
+    bool needs_patterns = is_wanted[patterns - SETTINGS] && is_stored(patterns, session->sessions);
+    enum store_op op = needs_patterns ? STORE_GET_SETTINGS : STORE_GET_EVENTS;
     if (needs_memory && session->sessions->status.feature_level >= FEATURE_EVICTION && queue_may_ask(session)) {
         session_try_store(session, STORE_GET_SETTINGS, NULL, 0, put_settings, memory_free, is_wanted);
     } else if (needs_store && wanted_count == 1) {
-        session_ask_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
+        session_ask_store(session, op, NULL, 0, put_settings, memory_free, is_wanted);
     } else if (needs_store && queue_may_ask(session)) {
-        session_try_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
+        session_try_store(session, op, NULL, 0, put_settings, memory_free, is_wanted);
     } else {
         put_settings(session, is_wanted, NULL, 0);
         memory_free(is_wanted);
@@ -465,7 +486,7 @@ static bool check_words(struct session *session, const struct text *words, size_
 /* The store's part of a CONFIG SET. */
 struct stored_part {
     enum store_op op; /* 0: it has none */
-    struct text arguments[4];
+    struct text arguments[5];
     size_t count;
     uint64_t bytes[3], policy[2], budgets[DATABASE_COUNT]; /* the arguments point here */
 };
@@ -486,17 +507,23 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
         budgets_read(*caches, part->budgets);
     }
     sessions->settings.first.has_maxmemory &= bytes == NULL; /* otherwise the evictor would undo this command */
-    bool may_have_memory = !sessions->status.open || sessions->status.feature_level >= FEATURE_EVICTION;
+    const struct text *patterns = value_in(words, count, PATTERNS);
+    bool sets_patterns = patterns != NULL && (patterns->size > 0 || may_have(sessions, FEATURE_REDELIVERY));
+    if (sets_patterns)
+        part->arguments[part->count++] = *patterns;
     bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION &&
                     budgets_sum(part->budgets) == 0;
-    if ((bytes != NULL || policy != NULL || caches != NULL) && (may_have_memory || !is_first)) {
-        part->op = budgets_have_policies(part->budgets) ? STORE_SET_POLICIES : STORE_SET_SETTINGS;
+    bool names_memory = bytes != NULL || policy != NULL || caches != NULL;
+    if (sets_patterns || (names_memory && (may_have(sessions, FEATURE_EVICTION) || !is_first))) {
+        part->op = sets_patterns                          ? STORE_SET_REDELIVERY
+                   : budgets_have_policies(part->budgets) ? STORE_SET_POLICIES
+                                                          : STORE_SET_SETTINGS;
         bool may_raise = part->bytes[2] != 0 && (part->bytes[0] != 0 || !sessions->settings.first.needs_maxmemory);
         part->arguments[part->count++] = text_from_u64s(part->bytes, bytes == NULL ? 0 : may_raise ? 3 : 2);
         part->arguments[part->count++] = text_from_u64s(part->policy, policy != NULL ? 2 : 0);
         part->arguments[part->count++] = text_from_u64s(part->budgets, caches != NULL ? DATABASE_COUNT : 0);
     }
-    if (events != NULL && (events->size > 0 || may_have_events(sessions))) {
+    if (events != NULL && (events->size > 0 || may_have(sessions, FEATURE_TYPES))) {
         part->op = part->op != 0 ? part->op : STORE_SET_EVENTS;
         part->arguments[part->count++] = *events;
     }
@@ -576,6 +603,29 @@ void config_set_first(struct sessions *sessions)
     set_denial_count_max(sessions, first->denial_count_max);
     sessions->errands[ERRAND_EVENTS] =
         (struct errand){.put = put_first_events, .done = end_first_events, .is_wanted = first->has_events};
+}
+
+static void put_patterns(struct sessions *sessions, struct store_request *request)
+{
+    struct text patterns = text_from(sessions->settings.first.patterns);
+    store_request_op(request, STORE_DECLARE_REDELIVERY, &patterns, 1);
+}
+
+static void end_patterns(struct sessions *sessions, struct text answer)
+{
+    if (text_begins(answer, ":0"))
+        log_warn(sessions->log, "The redeliver-pops of CONFIG SET stays in force");
+    else if (!text_begins(answer, ":")) /* the disks may be full */
+        errand_want(&sessions->errands[ERRAND_REDELIVERY], clock_now_us() + ERRAND_RENEWAL_US);
+}
+
+void config_take_status(struct sessions *sessions)
+{
+    if (!sessions->settings.first.has_patterns || sessions->status.feature_level < FEATURE_REDELIVERY)
+        return;
+    sessions->settings.first.has_patterns = false;
+    sessions->errands[ERRAND_REDELIVERY] =
+        (struct errand){.put = put_patterns, .done = end_patterns, .is_wanted = true};
 }
 
 /* ---- RESETSTAT and REWRITE ---- */

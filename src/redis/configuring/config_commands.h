@@ -12,4 +12,7 @@ void config_set_first(struct sessions *sessions); /* applies sessions->settings.
 bool config_set_put_op(struct session *session, const struct text *words, size_t count, struct store_request *request);
 void config_set_locally(struct session *session, const struct text *words, size_t count);
 
+/* Declares the config's redeliver_pops as soon as the feature level allows that. */
+void config_take_status(struct sessions *sessions);
+
 #endif

@@ -338,6 +338,7 @@ static void put_stats(struct info_report *report)
     uint64_t evicted = maxmemory_evicted(&report->maxmemory);
     put(report, "evicted_keys:%" PRIu64,
         evicted > statistics->evicted_before ? evicted - statistics->evicted_before : 0);
+    put(report, "returned_elements:%" PRIu64, outer.returned);
     put(report, "keyspace_hits:%" PRIu64, outer.hits);
     put(report, "keyspace_misses:%" PRIu64, outer.misses);
     put(report, "pubsub_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_CHANNEL));

@@ -52,6 +52,9 @@ struct queue_hooks {
     /* Ends an exchange that has an unblocker_id, and may change its answer. answer: NULL if the client is gone. */
     void (*end_unblocked)(const struct exchange *exchange, struct mailraft_buffer *answer);
 
+    /* Notes that the connection has just got the answer of an exchange with an open receipt. */
+    void (*note_sent)(const struct exchange *exchange);
+
     /* Returns whether a connection may end in place of the error for a command, which may be NULL. */
     bool (*may_abort)(const struct session *session, const struct command *command);
 };

@@ -556,6 +556,8 @@ static void leave(struct exchange *first, struct mailraft_buffer *answer)
     if (!first->silent && !is_from_script)
         abort_at_failure(session, first->command, answer);
     send_answer(session, first->silent, answer);
+    if (first->has_open_receipt && !session->is_aborted)
+        session->sessions->hooks->note_sent(first);
     if (session->tracker != NULL)
         session->sessions->hooks->follow_answer(first);
     pop(session);
@@ -625,7 +627,8 @@ void queue_flush(struct session *session)
     }
     if (first != NULL && first->state != EXCHANGE_ANSWERED && queue_may_block(first))
         let_messages_pass(first);
-    if (first == NULL && session->closing)
+    bool awaits_client = session->open_receipts != NULL && !session->sessions->stopped; /* see Closing in receipts.h */
+    if (first == NULL && session->closing && !awaits_client)
         session->sessions->connection.close(session->connection);
     read_on(session);
 }

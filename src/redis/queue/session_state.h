@@ -116,6 +116,7 @@ struct exchange {
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool is_waiter;           /* the store has answered that such a command must wait */
+    bool has_open_receipt;    /* the client's machine must acknowledge its answer (receipts.h) */
     bool has_script;          /* the command needs a trial at the leader */
     bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
     bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */
@@ -300,6 +301,7 @@ struct session {
     struct watches *watches;             /* the keys that WATCH named; NULL: none */
     struct subscriptions *subscriptions; /* NULL: none */
     struct tracker *tracker;             /* NULL: tracking is off */
+    struct open_receipts *open_receipts; /* see receipts.h; NULL: none */
     struct exchange *subscribing;        /* the newest that needs a ticket; NULL: none */
 };
 
@@ -413,6 +415,7 @@ enum {
     ERRAND_USERS,
     ERRAND_LEASES,
     ERRAND_EVENTS,
+    ERRAND_REDELIVERY,
     ERRAND_EVICTION,
     ERRAND_TIDYING,
     ERRAND_COUNT
@@ -463,13 +466,14 @@ struct sessions {
     bool is_stamping;                /* the cluster has reached FEATURE_USERS, and it has had a user */
     bool awaits_users;               /* they may be old, so no request of a client leaves (accounts.h) */
     struct blocked_clients *blocked; /* blocked.c */
-    struct audience *audience;       /* subscriptions.c */
-    struct tracking *tracking;       /* tracking.c */
-    struct census *census;           /* census.h */
-    struct sweeper *sweeper;         /* sweeper.c */
-    struct evictor *evictor;         /* evictor.c */
-    int64_t tidied_us;               /* tidier.c: when it has sent the last portion */
-    struct precedence *precedence;   /* precedence.c */
+    struct receipts *receipts;
+    struct audience *audience;     /* subscriptions.c */
+    struct tracking *tracking;     /* tracking.c */
+    struct census *census;         /* census.h */
+    struct sweeper *sweeper;       /* sweeper.c */
+    struct evictor *evictor;       /* evictor.c */
+    int64_t tidied_us;             /* tidier.c: when it has sent the last portion */
+    struct precedence *precedence; /* precedence.c */
 
     int64_t flowing_us;  /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
     int64_t busy_us;     /* when this node's applier was last reported busy; 0: never ... */

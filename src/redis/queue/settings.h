@@ -11,6 +11,7 @@
 #include "net/clients.h"
 #include "store/eviction/view.h"
 #include "store/store.h"
+#include "store/waiting/redelivery.h"
 
 /* How the cluster presents itself to clients (roles.h). */
 enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
@@ -33,6 +34,8 @@ struct first_settings {
     int64_t denial_count_max;                      /* of ACL LOG */
     bool has_events;                               /* otherwise the cluster keeps its notify-keyspace-events */
     char events[64];
+    bool has_patterns; /* the config has redeliver_pops, and the node has yet to declare them */
+    char patterns[REDELIVERY_BYTES_MAX + 1];
     bool has_policy;
     enum eviction_policy policy;
     bool has_budgets;
@@ -60,6 +63,7 @@ struct sessions_settings {
     bool disconnect_without_leader; /* see Failures in queue.h */
     bool list_all_clients;          /* see roll_call.h */
     int64_t client_timeout_us;
+    int64_t client_stall_us; /* as in struct clients_settings */
     struct script_timeouts script_timeouts;
     int64_t lua_limit_ms;          /* stops no script: in Redis, other clients get -BUSY after this time */
     int64_t heartbeat_us;          /* how long a follower waits for its own copy (local_reads.h) */
@@ -102,6 +106,8 @@ struct connection_calls {
     struct connection_load (*load)(const struct connection *connection);
     void (*pause)(struct connection *connection, bool paused);
     void (*close)(struct connection *connection);
+    uint64_t (*acknowledged)(const struct connection *connection);
+    void (*reset)(struct connection *connection, const char *reason);
 };
 
 /* Returns the address at which a member serves clients, or NULL if it serves none or there is no such member. */

@@ -186,6 +186,7 @@ struct outer_counts statistics_outer(const struct session *session)
                                  .misses = figures->misses - base->misses,
                                  .expired = figures->expired - base->expired,
                                  .expired_fields = figures->expired_fields - base->expired_fields,
+                                 .returned = figures->returned - base->returned,
                                  .connections = sessions->last_id - base->connections,
                                  .refused = totals.refused - base->refused,
                                  .reads = totals.reads - base->reads,

@@ -22,7 +22,7 @@ struct command_counts {
 
 /* Other modules count these since the start, and never reset them. */
 struct outer_counts {
-    uint64_t hits, misses, expired, expired_fields, connections, refused, reads, writes, input_excesses,
+    uint64_t hits, misses, expired, expired_fields, returned, connections, refused, reads, writes, input_excesses,
         output_excesses;
     uint64_t snapshots_sent;
 };

@@ -1,7 +1,6 @@
 #include "redis/waiting/blocked.h"
 
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -13,15 +12,13 @@
 #include "redis/queue/errand.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
+#include "redis/waiting/receipts.h"
 #include "store/feature.h"
 #include "store/request.h"
 #include "store/waiting/waiters.h"
 
 #define KEPT_MS_LEAST      (10 * 60 * 1000)
 #define HEAD_BYTES         (AWAIT_FIELD_COUNT * sizeof(uint64_t))
-#define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
-#define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES)    /* in one errand; this fits into the smallest entry */
-#define UNSENT_BYTES_MAX   (4 * RECEIPTS_BYTES_MAX) /* of receipts that wait, in case their workers block again */
 #define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
 
 #define TIMEOUT_BYTES    (TIMEOUT_FIELD_COUNT * sizeof(uint64_t))
@@ -35,9 +32,6 @@ struct blocked_clients {
     struct tree by_number; /* a waiter's number -> the address of its struct blocked */
     struct forest forest;
     uint64_t last_number;
-    struct mailraft_buffer receipts; /* that the store may not have yet ... */
-    size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
-    bool was_refused;                /* the leader has refused the last receipts, as it does if the disks are full */
     struct mailraft_buffer timeouts; /* for STORE_TIME_OUT, until it is answered ... */
     size_t sent_timeout_count;       /* ... and how many of them are in the errand in flight */
 };
@@ -57,50 +51,7 @@ struct blocked {
     struct mailraft_buffer answer;           /* from a report or an errand; empty: the command must ask for it */
 };
 
-/* ---- The errands ---- */
-
-static void put_attend(struct sessions *sessions, struct store_request *request)
-{
-    struct blocked_clients *all = sessions->blocked;
-    uint64_t process = sessions->process_id;
-    size_t most = RECEIPTS_BYTES_MAX;
-    if (sessions->drain.phase != DRAIN_NONE) /* it has time for few commits */
-        most = MAX(most, errand_bytes_max(sessions) / 2 / RECEIPT_BYTES * RECEIPT_BYTES);
-    all->sent_bytes = MIN(all->receipts.size, most);
-    const struct text arguments[] = {text_from_u64s(&process, 1), {all->receipts.bytes, all->sent_bytes}};
-    store_request_op(request, STORE_ATTEND, arguments, 2);
-}
-
-static void put_reminder(struct sessions *sessions, struct store_request *request)
-{
-    uint64_t process = sessions->process_id;
-    store_request_op(request, STORE_ATTEND, (struct text[]){text_from_u64s(&process, 1), text_from("")}, 2);
-}
-
-bool blocked_awaits_receipts(const struct sessions *sessions)
-{
-    return sessions->blocked->receipts.size > 0 && !sessions->blocked->was_refused;
-}
-
-static void want_attend(struct sessions *sessions, bool is_urgent)
-{
-    is_urgent |= sessions->drain.phase != DRAIN_NONE && blocked_awaits_receipts(sessions);
-    errand_want(&sessions->errands[ERRAND_WAITERS], is_urgent ? 0 : clock_now_us() + ERRAND_RENEWAL_US);
-}
-
-static void end_attend(struct sessions *sessions, struct text answer)
-{
-    struct blocked_clients *all = sessions->blocked;
-    bool has_sent = text_equals(answer, text_from("+OK\r\n")) && all->sent_bytes > 0;
-    all->was_refused = !has_sent && all->sent_bytes > 0;
-    if (has_sent) {
-        all->receipts.size -= all->sent_bytes;
-        memmove(all->receipts.bytes, all->receipts.bytes + all->sent_bytes, all->receipts.size);
-    }
-    if (all->by_number.tally.count > 0 || all->receipts.size > 0)
-        want_attend(sessions, has_sent && all->sent_bytes == RECEIPTS_BYTES_MAX);
-    all->sent_bytes = 0;
-}
+/* ---- The errand for timeouts ---- */
 
 static void put_timeouts(struct sessions *sessions, struct store_request *request)
 {
@@ -139,14 +90,11 @@ static void end_timeouts(struct sessions *sessions, struct text answer)
 void blocked_init(struct sessions *sessions)
 {
     sessions->blocked = memory_new(sizeof *sessions->blocked);
-    sessions->errands[ERRAND_WAITERS] =
-        (struct errand){.put = put_attend, .put_reminder = put_reminder, .done = end_attend};
     sessions->errands[ERRAND_TIMEOUTS] = (struct errand){.put = put_timeouts, .done = end_timeouts};
 }
 
 void blocked_fini(struct sessions *sessions)
 {
-    buffer_fini(&sessions->blocked->receipts);
     buffer_fini(&sessions->blocked->timeouts);
     forest_fini(&sessions->blocked->forest);
     memory_free(sessions->blocked);
@@ -206,12 +154,11 @@ static void end(void *context)
     struct blocked *blocked = context;
     struct session *session = blocked->exchange->session;
     struct blocked_clients *all = session->sessions->blocked;
-    uint64_t receipt[RECEIPT_FIELD_COUNT] = {session->waiter_number, blocked->exchange->number, blocked->is_delivered};
-    if (blocked->exchange->is_begun) {
-        mailraft_buffer_put(&all->receipts, text_from_u64s(receipt, RECEIPT_FIELD_COUNT).bytes, sizeof receipt);
-        want_attend(session->sessions,
-                    !blocked->is_delivered || blocked->is_large || all->receipts.size >= UNSENT_BYTES_MAX);
-    }
+    struct receipt receipt = {session->waiter_number, blocked->exchange->number, blocked->is_delivered};
+    if (blocked->exchange->has_open_receipt)
+        receipts_open(blocked->exchange);
+    else if (blocked->exchange->is_begun)
+        receipts_add(session->sessions, receipt, blocked->is_large);
     tree_remove(&all->forest, &all->by_number, session->waiter_number, text_from(""));
     forest_sweep(&all->forest, SIZE_MAX);
     if (!blocked->is_delivered)
@@ -246,7 +193,7 @@ static void send_await(struct blocked *blocked, uint8_t *head, finish_function *
     bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t), blocked->is_withdrawn || is_over(blocked));
     blocked->is_woken = false;
     await(blocked, NEEDS_COMMAND, finish);
-    want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
+    receipts_want_errand(blocked->exchange->session->sessions, false); /* the lease begins before the answer comes */
 }
 
 /* Ends a withdrawn command without an answer. A null would be false before its timeout. */
@@ -292,6 +239,20 @@ static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
     mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
 }
 
+static bool has_result(const uint8_t *bytes, size_t size)
+{
+    return size > 1 && (bytes[0] == 'A' || bytes[0] == 'U');
+}
+
+/* A client that has switched its replies off has nothing to acknowledge. */
+static void take_result(struct blocked *blocked, const uint8_t *bytes, size_t size)
+{
+    const struct session *session = blocked->exchange->session;
+    receipts_drop(session->sessions, session->waiter_number);
+    blocked->exchange->has_open_receipt = bytes[0] == 'U' && !blocked->exchange->silent;
+    deliver(blocked, bytes + 1, size - 1);
+}
+
 /* Delivers the answer that a report or an errand has brought, or else asks the store. Two kinds of clients always ask.
  * One with a cache needs the reply's index to order its invalidations. One whose user has changed needs a new check. */
 static void answer_or_ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
@@ -332,25 +293,10 @@ static void end_sleep(struct session *session, void *context, const uint8_t *byt
     queue_wake_at(blocked->exchange, clock_now_us() + (blocked->is_withdrawn ? DRAIN_US : ERRAND_RENEWAL_US));
 }
 
-/* Drops the newest receipt of a waiter, unless it has left. The store has its next command, which says the same. So a
- * worker that polls needs no entries for receipts. */
-static void drop_receipt(struct blocked_clients *all, uint64_t number)
-{
-    struct mailraft_buffer *receipts = &all->receipts;
-    size_t end = receipts->size;
-    size_t first = end > all->sent_bytes + UNSENT_BYTES_MAX ? end - UNSENT_BYTES_MAX : all->sent_bytes;
-    while (end > first && bytes_get_u64(receipts->bytes + end - RECEIPT_BYTES) != number)
-        end -= RECEIPT_BYTES;
-    if (end <= first)
-        return;
-    memmove(receipts->bytes + end - RECEIPT_BYTES, receipts->bytes + end, receipts->size - end);
-    receipts->size -= RECEIPT_BYTES;
-}
-
 static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
 {
     const struct session *session = blocked->exchange->session;
-    drop_receipt(session->sessions->blocked, session->waiter_number);
+    receipts_drop(session->sessions, session->waiter_number);
     if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     blocked->exchange->has_slept = blocked->exchange->is_waiter = true;
@@ -410,8 +356,8 @@ static void ask_briefly(struct blocked *blocked)
 static void take_peek(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct blocked *blocked = context;
-    if (size > 1 && bytes[0] == 'A')
-        deliver(blocked, bytes + 1, size - 1);
+    if (has_result(bytes, size))
+        take_result(blocked, bytes, size);
     else if (size == 1 && bytes[0] == 'W' && blocked->request.size > STORE_SHORT_BYTES_MAX)
         ask_briefly(blocked);
     else if (size == 1 && bytes[0] == 'W')
@@ -437,8 +383,8 @@ static void take_answer(struct session *session, void *context, const uint8_t *b
 {
     struct blocked *blocked = context;
     stop_straggling(blocked);
-    if (size > 1 && bytes[0] == 'A')
-        deliver(blocked, bytes + 1, size - 1);
+    if (has_result(bytes, size))
+        take_result(blocked, bytes, size);
     else if (size > 1 && bytes[0] == 'W')
         fall_asleep(blocked, text_u64((struct text){bytes + 1, size - 1}, 0));
     else if (size > 0 && !blocked->exchange->is_begun)
@@ -489,7 +435,8 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     blocked->needs_start = reads_from_now(op, arguments, count);
     if (blocked->needs_start && blocked->exchange != STAILQ_FIRST(&session->queue.exchanges))
         precedence_add_straggler(blocked->exchange);
-    if (session->waiter_number == 0)
+    /* Under the same number, this command would count as the receipt of the one before. */
+    if (!receipts_settle(session, false) || session->waiter_number == 0)
         session->waiter_number = ++all->last_number;
     tree_put_address(&all->forest, &all->by_number, session->waiter_number, blocked);
     put_request(blocked, op, arguments, count);
@@ -554,8 +501,8 @@ void blocked_withdraw_all(struct sessions *sessions)
         if (blocked->exchange->then.finish == end_sleep)
             queue_wake_at(blocked->exchange, clock_now_us());
     }
-    if (sessions->blocked->receipts.size > 0)
-        want_attend(sessions, true);
+    if (receipts_are_pending(sessions))
+        receipts_want_errand(sessions, true);
 }
 
 size_t blocked_count(const struct sessions *sessions)

@@ -3,8 +3,8 @@
  *
  * The session sends the command. If the store says that it waits, the session sleeps until the store wakes it or its
  * time is over, and then sends the command again. The session also repeats the command if an answer was lost, so the
- * client notices no change of leader. In the end a *receipt* tells the store whether the client got the answer. If
- * the client blocks again at once, its next command says that instead.
+ * client notices no change of leader. In the end a *receipt* tells the store whether the client got the answer
+ * (receipts.h). If the client blocks again at once, its next command says that instead.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
  * Timeouts:  from FEATURE_TIMEOUTS on, one errand ends all commands whose time is over. Its rate is limited,
@@ -43,6 +43,5 @@ void blocked_wake_all(struct sessions *sessions);
 void blocked_withdraw_all(struct sessions *sessions);
 
 size_t blocked_count(const struct sessions *sessions);
-bool blocked_awaits_receipts(const struct sessions *sessions); /* some are not logged yet, and the leader takes them */
 
 #endif

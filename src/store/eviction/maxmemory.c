@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "store/call.h"
 #include "store/feature.h"
+#include "store/waiting/redelivery.h"
 
 #define RECORD_KEY   "maxmemory"
 #define SCALAR_COUNT 5 /* in the record */
@@ -107,6 +108,9 @@ void store_get_settings(struct store_call *call)
     mailraft_buffer_put(call->out, "M", 1);
     maxmemory_put(&settings, call->out);
     store_get_events(call);
+    struct text patterns = redelivery_patterns(call->databases);
+    if (patterns.size > 0)
+        reply_put_bulk(call->out, patterns.bytes, patterns.size);
 }
 
 static bool check_bytes(uint64_t bytes, uint64_t capacity, uint64_t capacity_max, struct mailraft_buffer *error)
@@ -156,7 +160,7 @@ static uint64_t new_limit(const struct maxmemory *settings, struct text bytes, u
     return wanted == 0 && !is_lowered && capacity_max > configured ? capacity_max : wanted;
 }
 
-void store_set_settings(struct store_call *call)
+bool maxmemory_set(struct store_call *call)
 {
     struct text bytes = call->arguments[0], policy = call->arguments[1], budgets = call->arguments[2];
     struct maxmemory settings = maxmemory_load(call->databases);
@@ -165,7 +169,7 @@ void store_set_settings(struct store_call *call)
         bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
     if (!check_bytes(text_u64(bytes, 0), call->limit, capacity_max, call->out) ||
         (policy.size > 0 && !check_database(call, &settings)))
-        return;
+        return false;
     if (bytes.size > 0)
         settings.bytes = new_limit(&settings, bytes, capacity_max);
     if (policy.size > 0) {
@@ -175,7 +179,7 @@ void store_set_settings(struct store_call *call)
     if (budgets.size > 0)
         read_budgets(&settings, budgets, 0, call->op == STORE_SET_POLICIES);
     if (budgets.size > 0 && !check_budgets(&settings, MAX(call->limit, MIN(settings.bytes, capacity_max)), call->out))
-        return;
+        return false;
     maxmemory_save(call->databases, &settings, call->index);
     struct store_call events = *call;
     events.arguments += 3;
@@ -183,6 +187,12 @@ void store_set_settings(struct store_call *call)
         store_set_events(&events);
     else
         reply_put_simple(call->out, "OK");
+    return true;
+}
+
+void store_set_settings(struct store_call *call)
+{
+    maxmemory_set(call);
 }
 
 static void declare_policy(struct maxmemory *settings, struct text numbers)

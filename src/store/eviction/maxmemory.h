@@ -11,6 +11,7 @@
  *            "maxmemory" holds it. An empty argument leaves its setting as it is.
  *
  * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
+ *                                                  If redeliver-pops has patterns, they follow as a bulk string.
  * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` has up to three numbers: maxmemory, the
  *                                                  limit in the config of the client's node, and its `capacity_max`
  *                                                  (view.h). `policy` is the record's first two.
@@ -123,5 +124,8 @@ bool maxmemory_take_answer(struct text *answer, struct maxmemory *settings);
 
 struct maxmemory maxmemory_load(const struct databases *databases);
 void maxmemory_save(struct databases *databases, const struct maxmemory *settings, uint64_t index);
+
+struct store_call;
+bool maxmemory_set(struct store_call *call); /* runs STORE_SET_SETTINGS, and returns false if that is refused */
 
 #endif

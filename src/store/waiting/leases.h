@@ -12,8 +12,8 @@
  * Ending:    the leader's sessions send the query STORE_CHECK_LEASES, and log the STORE_END_LEASE that it asks for
  *            (redis/waiting/sweeper.h). A query is answered only if a majority follows the leader. So time counts
  *            against leases only while nodes can renew them. The first check of a term gives every lease a full period.
- * Safety:    no element and no message depends on these times. The end of a lease is an entry, and a node that is still
- *            alive learns of it, and asks again.
+ * Safety:    these times lose no element and no message. The end of a lease is an entry, and a node that is still
+ *            alive learns of it, and asks again. Only the element of an UNACKED waiter may then come twice.
  * Garbage:   waiters that have ended are keys with an expiry. Nobody needs them gone in time, so they are no reason for
  *            an entry each second. A check asks for one entry when they are due.
  * Disks:     at MAILRAFT_ROOM_LAST, a lease of waiters is not renewed, because they can neither fetch an element nor

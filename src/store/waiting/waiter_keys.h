@@ -3,7 +3,7 @@
  * There are four kinds of keys. The size of the name tells the first three apart.
  *
  *              name                                  items                             side
- *     lease    process id                            its WAITING and SERVED waiters    -
+ *     lease    process id                            WAITING, SERVED, UNACKED waiters  -
  *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
  *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters (lineup.h)      their index
  *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
@@ -19,7 +19,7 @@
 
 #define ID_BYTES WAITER_ID_BYTES
 
-enum state { CLOSED, WAITING, SERVED, LAPSED, ANSWERED };
+enum state { CLOSED, WAITING, SERVED, LAPSED, ANSWERED, UNACKED };
 enum field {
     STATE,
     SEQUENCE,

@@ -7,6 +7,7 @@
 #include "store/feature.h"
 #include "store/waiting/leases.h"
 #include "store/waiting/lines.h"
+#include "store/waiting/redelivery.h"
 #include "store/waiting/waiter_keys.h"
 #include "store/waiting/waiter_rights.h"
 #include "store/operations.h"
@@ -103,6 +104,11 @@ static void discard(struct waiter *waiter)
     collection_clear(&waiter->arguments);
 }
 
+static bool is_leased(uint64_t state)
+{
+    return state == WAITING || state == SERVED || state == UNACKED;
+}
+
 /* Writes a waiter to its key, and discards the copy. Only its own STORE_AWAIT saves a waiter as WAITING, so the call
  * has its user then. */
 static void save(struct waiter *waiter)
@@ -122,7 +128,7 @@ static void save(struct waiter *waiter)
         keyspace_put_collection(waiters_keyspace(call), waiter->id, &waiter->arguments, false, call->index);
     lines_reindex(call->lines, key);
     int64_t kept_ms = state == CLOSED ? CLOSED_MS : (uint32_t)waiter->fields[KEPT_MS];
-    if (state != WAITING && state != SERVED)
+    if (!is_leased(state))
         keyspace_set_expiry(waiters_keyspace(call), key, call->time_us / 1000 + kept_ms, call->index);
     discard(waiter);
 }
@@ -163,16 +169,15 @@ static void set_state(struct waiter *waiter, enum state state)
 {
     struct text lease = {waiter->id.bytes, waiter->id.size / 2};
     uint64_t old = waiter->fields[STATE];
-    bool is_leased = state == WAITING || state == SERVED;
     if ((old == WAITING) != (state == WAITING) && waiter->call->lines == NULL)
         lines_store(waiter->call, waiter->id, waiter->fields, &waiter->arguments, state == WAITING);
-    if ((old == WAITING || old == SERVED) != is_leased)
-        enlist_in_lease(waiter, lease, is_leased);
-    if (state == WAITING)
+    if (is_leased(old) != is_leased(state))
+        enlist_in_lease(waiter, lease, is_leased(state));
+    if (state == WAITING || state == UNACKED)
         leases_extend(waiter->call, KEYSPACE_WAITERS, lease);
     if (state == SERVED || state == LAPSED)
         report_wake(waiter);
-    if (state == ANSWERED || state == CLOSED)
+    if (state == ANSWERED || state == UNACKED || state == CLOSED)
         collection_clear(&waiter->arguments);
     waiter->fields[STATE] = state;
 }
@@ -208,9 +213,24 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     memory_free(texts);
 }
 
+/* Returns whether the waiter holds elements of a key of redeliver-pops. Once it is answered, its state decides, because
+ * the patterns may change. */
+static bool is_redelivered(const struct waiter *waiter)
+{
+    if (waiter->fields[UNDO_OP] == 0 || waiter->fields[STATE] == ANSWERED)
+        return false;
+    return waiter->fields[STATE] == UNACKED ||
+           redelivery_covers(waiter->call->databases, tree_at(&waiter->undo.items, 0).name);
+}
+
 static void give_back(struct waiter *waiter)
 {
+    buffer_clear(&waiter->answer);
     run(waiter, waiter->fields[UNDO_OP], &waiter->undo, NULL);
+    if (is_redelivered(waiter) && text_begins(text_from_buffer(&waiter->answer), ":")) {
+        size_t count = (collection_count(&waiter->undo) - 1) / (waiter->fields[UNDO_OP] == STORE_ZADD ? 2 : 1);
+        redelivery_add(waiter->call->databases, count, waiter->call->index);
+    }
     forget_result(waiter);
 }
 
@@ -326,9 +346,12 @@ static void put_answer(struct waiter *waiter)
 {
     struct store_call *call = waiter->call;
     call->must_answer = call->answer_began == 0; /* a transaction could repeat the answer without end */
-    mailraft_buffer_put(call->out, "A", 1);
+    bool is_unacked = is_redelivered(waiter);
+    mailraft_buffer_put(call->out, is_unacked ? "U" : "A", 1);
     mailraft_buffer_put(call->out, waiter->answer.bytes, waiter->answer.size);
-    if (is_reader(waiter) && waiter->fields[STATE] == LAPSED)
+    if (is_unacked)
+        set_state(waiter, UNACKED);
+    else if (is_reader(waiter) && waiter->fields[STATE] == LAPSED)
         forget_reading(waiter);
     else
         keep_answer(waiter);
@@ -396,8 +419,8 @@ void store_peek(struct store_call *call)
     struct item kept = tree_at(&stored.side, 0);
     bool is_known = text_u64(kept.name, SEQUENCE) == text_u64(head, AWAIT_SEQUENCE);
     uint64_t state = is_known ? text_u64(kept.name, STATE) : CLOSED;
-    mailraft_buffer_put(call->out, state == ANSWERED ? "A" : state == WAITING || state == SERVED ? "W" : "N", 1);
-    if (state == ANSWERED)
+    mailraft_buffer_put(call->out, state == ANSWERED ? "A" : state == UNACKED ? "U" : is_leased(state) ? "W" : "N", 1);
+    if (state == ANSWERED || state == UNACKED)
         mailraft_buffer_put(call->out, kept.value.bytes, kept.value.size);
     call->must_answer = call->answer_began == 0;
     collection_clear(&stored);
@@ -503,6 +526,17 @@ void waiters_see(struct databases *databases, struct collection *ready, enum key
         store_wake(ready, database, key_name(key), type);
 }
 
+/* Gives back the elements of an UNACKED waiter. It keeps its answer, because its node may still live, and repeat the
+ * command. If that popped again, the receipt for the first answer would drop the second element. */
+static void redeliver(struct waiter *waiter)
+{
+    struct mailraft_buffer answer = waiter->answer;
+    waiter->answer = (struct mailraft_buffer){.bytes = NULL};
+    give_back(waiter);
+    waiter->answer = answer;
+    set_state(waiter, ANSWERED);
+}
+
 static void lapse(struct store_call *call, struct text id)
 {
     struct waiter waiter = load(call, id);
@@ -511,6 +545,8 @@ static void lapse(struct store_call *call, struct text id)
         set_state(&waiter, LAPSED);
     } else if (waiter.fields[STATE] == SERVED) { /* as with BLMOVE: the effect stays, so it must not run again */
         set_state(&waiter, ANSWERED);
+    } else if (waiter.fields[STATE] == UNACKED) {
+        redeliver(&waiter);
     }
     save(&waiter);
 }

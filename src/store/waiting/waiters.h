@@ -18,6 +18,9 @@
  * ANSWERED:  its node may have the answer. Only that node knows whether the client got it, and says so with
  *            STORE_ATTEND. If the client did not, the element is given back. A command that finds something at once
  *            begins in this state. A command that times out also enters it.
+ * UNACKED:   takes the place of ANSWERED after a pop from a key of redeliver-pops (redelivery.h). The waiter stays in
+ *            its node's lease. If that ends, the element is given back, and the waiter becomes ANSWERED. So the element
+ *            is always in its key, in a lease, or at the client's machine. It comes twice if its receipt was lost.
  * CLOSED:    a late AWAIT does nothing.
  *
  * Users:     from FEATURE_OWNERS on, a WAITING waiter lapses in the entry that takes its right away, before that entry
@@ -39,7 +42,8 @@
  *
  *                STORE_AWAIT    enum await_field; then the command's own arguments. A repetition may leave these out
  *                               if a STORE_PEEK has just been answered with 'W'
- *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error
+ *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error. 'U' replaces
+ *                               'A' if the waiter is UNACKED, also for STORE_PEEK
  *                STORE_ATTEND   the process id; then enum receipt_field, for any number of waiters. Renews the lease
  *                               (leases.h)
  *                STORE_TIME_OUT the process id; then enum timeout_field, for any number of waiters. Each one that is

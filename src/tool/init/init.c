@@ -7,6 +7,9 @@
 #include "tool/contact.h"
 #include "tool/init/advice.h"
 
+/* The default names of the queues of Sidekiq, of RQ, and of Celery with its priorities. BullMQ pops no job. */
+#define QUEUE_PATTERNS "queue:* rq:queue:* celery celery??[369]"
+
 #define DEFAULT_FOLDER "mailraft-cluster"
 #define DEFAULT_NAME   "mailraft"
 #define DEFAULT_DAYS   3653 /* ten years, because nothing renews a certificate by itself */
@@ -33,6 +36,7 @@ static const struct tool_option OPTIONS[] = {
     {"alias", "HOST", "a further name or address for the certificates, such as a load balancer's; may be repeated"},
     {"sentinel", NULL, "the nodes are also Sentinels, at 26379 or PORT + 20000. With --add: as the other nodes"},
     {"cloud", NULL, "longer timeouts, for virtual machines and network disks. With --add: as the other nodes"},
+    {"queues", NULL, "for Sidekiq, Celery, RQ and BullMQ: set redeliver_pops and disconnect_without_leader"},
     {"priorities", "N,...", "for each host, 0 to 100: the fit voter with the highest leads. Default: 50"},
     {"zones", "NAME,...", "for each host, the zone that it is in"},
     {"days", "N", "how long the certificates are valid. Default: ten years"},
@@ -61,6 +65,8 @@ static bool take_mode(struct init *init)
                       "only a new cluster takes --sentinel; further nodes are Sentinels if the others' configs say so");
     if ((renews || adds) && tool_flag(tool, "cloud"))
         return refuse(tool, "only a new cluster takes --cloud; further nodes get the timeouts of the others' configs");
+    if ((renews || adds) && tool_flag(tool, "queues"))
+        return refuse(tool, "only a new cluster takes --queues; further nodes get the settings of the others' configs");
     if (tool_flag(tool, "replace") && tool->count != 1)
         return refuse(tool, "--replace needs the id of the old node, and one new host");
     if (!renews && tool->count < 1 + grows)
@@ -220,6 +226,11 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
     if (tool_flag(tool, "sentinel")) {
         setup->layout.has_sentinels = true;
         add_text(setup->config, "present_as", "replicas"); /* as behind a real Sentinel */
+    }
+    if (tool_flag(tool, "queues")) {
+        if (!json_object_object_get_ex(setup->config, "redeliver_pops", NULL)) /* a lone node may bring its own */
+            add_text(setup->config, "redeliver_pops", QUEUE_PATTERNS);
+        add_flag(setup->config, "disconnect_without_leader", true);
     }
     if (tool_flag(tool, "cloud")) {
         json_object_object_add(setup->config, "election_timeout_ms", json_tokener_parse("{'min': 600, 'max': 1200}"));

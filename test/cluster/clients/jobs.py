@@ -26,12 +26,26 @@ def work(number):
     say(f"done {number}")
 
 
+def report_celery_jobs():
+    """Celery notes each popped job in Redis before it runs, and drops it if that fails."""
+    from kombu.transport.redis import QoS
+
+    def append(qos, message, tag, original=QoS.append):
+        if "argsrepr" in message.headers:
+            say(f"received {message.decode()[0][0]}")
+        original(qos, message, tag)
+
+    QoS.append = append
+
+
 # Each of the next functions prepares a library. It returns a function that works for ever, and one that sends jobs.
 
 
 def celery():
     from celery import Celery
 
+    if nodes == "restart":
+        report_celery_jobs()
     warnings.filterwarnings("ignore", message="You're running the worker with superuser")
     app = manual.get("app") or Celery(broker=url)
     task = app.task(work, ignore_result=True)

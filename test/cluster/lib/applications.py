@@ -1,7 +1,8 @@
 """Runs a producer and workers of each library for job queues (clients/jobs.*), and counts their jobs.
 
 They get the arguments that others/libraries_test.c describes, with "restart" as NODES. The producer then prints
-"sent N" if its library has acknowledged a job, and "failed N" otherwise. $CONNECT has the manual's lines, if any."""
+"sent N" if its library has acknowledged a job, and "failed N" otherwise. Celery's worker prints "received N" as soon as
+it has a job. $CONNECT has the manual's lines, if any."""
 import os
 import re
 import subprocess
@@ -32,7 +33,7 @@ class Application:
         self.name, self.lines, self.folder = name, lines, folder
         self.ordered = 0
         self.newest = [0] * WORKERS  # the highest job that each worker has done
-        self.seen = {"sent": Counter(), "failed": Counter(), "done": Counter()}
+        self.seen = {"sent": Counter(), "failed": Counter(), "received": Counter(), "done": Counter()}
         self.is_busy = False
         self.workers = [self.start("worker", i) for i in range(WORKERS)]
         self.producer = self.start("producer", 0)
@@ -70,6 +71,9 @@ class Application:
     def lost(self):
         return set(self.seen["sent"]) - set(self.seen["done"])
 
+    def dropped(self):
+        return self.lost() & set(self.seen["received"])
+
     def repeated(self):
         return [number for number, times in dict(self.seen["done"]).items() if times > 1]
 
@@ -77,8 +81,9 @@ class Application:
         return sum(worker.poll() is not None for worker in self.workers)
 
     def __str__(self):
-        return (f"{self.name:8} {len(self.seen['sent']):6} jobs, {len(self.lost())} lost, {len(self.repeated())} "
-                f"repeated, {len(self.seen['failed'])} not acknowledged, {self.exits()} of {WORKERS} workers exited")
+        return (f"{self.name:8} {len(self.seen['sent']):6} jobs, {len(self.lost())} lost ({len(self.dropped())} by a "
+                f"worker), {len(self.repeated())} repeated, {len(self.seen['failed'])} not acknowledged, "
+                f"{self.exits()} of {WORKERS} workers exited")
 
 
 class Applications(list):
@@ -120,3 +125,7 @@ class Applications(list):
     def await_all_jobs(self):
         self.make_idle()
         self.await_all("must lose no job", lambda each: not each.lost())
+
+    def await_delivery(self):
+        self.make_idle()
+        self.await_all("must receive each job", lambda each: each.lost() == each.dropped())

@@ -31,7 +31,7 @@
 #define PAUSE_LEAST_US   1250000
 #define PAUSE_COUNTED_US 250000
 
-enum stage { UNLOGGED, WAITING, SERVED, LAPSED, FETCHED, CLOSED }; /* as in store/waiting/waiters.h */
+enum stage { UNLOGGED, WAITING, SERVED, LAPSED, FETCHED, UNACKED, CLOSED }; /* as in store/waiting/waiters.h */
 
 struct waiter_id {
     uint64_t process, number, sequence;
@@ -41,6 +41,7 @@ struct call {
     struct queue_call given;
     enum queue_result result;
     uint64_t life;
+    bool is_reset;
     int pops_before; /* LPOPs in the log when the call began */
 
     /* A script is answered at the commit, so its answer may come before the model has followed that entry. */
@@ -78,17 +79,19 @@ struct queues {
     struct sim *sim;
     raft_index index; /* of the model's last entry */
     int64_t time_us;
+    bool redelivers;    /* QUEUES_PATTERN is in force */
     bool has_owners;    /* the level is FEATURE_OWNERS or higher */
     bool changes_users; /* the present entry may */
     bool is_quiet;      /* leases end only by STORE_END_LEASE ... */
     bool ends_lease;    /* ... and the store has answered the present entry as if one has ended */
     struct list lists[QUEUES_LISTS];
-    TAILQ_HEAD(, call) line; /* blocking calls, from their first entry to their receipt */
+    TAILQ_HEAD(call_line, call) line; /* blocking calls, from their first entry to their receipt */
     struct call calls[CALLS_MAX];
     struct pop pops[CALLS_MAX];
     struct waiter_id given_up[CALLS_MAX]; /* a receipt may overtake its call */
     int call_count, pop_count, given_up_count, unexplained_count, fillings, served_filling;
-    bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX], is_delivered[CALLS_MAX * QUEUES_PUSH_MAX];
+    bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX];
+    int deliveries[CALLS_MAX * QUEUES_PUSH_MAX];     /* without the repetitions that a fault excuses */
     void (*follow)(void *context, struct text news); /* NULL: no other checker follows the log */
     void *follow_context;
 
@@ -218,6 +221,7 @@ static void give_back(struct queues *queues, struct call *call)
         return;
     sim_trace(queues->sim, "entry %" PRIu64 " gives element %d back", queues->index, call->element);
     put(queues, call->from, call->element, true);
+    queues->deliveries[call->element] -= call->stage == UNACKED && (call->must_lapse || call->is_reset);
     call->element = 0;
 }
 
@@ -232,13 +236,25 @@ static void renew_lease(struct queues *queues, uint64_t process)
 
 static bool is_leased(const struct call *call)
 {
-    return call->stage == WAITING || call->stage == SERVED;
+    return call->stage == WAITING || call->stage == SERVED || call->stage == UNACKED;
 }
 
 static bool may_lapse(const struct queues *queues, const struct call *call)
 {
     return (call->must_lapse && is_leased(call)) ||
            (queues->has_owners && queues->changes_users && call->stage == WAITING && !call->has_owner);
+}
+
+/* Gives back the elements of an ended lease, the latest first. An UNACKED call keeps its answer, and is not woken. */
+static void redeliver(struct queues *queues)
+{
+    for (struct call *call = TAILQ_LAST(&queues->line, call_line); call != NULL;
+         call = TAILQ_PREV(call, call_line, in_line)) {
+        if (call->must_lapse)
+            give_back(queues, call);
+        if (call->must_lapse && call->stage == UNACKED)
+            call->stage = FETCHED;
+    }
 }
 
 /* Lets the calls of silent nodes lapse. Their order is not promised, so it is taken from the store's news. */
@@ -357,6 +373,14 @@ static bool is_given_up(const struct queues *queues, struct waiter_id id)
     return memmem(queues->given_up, (size_t)queues->given_up_count * sizeof id, &id, sizeof id) != NULL;
 }
 
+static void close_call(struct queues *queues, struct call *call)
+{
+    if (call->stage == UNACKED && call->element != 0 && call->result != QUEUE_ANSWERED)
+        sim_fail("element %d counts as delivered before it has reached its worker", call->element);
+    call->stage = CLOSED;
+    TAILQ_REMOVE(&queues->line, call, in_line);
+}
+
 /* The next command of a waiter stands for the receipt of the one before. */
 static void close_earlier(struct queues *queues, struct waiter_id id)
 {
@@ -365,10 +389,8 @@ static void close_earlier(struct queues *queues, struct waiter_id id)
     TAILQ_FOREACH (call, &queues->line, in_line)
         if (call->id.process == id.process && call->id.number == id.number && call->id.sequence < id.sequence)
             break;
-    if (call == NULL)
-        return;
-    call->stage = CLOSED;
-    TAILQ_REMOVE(&queues->line, call, in_line);
+    if (call != NULL)
+        close_call(queues, call);
 }
 
 static void follow_await(struct queues *queues, struct text head, struct text timeout)
@@ -376,8 +398,10 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
     struct call *call = &queues->calls[read_digits(timeout.bytes + timeout.size - QUEUES_TAG_WIDTH, QUEUES_TAG_WIDTH)];
     struct waiter_id id = {text_u64(head, AWAIT_PROCESS), text_u64(head, AWAIT_NUMBER), text_u64(head, AWAIT_SEQUENCE)};
 
-    if (call == queues->calls) /* a subscriber's */
+    if (call == queues->calls) { /* a subscriber's, or one behind a worker's call */
+        close_earlier(queues, id);
         return;
+    }
     call->woken_index = 0;
     if (call->stage == UNLOGGED && !is_given_up(queues, id)) {
         close_earlier(queues, id);
@@ -393,7 +417,7 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
         call->lined_ms = queues->time_us / 1000;
     }
     if (call->stage == SERVED) {
-        call->stage = FETCHED;
+        call->stage = queues->redelivers && call->from <= 1 ? UNACKED : FETCHED;
     } else if (call->stage == WAITING && text_u64(head, AWAIT_IS_LAST) != 0) {
         call->stage = FETCHED;
         strcpy(call->answer, "*-1\r\n");
@@ -415,8 +439,7 @@ static void follow_receipt(struct queues *queues, uint64_t process, struct text 
     if (call != NULL) {
         if (!is_delivered)
             give_back(queues, call);
-        call->stage = CLOSED;
-        TAILQ_REMOVE(&queues->line, call, in_line);
+        close_call(queues, call);
     } else if (!is_delivered && !is_given_up(queues, id)) {
         queues->given_up[queues->given_up_count++] = id;
     }
@@ -485,6 +508,7 @@ static void follow_request(struct queues *queues, struct store_contents *request
     for (size_t i = 0, count; i < request->ops; i++) {
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
+        queues->redelivers |= op == STORE_DECLARE_REDELIVERY;
         queues->changes_users |= op == STORE_CHANGE_USER || op == STORE_DELETE_USERS;
         if (count > 0 && text_begins(arguments[0], TWIN_PREFIX))
             continue;
@@ -529,6 +553,8 @@ static void follow_entry(struct queues *queues, struct store_contents *request, 
             !queues->is_quiet && is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_us / 1000;
     if (request != NULL)
         follow_request(queues, request);
+    if (queues->redelivers)
+        redeliver(queues);
     lapse(queues, news);
     while (queues->served_filling < queues->fillings)
         serve_line(queues, ++queues->served_filling);
@@ -649,6 +675,11 @@ int queues_begin(struct queues *queues, struct queue_call call)
     return queues->call_count;
 }
 
+void queues_note_reset(struct queues *queues, int number)
+{
+    queues->calls[number].is_reset = true;
+}
+
 void queues_end(struct queues *queues, int number, enum queue_result result, uint64_t life, const char *answer)
 {
     struct call *call = &queues->calls[number];
@@ -660,9 +691,8 @@ void queues_end(struct queues *queues, int number, enum queue_result result, uin
         return;
     int element = element_in(answer);
 
-    if (element != 0 && queues->is_delivered[element] && call->given.verb != QUEUE_BLMOVE)
+    if (element != 0 && call->given.verb != QUEUE_BLMOVE && ++queues->deliveries[element] > 1)
         sim_fail("element %d is delivered twice", element);
-    queues->is_delivered[element] |= call->given.verb != QUEUE_BLMOVE;
     snprintf(call->given_answer, sizeof call->given_answer, "%s", answer);
     call->answered_index = queues->sim->chosen_count;
     queues->unexplained_count++;
@@ -676,7 +706,10 @@ int queues_find_missing(const struct queues *queues, const bool *left_out)
             continue;
         const struct machine *machine = sim_machine(queues->sim, call->given.node);
         bool is_gone = machine->life == NULL || machine->life->number != call->life || left_out[machine->position];
+        bool may_be_dropped = call->stage == CLOSED && queues->sim->redelivers; /* by a power cut; see close_call() */
 
+        if (is_gone && may_be_dropped)
+            continue;
         if (call->stage != FETCHED || !is_gone || machine->ghost.drained_life == call->life)
             return call->element;
     }

@@ -13,7 +13,9 @@
  *   keeps a call from popping an element, nor an element from being given back.
  * - An element that was taken is delivered or given back. It counts as delivered when the node has written it to the
  *   connection. There are two excuses: an LPOP with an unknown result, and a blocking call whose own node asked for the
- *   answer and then ended or was removed. A planned stop that has reached a leader in time is no excuse. */
+ *   answer and then ended or was removed. A planned stop that has reached a leader in time is no excuse.
+ * - Once QUEUES_PATTERN is declared, a blocking pop from those lists has no excuse. Its element counts as delivered
+ *   only when the worker has it. It may come again only after a lease's end, or if its worker breaks the cable. */
 #ifndef SIM_QUEUES_H
 #define SIM_QUEUES_H
 
@@ -22,6 +24,7 @@
 
 #define QUEUES_LISTS     3
 #define QUEUES_KEY       "queue:%d"
+#define QUEUES_PATTERN   "queue:[01]"
 #define QUEUES_ELEMENT   "%040d" /* a dozen fill a leaf */
 #define QUEUES_PUSH_MAX  16      /* call n pushes the elements from n * QUEUES_PUSH_MAX on */
 #define QUEUES_TAG_WIDTH 4       /* the timeout of a blocking call ends with the call's number, in this many digits */
@@ -41,6 +44,7 @@ struct queues *queues_new(struct sim *sim); /* free() frees it */
 
 /* Notes a call, and returns its number, from 1. Returns 0 if there is no room for more. */
 int queues_begin(struct queues *queues, struct queue_call call);
+void queues_note_reset(struct queues *queues, int number); /* the worker of a call breaks its cable */
 /* Judges the result of a call. life: the number of the life that had its cable. answer: only for QUEUE_ANSWERED. */
 void queues_end(struct queues *queues, int number, enum queue_result result, uint64_t life, const char *answer);
 

@@ -12,11 +12,12 @@
 #include "store/store.h"
 #include "store/feature.h"
 
-#define WORKERS     8
-#define PRODUCERS   2    /* the first workers never block, so that somebody can push */
-#define LONG_LENGTH 40   /* a flood ends when a list has this many elements */
-#define LOOK_US     2000 /* between two looks for calls that oversleep */
-#define LOOKS_MAX   15   /* in a row; a node waits less long before it repeats a refused request */
+#define WORKERS      8
+#define PRODUCERS    2      /* the first workers never block, so that somebody can push */
+#define LONG_LENGTH  40     /* a flood ends when a list has this many elements */
+#define DELAY_US_MAX 200000 /* of a slow cable */
+#define LOOK_US      2000   /* between two looks for calls that oversleep */
+#define LOOKS_MAX    15     /* in a row; a node waits less long before it repeats a refused request */
 
 struct worker {
     struct workers *workers;
@@ -159,7 +160,11 @@ static void hang_up(struct worker *worker)
     if (worker->cable == NULL || worker->has_left)
         return;
     sim_trace(worker->workers->sim, "a worker of node %d hangs up in call %d", worker->node, worker->number);
-    cable_leave(worker->cable, sim_flip_coin());
+    bool resets = sim_flip_coin();
+
+    if (resets)
+        queues_note_reset(the_sim->queues, worker->number);
+    cable_leave(worker->cable, resets);
     worker->has_left = true;
 }
 
@@ -209,6 +214,10 @@ static void put_blocking(struct worker *worker, struct queue_call call, struct m
     else
         buffer_print(out, "%" PRId64 ".%03" PRId64, worker->timeout_ms / 1000, worker->timeout_ms % 1000);
     buffer_print(out, "%0*d\r\n%s", QUEUES_TAG_WIDTH, worker->number, sim_flip_coin() ? "\r\n" : "");
+    if (sim->redelivers && sim_chance(sim, 0.3))
+        cable_delay(worker->cable, sim_draw(sim, 0, DELAY_US_MAX));
+    if (sim->redelivers && sim_chance(sim, 0.2))
+        buffer_print(out, "CLIENT REPLY SKIP\r\nBLPOP queue:none 0.001%0*d\r\n", QUEUES_TAG_WIDTH, 0);
 }
 
 /* Only list 0 is flooded, so that calls still block at the others. */

@@ -80,7 +80,7 @@ Test(pages, metrics_show_the_history_if_there_is_one)
 Test(pages, metrics_show_the_databases_that_have_a_budget)
 {
     stats.caches[0].bytes = 9;
-    check_page(page_metrics, 200, "\nmailraft_evicted_keys_total 0\n# HELP mailraft_connected_clients");
+    check_page(page_metrics, 200, "\nmailraft_evicted_keys_total 0\n# HELP mailraft_returned_elements");
     stats.caches[1] =
         (struct cache_stats){.budget_bytes = 1, .bytes = 2, .keys = 3, .hits = 4, .misses = 5, .evicted_keys = 6};
     stats.caches[15].budget_bytes = 7;

@@ -87,6 +87,12 @@ static struct connection_load on_load(const struct connection *connection)
     return (struct connection_load){.room = client->room};
 }
 
+static uint64_t on_acknowledged(const struct connection *connection)
+{
+    (void)connection;
+    return 0; /* as many as on_load() says were given */
+}
+
 static void on_pause(struct connection *connection, bool paused)
 {
     struct client *client = (struct client *)connection;
@@ -433,7 +439,8 @@ struct session *client_session(const struct client *client)
 
 void desk_open_unconnected(void)
 {
-    static const struct connection_calls CONNECTION = {on_send, on_admit, on_push, on_load, on_pause, on_close};
+    static const struct connection_calls CONNECTION = {on_send,  on_admit, on_push,         on_load,
+                                                       on_pause, on_close, on_acknowledged, NULL};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",

@@ -795,3 +795,38 @@ Test(waiters, a_late_request_of_an_earlier_command_does_not_change_the_user)
     cr_assert_not(is_job_taken());
     twins_close();
 }
+
+/* ---- redeliver-pops ---- */
+
+static const char *declare(const char *patterns)
+{
+    return run_op(STORE_DECLARE_REDELIVERY, (struct text[]){text_from(patterns)}, 1);
+}
+
+Test(waiters, a_repeated_pop_gets_its_first_answer_after_the_element_has_returned_to_a_full_store)
+{
+    uint64_t lease[LEASE_FIELD_COUNT] = {KEYSPACE_WAITERS, 1, UINT64_MAX};
+    twins_open(SECOND);
+    declare(" other  q* ");
+    twins_ask("rpush|q|a|b");
+    twins.proposal.memory_bytes_max = 1;
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "U*2 $1 q $1 a");
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "U*2 $1 q $1 a");
+    cr_assert_str_eq(run_op(STORE_END_LEASE, (struct text[]){text_from_u64s(lease, LEASE_FIELD_COUNT)}, 1), ":1");
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "A*2 $1 q $1 a");
+    send_receipt(1);
+    cr_assert_str_eq(twins_ask("lrange|q|0|-1"), "*2 $1 a $1 b");
+    twins_close();
+}
+
+Test(waiters, only_a_changed_config_replaces_the_patterns_of_config_set)
+{
+    struct text none = text_from("");
+    twins_open(SECOND);
+    cr_assert_str_eq(declare("a"), ":1");
+    cr_assert_str_eq(run_op(STORE_SET_REDELIVERY, (struct text[]){text_from("b"), none, none, none}, 4), "+OK");
+    cr_assert_str_eq(declare("a"), ":0");
+    cr_assert_str_eq(declare(""), ":1");
+    cr_assert_str_eq(declare("a\nb"), "-ERR syntax error");
+    twins_close();
+}

@@ -1,0 +1,116 @@
+#include "store/waiting/redelivery.h"
+
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+#include "resp/glob.h"
+#include "store/call.h"
+#include "store/eviction/maxmemory.h"
+
+#define RECORD_KEY "redeliver-pops"
+#define HEAD_BYTES (2 * sizeof(uint64_t))
+#define STEPS_MAX  100000 /* for matching one key against all patterns */
+
+struct redelivery {
+    uint64_t count, declared;
+    struct text patterns;
+};
+
+static struct redelivery load(const struct databases *databases)
+{
+    const struct key *key = keyspace_find(databases_at(databases, KEYSPACE_SETTINGS), text_from(RECORD_KEY));
+    struct text record = key != NULL && key_type(key) == TYPE_STRING ? key_value_at(key, 0) : text_from("");
+    if (record.size < HEAD_BYTES)
+        return (struct redelivery){.patterns = text_from("")};
+    return (struct redelivery){text_u64(record, 0), text_u64(record, 1), text_behind(record, HEAD_BYTES)};
+}
+
+static void save(struct databases *databases, struct redelivery setting, uint64_t index)
+{
+    struct mailraft_buffer record = {.bytes = NULL};
+    buffer_put_u64(&record, setting.count);
+    buffer_put_u64(&record, setting.declared);
+    mailraft_buffer_put(&record, setting.patterns.bytes, setting.patterns.size);
+    keyspace_put(databases_at(databases, KEYSPACE_SETTINGS), text_from(RECORD_KEY), text_from_buffer(&record), false,
+                 index);
+    buffer_fini(&record);
+}
+
+/* ---- The patterns ---- */
+
+const char *redelivery_check(struct text patterns)
+{
+    _Static_assert(REDELIVERY_BYTES_MAX == 1000, "the error names the limit");
+    if (patterns.size > REDELIVERY_BYTES_MAX)
+        return "the patterns may have at most 1000 bytes";
+    for (size_t i = 0; i < patterns.size; i++)
+        if (strchr("\t\r\n", patterns.bytes[i]) != NULL) /* finds a zero, too */
+            return "write patterns with spaces between them, such as \"queue:* celery\"";
+    return NULL;
+}
+
+struct text redelivery_patterns(const struct databases *databases)
+{
+    return load(databases).patterns;
+}
+
+bool redelivery_covers(const struct databases *databases, struct text key)
+{
+    size_t steps = STEPS_MAX;
+    for (struct text rest = redelivery_patterns(databases); rest.size > 0 && steps > 0;) {
+        struct text pattern = text_take_until(&rest, ' ');
+        if (pattern.size > 0 && glob_match(pattern, key, &steps))
+            return true;
+    }
+    return false;
+}
+
+/* ---- Returned elements ---- */
+
+uint64_t redelivery_count(const struct databases *databases)
+{
+    return load(databases).count;
+}
+
+void redelivery_add(struct databases *databases, uint64_t elements, uint64_t index)
+{
+    struct redelivery setting = load(databases);
+    setting.count += elements;
+    save(databases, setting, index);
+}
+
+/* ---- The operations ---- */
+
+static bool check_call(struct store_call *call)
+{
+    bool is_valid = redelivery_check(call->arguments[0]) == NULL;
+    if (!is_valid)
+        store_put_syntax_error(call);
+    return is_valid;
+}
+
+void store_set_redelivery(struct store_call *call)
+{
+    struct store_call others = *call;
+    others.op = STORE_SET_POLICIES;
+    others.arguments++;
+    others.count--;
+    if (!check_call(call) || !maxmemory_set(&others))
+        return;
+    struct redelivery setting = load(call->databases);
+    setting.patterns = call->arguments[0];
+    save(call->databases, setting, call->index);
+}
+
+void store_declare_redelivery(struct store_call *call)
+{
+    if (!check_call(call))
+        return;
+    struct text patterns = call->arguments[0];
+    struct redelivery setting = load(call->databases);
+    uint64_t declared = bytes_checksum(patterns.bytes, patterns.size);
+    if (declared != setting.declared)
+        save(call->databases, (struct redelivery){setting.count, declared, patterns}, call->index);
+    reply_put_integer(call->out, text_equals(redelivery_patterns(call->databases), patterns));
+}

@@ -1,0 +1,27 @@
+/* redelivery.h - the setting redeliver-pops, as replicated data. It names the keys whose elements are delivered at
+ * least once (waiters.h).
+ *
+ * Patterns:  are those of resp/glob.h, with spaces between them. They hold in all databases. If matching a key takes
+ *            too long, it does not match. So a doubt never repeats an element.
+ * Configs:   a node declares the patterns of its config, by the rule of eviction/maxmemory.h.
+ * Format:    the key "redeliver-pops" in KEYSPACE_SETTINGS has two u64, little-endian: the count of returned elements,
+ *            and the checksum of the last declaration. The patterns follow.
+ *
+ * STORE_SET_REDELIVERY patterns ...   the further arguments are those of STORE_SET_POLICIES. Sets all or nothing.
+ * STORE_DECLARE_REDELIVERY patterns   answers 1 if these patterns are in force now, and otherwise 0. */
+#ifndef STORE_REDELIVERY_H
+#define STORE_REDELIVERY_H
+
+#include "data/keyspace.h"
+
+#define REDELIVERY_BYTES_MAX 1000 /* of all patterns */
+
+const char *redelivery_check(struct text patterns); /* returns NULL, or why they are invalid */
+
+struct text redelivery_patterns(const struct databases *databases); /* valid until the data change */
+bool redelivery_covers(const struct databases *databases, struct text key);
+
+uint64_t redelivery_count(const struct databases *databases);
+void redelivery_add(struct databases *databases, uint64_t elements, uint64_t index); /* to that count */
+
+#endif
