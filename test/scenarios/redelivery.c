@@ -29,6 +29,7 @@ static void begin(void)
     for (raft_id id = 1; id <= 3; id++) {
         struct node_settings settings;
         sim_configure(&settings, id, 3);
+        settings.snapshot_log_bytes = settings.segment_bytes;
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
@@ -151,6 +152,26 @@ Test(redelivery, returns_an_element_once_if_the_lease_and_the_connection_end)
     sim_resume(sim, node);
     caller_close(worker);
     worker = NULL;
+    sim_run_us(sim, LAPSED_US);
+    assert_jobs(ALL);
+}
+
+/* The node repeats the pop, because a snapshot hides its outcome. */
+Test(redelivery, a_pop_that_is_repeated_after_the_return_takes_no_second_element)
+{
+    raft_id leader = sim_leader(sim);
+    sim_cut(sim, leader, node);
+    caller_say(worker, "BLPOP jobs 0");
+    sim_run_us(sim, 20 * MS);
+    sim_isolate(sim, node);
+    assert_jobs(REST);
+    for (int i = 0; i < 200; i++) {
+        caller_ask(producer, "SET filler %0500d", i);
+        sim_run_us(sim, 100 * MS);
+    }
+    assert_jobs(ALL);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(worker), FIRST);
     sim_run_us(sim, LAPSED_US);
     assert_jobs(ALL);
 }
