@@ -16,6 +16,7 @@ from runner import Job, Runner
 LOGS = Path(".build/jobs")
 ALL_PASSED = Path("test/jobs/all-passed")  # each suite has passed at this commit or a later one
 CHANGED_BUDGET_S = 500                     # for the suites whose files have changed since
+CI_DEADLINE_S = 2400                       # of each job. Those under nice get little time until the others have ended
 VARIANTS = {"plain": "WERROR=1", "address": "SANITIZE=address,undefined", "thread": "SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
@@ -53,8 +54,7 @@ def chaos(variant: str) -> Job:
 
 SETUP = [Job("packages", "make packages"), Job("clients", "test/cluster/clients/install .build/clients", ("packages",))]
 RELEASES = background("build-releases", "make release-program")
-# Under nice, the linters get little time until all tests have ended.
-LINT = replace(background("lint", "make lint", "build-plain"), deadline_s=2400)
+LINT = background("lint", "make lint", "build-plain")
 DEB = background("deb", "make deb")
 FUZZ = test("plain", "fuzz", "fuzz-corpus")
 
@@ -110,7 +110,7 @@ def run_ci() -> bool:
         *changed_jobs(),
         replace(test("plain", "workers", "test-workers ROUNDS=1 FILTER='restarts lone'"), is_exclusive=True),
     ]
-    passed = Runner(jobs, LOGS / "ci", CHANGED_BUDGET_S).run()
+    passed = Runner([replace(job, deadline_s=CI_DEADLINE_S) for job in jobs], LOGS / "ci", CHANGED_BUDGET_S).run()
     print("\nLeft to make test-release, unless the table has them:\n"
           f"- the slow suites: {' '.join(variable('SLOW_CLUSTER_SUITES'))}\n"
           f"- with sanitizers, all suites but these: {' '.join(ALWAYS_SANITIZED)}\n"
