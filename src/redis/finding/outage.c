@@ -139,7 +139,7 @@ void outage_go_on(struct sessions *sessions, int64_t now_us)
 bool outage_may_abort(const struct session *session, const struct command *command)
 {
     bool is_at_operator_port = session->is_operator && !session_is_unix(session);
-    return !is_at_operator_port && !session->is_sentinel && (command == NULL || (command->flags & CMD_ADMIN) == 0);
+    return !is_at_operator_port && (command == NULL || !text_begins(text_from(command->name), "raft|"));
 }
 
 void outage_put_error(struct mailraft_buffer *reply)

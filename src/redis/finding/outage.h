@@ -26,8 +26,8 @@ void outage_decide_refusal(struct sessions *sessions);
 int64_t outage_due_us(const struct sessions *sessions);
 void outage_go_on(struct sessions *sessions, int64_t now_us);
 
-/* Returns whether disconnect_without_leader applies. It spares the ports for operators and for Sentinel, and commands
- * for operators, such as RAFT. It does not spare the Unix socket, because workers use that. command: may be NULL. */
+/* Returns whether disconnect_without_leader applies. It spares the port for operators, and RAFT, whose errors our tools
+ * need. Workers may use the Unix socket, SENTINEL and CONFIG, so these are not spared. command: may be NULL. */
 bool outage_may_abort(const struct session *session, const struct command *command);
 
 /* Both put the error -MASTERDOWN. */

@@ -271,7 +271,17 @@ Test(outage, the_port_for_operators_keeps_its_errors_but_not_the_unix_socket)
     assert_last_words(worker, "");
 }
 
-Test(outage, a_command_for_operators_keeps_its_error_at_any_port)
+Test(outage, a_question_for_the_master_ends_with_its_connection)
+{
+    allow_refusing();
+    struct client *client = open_with_disconnecting();
+    desk_tells(&(struct status){.view = 2, .role = "CANDIDATE", .leader_id = NO_ONE, .answered_us = clock_now_us()});
+    client_says(client, "SENTINEL MASTERS\r\n");
+    desk_pass(2 * SECOND);
+    assert_last_words(client, "");
+}
+
+Test(outage, the_command_raft_keeps_its_error_at_any_port)
 {
     begin();
     struct client *client = open_with_disconnecting();
