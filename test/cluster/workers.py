@@ -15,7 +15,6 @@ from processes import end, spawn
 ROUNDS = int(os.environ["ROUNDS"])
 IDS = 1, 2, 3
 OUTAGE_S = 10
-FAULT_S = 4  # longer than the lease of a node
 hosts = {}
 
 
@@ -66,27 +65,27 @@ def restart_under(applications, restart, rounds=ROUNDS):
     assert not any(each.repeated() for each in applications)
 
 
-# ---- Faults ----
+# ---- Faults: each lasts until the workers have found another node ----
 
-def kill_for_a_while(id):
+def kill_for_a_while(id, applications):
     kill(id)
-    time.sleep(FAULT_S)
+    applications.make_busy()
     run_nodes(id)
 
 
-def freeze(id):
-    """The node is restarted in the end. Otherwise its workers would stay there, and miss the next fault."""
+def freeze(id, applications):
+    """Celery stays, because the node's kernel still answers. The restart sends it to the leader, for the next fault."""
     nodes[id].send_signal(signal.SIGSTOP)
-    time.sleep(FAULT_S)
+    applications.make_busy(but="Celery")
     nodes[id].send_signal(signal.SIGCONT)
     await_health()
     assert end(nodes[id], signal.SIGTERM) == 0
     run_nodes(id)
 
 
-def cut_off(id):
+def cut_off(id, applications):
     run("ip", "link", "set", f"port{id}", "down")
-    time.sleep(FAULT_S)
+    applications.make_busy()
     run("ip", "link", "set", f"port{id}", "up")
 
 
@@ -109,7 +108,7 @@ def outages():
     """The workers' node lives, but loses its majority. Only busy workers may drop a job."""
     def interrupt():
         kill(*(followers := leader_last()[:2]))
-        time.sleep(OUTAGE_S)
+        time.sleep(OUTAGE_S)  # the promise is about this length
         run_nodes(*followers)
         applications.make_busy()
 
@@ -131,7 +130,7 @@ def faults():
     restart_under(applications, restart_each_node, 1 + ROUNDS // 10)
     for round in range(ROUNDS):
         applications.make_busy()
-        (kill_for_a_while, freeze, cut_off)[round % 3](leader_last()[-1])
+        (kill_for_a_while, freeze, cut_off)[round % 3](leader_last()[-1], applications)
     applications.make_busy()
     applications.await_delivery()
     print(applications)

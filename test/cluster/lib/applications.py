@@ -109,12 +109,12 @@ class Applications(list):
         behind = ", ".join(each.name for each in self if not holds(each))
         assert not behind, f"{behind} {what}; see {Path.cwd()}\n{self}"
 
-    def make_busy(self):
-        """Waits until every worker has done a new job, so that a worker that hangs fails the test."""
+    def make_busy(self, but=None):
+        """Waits until every worker has done a new job, so that a worker that hangs fails the test. but: a library."""
         before = {each: each.ordered for each in self}
         for each in self:
             each.is_busy = True
-        self.await_all("must take jobs", lambda each: min(each.newest) > before[each])
+        self.await_all("must take jobs", lambda each: each.name == but or min(each.newest) > before[each])
 
     def make_idle(self):
         with self.ordering:
