@@ -70,6 +70,13 @@ def a_filter_that_matches_no_test_fails():
     assert passed and output.endswith("\n7 passed, 0 failed\n"), output
 
 
+def the_last_lines_say_why_a_test_has_failed():
+    Path("printed").write_text("[----] a.c:1: Assertion Failed\n" + "[----]   a frame\n" * 50 +
+                               "[----]   KeyError: 7\n" + "[----]   \n" * 9 + "[FAIL] a::b\n" + "more\n" * 50)
+    _, output = run(Job("tests", "cat printed; false"), *(Job(str(n), "true", estimate_s=1) for n in range(50)))
+    assert "KeyError: 7\n[FAIL] a::b\n" in output[-100:], output
+
+
 def jobs_with_one_lock_take_turns():
     first, second = Job("first", "true", lock="files"), Job("second", "true", lock="files")
     assert run(first, second)[0] and second.began >= first.began + first.took_s

@@ -110,13 +110,14 @@ def run_ci() -> bool:
         *changed_jobs(),
         replace(test("plain", "workers", "test-workers ROUNDS=1 FILTER='restarts lone'"), is_exclusive=True),
     ]
-    passed = Runner([replace(job, deadline_s=CI_DEADLINE_S) for job in jobs], LOGS / "ci", CHANGED_BUDGET_S).run()
+    if not Runner([replace(job, deadline_s=CI_DEADLINE_S) for job in jobs], LOGS / "ci", CHANGED_BUDGET_S).run():
+        return False
     print("\nLeft to make test-release, unless the table has them:\n"
           f"- the slow suites: {' '.join(variable('SLOW_CLUSTER_SUITES'))}\n"
           f"- with sanitizers, all suites but these: {' '.join(ALWAYS_SANITIZED)}\n"
           "- the real programs of the releases between the first and the last\n"
           "- chaos, the chart, fuzzing, the package, clang, more seeds, and the search for planted faults")
-    return passed
+    return True
 
 
 # ---- A release ----

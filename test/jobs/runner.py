@@ -4,7 +4,8 @@ Order:   jobs begin in the order of the list, as far as their needs allow. Two r
          processes wait more than they compute. Background jobs fill the gaps.
 Budget:  an optional job is left out if its estimate does not fit into the rest of the budget. Jobs that have ended
          count with their processor time, or with their duration if that is longer.
-Output:  a job's output is shown when the job has ended. The reasons of failures and a table follow at the end."""
+Output:  a job's output is shown when the job has ended. A table follows at the end, and then the reasons of failures,
+         because a reader may get only the last lines."""
 import os
 import re
 import shutil
@@ -123,10 +124,6 @@ class Runner:
     def report(self, took_s: float) -> bool:
         jobs = [job for job in self.jobs.values() if job.state is not State.LEFT_OUT]
         failed = [job for job in jobs if job.state is not State.PASSED]
-        for job in failed:  # again, because a reader may get only the end of the output
-            if job.output:
-                print(f"\n==== why {job.name} failed\n{reason_of(job)}")
-
         print(f"\n{'job':40} {'seconds':>8} {'of cpu':>8}")
         for job in jobs:
             print(f"{job.name:40} {job.took_s:8.0f} {job.cpu_s:8.0f}  {job.state.value}")
@@ -135,12 +132,18 @@ class Runner:
             if job.state is State.LEFT_OUT:
                 print(f"Left out, although its files have changed: {job.command}")
         print(subprocess.check_output([SKIPS, *self.logs.iterdir()], text=True, errors="replace"), end="")
+        for job in failed:
+            if job.output:
+                print(f"==== why {job.name} failed\n{reason_of(job)}")
         print(f"Failed jobs: {', '.join(job.name for job in failed) or 'none'}")
         print(f"{self.count('Passing')} passed, {self.count('Failing') + self.count('Crashing')} failed", flush=True)
         return not failed
 
 
 def reason_of(job: Job) -> str:
-    found = re.findall(r"^.*(?:FAIL|Assertion|Sanitizer|error:).*\n(?:.*\n){0,2}", job.output, re.MULTILINE)
+    """Returns each failed test with the end of its message, and the first lines of other errors."""
+    output = re.sub(r"^\[----\][ ^~]*\n", "", job.output, flags=re.MULTILINE)
+    found = re.findall(r"^(?:\[----\].*\n){0,5}\[FAIL\].*\n|^.*(?:FAIL|Sanitizer|error:).*\n(?:[^[].*\n){0,2}", output,
+                       re.MULTILINE)
     text = "".join(found) if found and job.state is State.FAILED else job.output
     return "\n".join(line[:300] for line in text.splitlines()[-30:])
