@@ -1,9 +1,11 @@
 /* Tests of the key-value service on real nodes, with real clients (hiredis). Each answer must be true, even if nodes
  * die, are paused or are cut off. */
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "check.h"
 #include "cluster/lib/load.h"
@@ -527,6 +529,16 @@ Test(service, a_node_that_stops_without_a_majority_answers_each_command_truthful
     cluster_free(cluster);
 }
 
+/* Returns how many bytes still come. With a sanitizer, hiredis would need longer for them than a stop may take. */
+static size_t count_until_end(const redisContext *client)
+{
+    static char bytes[1 << 16];
+    size_t count = 0;
+    for (ssize_t size; (size = read(client->fd, bytes, sizeof bytes)) > 0;)
+        count += (size_t)size;
+    return count;
+}
+
 Test(service, a_node_that_stops_waits_for_a_client_that_reads_late)
 {
     enum { BYTES = 15 * 1000 * 1000 }; /* more than the sockets hold */
@@ -538,11 +550,9 @@ Test(service, a_node_that_stops_waits_for_a_client_that_reads_late)
     serving_flush(client);
     assert_answer_of(cluster, 2, "[\"taken\", \"1\"]", "BLPOP taken 0");
     process_signal(&cluster_node(cluster, 1)->process, SIGTERM);
-    assert_answer_of(cluster, 2, "nil", "BLPOP nothing 2.5"); /* the client's pause */
-    redisReply *reply;
-    cr_assert_eq(redisGetReply(client, (void **)&reply), REDIS_OK, "%s", client->errstr);
-    cr_assert_eq(reply->len, BYTES);
-    freeReplyObject(reply);
+    struct pollfd end = {.fd = client->fd, .events = POLLRDHUP};
+    cr_assert_eq(poll(&end, 1, 2500), 0); /* the client's pause */
+    cr_assert_eq(count_until_end(client), BYTES + strlen("$15000000\r\n\r\n:1\r\n"));
     redisFree(client);
     cr_assert_eq(cluster_await_end(cluster, 1), 0);
     cluster_free(cluster);
