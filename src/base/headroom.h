@@ -53,4 +53,7 @@ static inline bool headroom_is_below(const struct headroom *headroom, enum water
     return headroom_above(headroom, mark) < 0;
 }
 
+/* Returns how large an answer may be; at least 1. Only a moderate answer may use the margin. */
+uint64_t headroom_answer_bytes(const struct headroom *headroom);
+
 #endif

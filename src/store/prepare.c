@@ -156,7 +156,7 @@ bool store_prepare(void *context, const struct mailraft_proposal *proposal, stru
 {
     const struct store *store = context;
     struct store_contents contents;
-    if (!store_contents_read(&contents, proposal->request, proposal->size, false) ||
+    if (!store_contents_read(&contents, proposal->request, proposal->size, false) || contents.answer_bytes_max != 0 ||
         (contents.needs_trial && store->scripts == NULL)) {
         store_put_read_error(command, &contents);
         return false;

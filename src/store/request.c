@@ -1,6 +1,7 @@
 #include "store/request.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "store/feature.h"
@@ -304,6 +305,8 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
         check_tried(contents, &cursor);
     if (settled)
         contents->settled.growth = take_growth(&cursor);
+    else
+        contents->answer_bytes_max = take_growth(&cursor).bytes;
     if (contents->settled.growth.bytes != 0)
         need_level(contents, FEATURE_GROWTH_LIMIT);
     contents->size = sizeof *flags + cursor.left;
@@ -390,6 +393,17 @@ static void put_growth(struct mailraft_buffer *command, struct growth_limit grow
     put_u64(command, growth.bytes);
     uint8_t is_critical = growth.is_critical;
     mailraft_buffer_put(command, &is_critical, 1);
+}
+
+void store_request_limit(struct mailraft_buffer *bytes, uint64_t answer_bytes_max)
+{
+    uint8_t limit[GROWTH_BYTES];
+    size_t size = bytes->size;
+    assert(answer_bytes_max > 0);
+    put_growth(bytes, (struct growth_limit){.bytes = answer_bytes_max});
+    memcpy(limit, bytes->bytes + size, sizeof limit);
+    memmove(bytes->bytes + 1 + sizeof limit, bytes->bytes + 1, size - 1);
+    memcpy(bytes->bytes + 1, limit, sizeof limit);
 }
 
 void store_request_settle(const void *bytes, size_t size, const struct store_settled *settled,

@@ -39,6 +39,7 @@
  *                00 00 00 20 00 00 00 00   u64  the limit, here 512 MiB
  *                00                        u8   1: memory is critical
  *
+ *            From FEATURE_QUERY_LIMIT on, a query may have the same bytes. They limit its answer.
  * Signed:    with the flag STORE_SIGNED, all bytes between the last operation and the stamp are the rights of a user.
  * Stamped:   with the flag STORE_STAMPED, the request ends with the name of its user, the size of that name (u16), and
  *            a version of the users (u64).
@@ -76,6 +77,7 @@ struct store_contents {
     uint32_t feature_level;          /* the level that the request needs */
     struct store_settled settled;    /* valid if the request is settled */
     struct store_tried tried;        /* valid with STORE_TRIED */
+    uint64_t answer_bytes_max;       /* of a query; 0: it names no limit */
     size_t watches, ops;             /* how many there are */
     size_t arguments_max;            /* how many arguments the longest operation has */
     bool grows;                      /* an operation may need more memory (struct store_operation) */

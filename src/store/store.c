@@ -253,15 +253,11 @@ static struct store_call call_for(struct store *store, const struct store_conten
         .random = contents->settled.random};
 }
 
-/* Lowers the limit of an answer to this node's free memory, but not below `least`. Returns whether it has done so. */
-static bool fit_answer(const struct store *store, struct store_call *call, size_t least)
+/* Lowers the limit of an answer to the free memory, but not below `least`. Returns whether it has done so. */
+static bool fit_answer(struct store_call *call, uint64_t free_bytes, size_t least)
 {
-    if (store->headroom == NULL)
-        return false;
-    int64_t any = headroom_above(store->headroom, WATERMARK_GROWTH), margin = store->headroom->margin_bytes;
-    int64_t free_bytes = MAX(any, MIN(any + margin / 2, margin / 3)); /* only a moderate answer may use the margin */
     size_t usual = call->answer_bytes_max;
-    call->answer_bytes_max = MIN(usual, (size_t)MAX(free_bytes, (int64_t)least));
+    call->answer_bytes_max = (size_t)MIN(usual, MAX(free_bytes, least));
     return call->answer_bytes_max < usual;
 }
 
@@ -410,7 +406,7 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
         struct store_call call = call_for(store, &contents, entry->time_us, out);
         store->capacity = call.limit;
         store->growth_limit = call.growth.bytes;
-        fit_answer(store, &call, store_answer_bytes_short(store->memory_bytes_max));
+        fit_answer(&call, headroom_answer_bytes(store->headroom), store_answer_bytes_short(store->memory_bytes_max));
         if (store->counts_logged)
             let_count(store, &call);
         else
@@ -660,7 +656,10 @@ static void run_query(struct store *store, struct text query, int64_t time_us, b
     let_count(store, &call);
     call.leases = store->leases;
     call.random = next_random(store);
-    call.lacks_memory = contents.is_for_user && fit_answer(store, &call, QUERY_BYTES_SHORT);
+    uint64_t free_bytes = headroom_answer_bytes(store->headroom);
+    if (contents.answer_bytes_max != 0)
+        free_bytes = MIN(free_bytes, contents.answer_bytes_max);
+    call.lacks_memory = contents.is_for_user && fit_answer(&call, free_bytes, QUERY_BYTES_SHORT);
     if (foresees && contents.is_for_user)
         databases_foresight(store->databases)->until_ms = time_us / 1000;
     run(store, &contents, &call);

@@ -81,6 +81,9 @@ void store_request_track(struct mailraft_buffer *bytes);
 /* Asks for the lines of scripts/transcript.h, for a complete request with a script. */
 void store_request_monitor(struct mailraft_buffer *bytes);
 
+/* Limits the answer to a complete query, because the asking node has no memory for more. Needs FEATURE_QUERY_LIMIT. */
+void store_request_limit(struct mailraft_buffer *bytes, uint64_t answer_bytes_max);
+
 /* Appends the rights of a user to a complete request with a script (struct script_rights). */
 void store_request_sign(struct mailraft_buffer *bytes, struct text rights);
 

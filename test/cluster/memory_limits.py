@@ -39,7 +39,9 @@ def run_limited(mib_by_id):
 
 
 def start(*mibs, **settings):
-    configure(len(mibs), **{"max_memory_bytes": None, "client_timeout_ms": 10000} | settings)
+    """The election timeout is long, because a busy virtual machine may take seconds to provide 32 MiB of new pages."""
+    configure(len(mibs), **{"max_memory_bytes": None, "client_timeout_ms": 10000,
+                            "election_timeout_ms": {"min": 8000, "max": 10000}} | settings)
     run_limited(dict(enumerate(mibs, 1)))
 
 
@@ -295,7 +297,7 @@ def a_node_keeps_no_large_buffer_for_a_former_leader():
     def resident():
         return bytes_of(nodes[5].pid, "RssAnon")
 
-    start(*[128] * 5)
+    start(*[128] * 5, client_timeout_ms=60000)
     before = resident()
     for id in 1, 2, 3, 4:
         lead_and_write(id)
@@ -317,6 +319,9 @@ def one_small_member_stops_the_growth_of_all():
     wait_for("the metric", lambda: [metric(id, "mailraft_memory_short") for id in nodes] == [0, 0, 1])
     wait_for("the log", lambda: "short of memory short=3" in Path(f"log{leader()}").read_text())
     assert "too little free memory" in error_of(member(3).lrange, "jobs", 0, 40000)
+    at_leader = member(3).pipeline(transaction=False).persist("jobs").lrange("jobs", 0, 40000)
+    assert "too little free memory" in error_of(at_leader.execute)
+    assert bytes_of(nodes[3].pid, "VmHWM") < limits[3]
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(member(3).lrange, "jobs", 0, 4999)
         wait_for("the read", lambda: waiting.done() or "lrange" in str(member(3).client_list()))
@@ -329,7 +334,7 @@ def requests_of_32_mib_need_the_memory_of_all_members():
     def refusal(size):
         return error_of(member(1).set, "large", b"v" * size)
 
-    start(2048, 2048, 1024)
+    start(2048, 2048, 1024, client_timeout_ms=60000)
     assert refusal(8 * MIB).endswith(f"max_request_bytes is {8 * MIB}")
     kill(3)
     run_limited({3: 2048})

@@ -317,6 +317,10 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
     if (exchange->has_script || session->sessions->is_stamping)
         session->sessions->hooks->seal(exchange, &letter->request);
+    const struct sessions *sessions = session->sessions;
+    if (!departure.is_command && !departure.is_local && exchange->is_plain && sessions->settings.headroom != NULL &&
+        sessions->status.feature_level >= FEATURE_QUERY_LIMIT)
+        store_request_limit(&letter->request, headroom_answer_bytes(sessions->settings.headroom));
     letter->behind = departure.is_behind;
     letter->client = CLIENT_NONE + session->id;
     return letter;

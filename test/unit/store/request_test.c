@@ -298,6 +298,19 @@ Test(request, a_settled_request_holds_the_leaders_decisions)
     cr_assert_eq(store_contents_take_op(&contents, arguments, &count), STORE_DEL);
 }
 
+Test(request, a_limit_for_the_answer_leaves_the_rest_as_it_is)
+{
+    struct text key;
+    size_t database;
+    build_set(STORE_RESP3);
+    store_request_stamp(&request, (struct user_stamp){text_from("ann"), 7});
+    store_request_limit(&request, 5000);
+    cr_assert(store_contents_read(&contents, request.bytes, request.size, false));
+    cr_assert_eq(contents.answer_bytes_max, 5000);
+    cr_assert(contents.flags == (STORE_RESP3 | STORE_STAMPED) && is(contents.stamp.name, "ann"));
+    cr_assert(store_request_peek(request.bytes, request.size, &database, &key) && is(key, "key"));
+}
+
 Test(request, the_reader_must_expect_a_settled_request)
 {
     build_set(0);
