@@ -1,16 +1,18 @@
 #include "redis/waiting/invalidations.h"
 
 #include "base/buffer.h"
+#include "base/clock.h"
 #include "redis/queue/queue.h"
 #include "resp/reply.h"
 
 /* The order of an item in tracker->due is the number of its change, and its value is a row with these fields. */
-enum { DUE_INDEX, DUE_STEP, DUE_IS_BY_CLIENT, DUE_IS_FLUSH, DUE_FIELD_COUNT };
+enum { DUE_INDEX, DUE_STEP, DUE_IS_BY_CLIENT, DUE_IS_FLUSH, DUE_ADDED_US, DUE_FIELD_COUNT };
 
 void invalidations_add(struct forest *forest, struct tracker *tracker, struct invalidation invalidation)
 {
     struct recent_change change = invalidation.change;
-    uint64_t row[] = {change.point.index, change.point.step, change.is_by_client, invalidation.is_flush};
+    uint64_t row[] = {change.point.index, change.point.step, change.is_by_client, invalidation.is_flush,
+                      (uint64_t)clock_now_us()};
     tree_put(forest, &tracker->due,
              (struct item){change.number, invalidation.name, text_from_u64s(row, DUE_FIELD_COUNT)});
 }
@@ -22,6 +24,13 @@ struct invalidation invalidations_at(const struct tracker *tracker, size_t rank)
     return (struct invalidation){{item.order, point, text_u64(item.value, DUE_IS_BY_CLIENT) != 0},
                                  text_u64(item.value, DUE_IS_FLUSH) != 0,
                                  item.name};
+}
+
+int64_t invalidations_deadline_us(const struct tracker *tracker)
+{
+    if (tracker->due.tally.count == 0)
+        return CLOCK_NEVER;
+    return (int64_t)text_u64(tree_at(&tracker->due, 0).value, DUE_ADDED_US) + TRACKING_PATIENCE_US;
 }
 
 /* ---- Messages ---- */

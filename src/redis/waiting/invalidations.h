@@ -18,6 +18,7 @@ struct invalidation {
 /* forest: the memory of tracker->due. */
 void invalidations_add(struct forest *forest, struct tracker *tracker, struct invalidation invalidation);
 struct invalidation invalidations_at(const struct tracker *tracker, size_t rank); /* valid until tracker->due changes */
+int64_t invalidations_deadline_us(const struct tracker *tracker);                 /* when the first one must leave */
 
 void invalidations_send(struct forest *forest, struct tracker *tracker, struct log_point last); /* those up to there */
 void invalidations_send_flush(struct tracker *tracker); /* at once, before those that wait */

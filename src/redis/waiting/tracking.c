@@ -126,14 +126,28 @@ static const struct exchange *awaited_exchange(const struct tracker *tracker)
     return first != NULL && first->list == &tracker->session->sessions->timers ? NULL : first;
 }
 
+/* Returns when a tracker must be told, even if answers are still under way. */
+static int64_t deadline_us(const struct tracker *tracker)
+{
+    return clock_earlier(invalidations_deadline_us(tracker),
+                         tracker->is_in_doubt ? tracker->doubt_due_us : CLOCK_NEVER);
+}
+
+static void flush_early(struct tracker *tracker)
+{
+    invalidations_send_flush(tracker);
+    tracker->doubt_due_us = CLOCK_NEVER;
+}
+
 /* Invalidates the whole cache behind the answers that are under way. If that is put off once more, the client is told
  * now, too. Otherwise a busy client might never be. */
 static void invalidate_cache(struct tracker *tracker)
 {
     struct tracking *tracking = tracker->session->sessions->tracking;
     uint64_t last_number = tracker->session->queue.last_number;
+    tracker->doubt_due_us = clock_earlier(deadline_us(tracker), clock_now_us() + TRACKING_PATIENCE_US);
     if (tracker->is_in_doubt && tracker->doubt_number != last_number)
-        invalidations_send_flush(tracker);
+        flush_early(tracker);
     if (!tracker->options.is_broadcast)
         take_new_number(tracking, tracker);
     tree_drop(&tracking->forest, &tracker->due);
@@ -475,6 +489,8 @@ void tracking_follow_answer(const struct exchange *exchange)
     bool may_have_written = tracked->entry_index != 0 && !exchange->is_logged &&
                             (!tracked->wants_note || tracked->first_step < tracked->last_step);
     struct text reads = {tracked->reads.bytes, tracked->reads.size}, name;
+    if (is_doubted && tracker->doubt_due_us == CLOCK_NEVER)
+        tracker->doubt_due_us = clock_now_us() + TRACKING_PATIENCE_US;
     for (uint32_t step; !is_doubted && readings_take(&reads, &step, &name);)
         note_read(tracker, name, point_of(tracked, step));
     if (tracker->options.skips_own && may_have_written)
@@ -506,7 +522,7 @@ static void invalidate_caches(struct sessions *sessions)
         tracker->is_in_doubt = false;
         invalidate_cache(tracker);
         if (awaited_exchange(tracker) != NULL)
-            invalidations_send_flush(tracker);
+            flush_early(tracker);
     }
 }
 
@@ -557,6 +573,28 @@ void tracking_time_out(struct sessions *sessions)
     tracking->goal_us = clock_now_us();
 }
 
+/* Lets the invalidations overtake the answers. note_read() repeats them behind an older answer. But with BCAST or
+ * NOLOOP, a client may cache keys that are not noted. So it loses its whole cache, now and behind those answers. */
+static void send_overdue(struct tracker *tracker)
+{
+    if (!tracker->is_in_doubt && !tracker->options.is_broadcast && !tracker->options.skips_own) {
+        invalidations_send(&tracker->session->sessions->tracking->forest, tracker, end_of(UINT64_MAX));
+        return;
+    }
+    tracker->is_in_doubt = false;
+    invalidate_cache(tracker);
+    flush_early(tracker);
+}
+
+int64_t tracking_send_due_us(const struct sessions *sessions)
+{
+    const struct tracker *tracker;
+    int64_t due_us = CLOCK_NEVER;
+    LIST_FOREACH (tracker, &sessions->tracking->waiting, in_waiting)
+        due_us = clock_earlier(due_us, deadline_us(tracker));
+    return due_us;
+}
+
 static void go_on(struct tracker *tracker)
 {
     struct session *session = tracker->session;
@@ -569,6 +607,8 @@ static void go_on(struct tracker *tracker)
         return;
     awaited = awaited_exchange(tracker);
     send_due(tracker, end_of(awaited != NULL ? awaited->tracked.seen_index : UINT64_MAX));
+    if (deadline_us(tracker) <= clock_now_us())
+        send_overdue(tracker);
     if (tracker->due.tally.count > 0 || tracker->is_in_doubt)
         let_wait(tracker);
 }

@@ -13,6 +13,8 @@
  *            read. Before, those in its KEYS count.
  * Lag:       an answer waits for the news for at most TRACKING_PATIENCE_US. Then the node *lags*, and no answer waits
  *            until it has caught up. Meanwhile each write of a tracker invalidates its whole cache.
+ * Overdue:   an invalidation waits for answers no longer than that. If an older answer follows it, the client is
+ *            told again behind that answer.
  * Doubt:     if changes may be missing, the whole cache is invalidated: when this node loads a snapshot, has no leader
  *            (outage.h), or gets no entries (census.h). That happens at once, and again behind the answers that are
  *            under way. A tracker that cannot be told anything is disconnected.
@@ -58,7 +60,8 @@ struct tracker {
     bool is_waiting;       /* invalidations or an answer wait, so it is in the list of such trackers */
     struct tree due;       /* the invalidations that wait */
     bool is_in_doubt;      /* its whole cache is to be invalidated ... */
-    uint64_t doubt_number; /* ... behind the answers of the exchanges up to this number */
+    uint64_t doubt_number; /* ... behind the answers of the exchanges up to this number ... */
+    int64_t doubt_due_us;  /* ... and by this time; CLOCK_NEVER: that was done, and no answer has left since */
 };
 
 struct tracking_counts {
@@ -109,6 +112,7 @@ void tracking_take_gap(struct sessions *sessions); /* a REPORT_GAP */
 void tracking_invalidate(struct session *session);       /* its whole cache, if it is a tracker */
 void tracking_invalidate_all(struct sessions *sessions); /* because changes may be missing */
 void tracking_send(struct sessions *sessions); /* the invalidations and answers whose turn has come; ends a round */
+int64_t tracking_send_due_us(const struct sessions *sessions); /* a round must end at this time */
 
 int64_t tracking_due_us(const struct sessions *sessions); /* when to call the next function */
 void tracking_time_out(struct sessions *sessions);

@@ -120,6 +120,49 @@ Test(tracking, an_invalidation_waits_for_the_answer_to_the_read)
     cr_assert_str_eq(client_hears(client), VALUE OF("a"));
 }
 
+Test(tracking, an_invalidation_overtakes_a_slow_answer_and_is_repeated_behind_it)
+{
+    struct client *client = tracker("");
+    read_value(client, "MGET a b\r\n");
+    client_says(client, "GET a\r\n");
+    change("a b");
+    desk_waits(TRACKING_PATIENCE_US / 2);
+    cr_assert_str_eq(client_hears(client), "");
+    cr_assert_leq(tracking_send_due_us(desk_sessions()), clock_now_us() + TRACKING_PATIENCE_US / 2);
+    desk_waits(TRACKING_PATIENCE_US / 2);
+    cr_assert_str_eq(client_hears(client), OF("a") OF("b"));
+    desk_reads(1, VALUE);
+    cr_assert_str_eq(client_hears(client), VALUE OF("a"));
+}
+
+Test(tracking, a_broadcast_that_overtakes_slow_answers_invalidates_all_keys_again_behind_each)
+{
+    struct client *client = tracker("BCAST");
+    client_says(client, "GET a\r\nGET a\r\n");
+    change("a");
+    desk_waits(TRACKING_PATIENCE_US);
+    cr_assert_str_eq(client_hears(client), OF_ALL);
+    cr_assert_eq(tracking_send_due_us(desk_sessions()), CLOCK_NEVER);
+    desk_reads(0, VALUE);
+    desk_waits(TRACKING_PATIENCE_US);
+    cr_assert_str_eq(client_hears(client), VALUE OF_ALL);
+    desk_reads(1, VALUE);
+    cr_assert_str_eq(client_hears(client), VALUE OF_ALL);
+}
+
+Test(tracking, a_client_with_noloop_cannot_keep_a_slow_write_that_another_has_overwritten)
+{
+    struct client *client = tracker("NOLOOP");
+    read_value(client, "GET a\r\n");
+    client_says(client, "SET a 1\r\n");
+    report(REPORT_CHANGED, "a", 101);
+    change("a");
+    desk_waits(TRACKING_PATIENCE_US);
+    cr_assert_str_eq(client_hears(client), OF_ALL);
+    desk_applies(1, "+OK\r\n");
+    cr_assert_not_null(strstr(client_hears(client), "+OK\r\n" OF_ALL));
+}
+
 Test(tracking, an_invalidation_does_not_wait_for_a_blocked_command)
 {
     struct client *client = tracker("");
