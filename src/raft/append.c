@@ -154,6 +154,7 @@ void append_take(struct server *server)
     raft_index proven = request->prev_index + (entries == NULL ? 0 : entries->count);
     if (proven > server->proven_index)
         server->proven_index = proven;
+    downtime_hear(server);
     /* "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)." After the last
      * entry that this leader has proven, our log may hold others than its own. */
     raft_index committed = MAX(request->commit_index, server->forwarding.committed_index);

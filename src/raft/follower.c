@@ -28,7 +28,6 @@ static void hear_leader(struct server *server)
         server->leader_id = server->message->server_id;
         log_info(server->log, "Following leader %d", server->leader_id);
     }
-    downtime_hear(server);
     bool is_heartbeat = server->letter->link.channel == CHANNEL_URGENT;
     if (is_heartbeat) {
         lease_promise(server);
@@ -55,19 +54,10 @@ static void answer_append(struct server *server)
         server_finish(server, server->settings.heartbeat_us);
 }
 
-/* A node whose data is wrong stands only if no other node has led for this many election timeouts. It may be the only
- * one with the newest log. */
-#define PARTED_TIMEOUTS 10
-
-static bool must_stand_back(const struct server *server)
+/* A node whose disk or state machine hangs could not lead. is_told: the leader hands over to us. */
+static bool may_stand(struct server *server, bool is_told)
 {
-    return server->digests.parted &&
-           server->now_us - server->heard_us < PARTED_TIMEOUTS * server->settings.election_timeout_max_us;
-}
-
-/* A node whose disk or state machine hangs could not lead. */
-static bool may_stand(struct server *server)
-{
+    const char *obstacle = succession_obstacle(server, is_told);
     if (server_disk_hangs(server))
         log_info(server->log, "Not standing cause=\"the disk has not answered for %" PRId64 " ms\"",
                  (server->now_us - server->unsaved_since_us) / 1000);
@@ -78,12 +68,8 @@ static bool may_stand(struct server *server)
         log_info(server->log, "Not standing cause=\"the state machine loads a snapshot\"");
     else if (healing_has_debt(server))
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
-    else if (must_stand_back(server))
-        log_info(server->log, "Not standing cause=\"our data is wrong\"");
-    else if (succession_forbids_standing(server) && loss_denies_majority(server))
-        log_info(server->log, "Not standing cause=\"our links lose packets\"");
-    else if (succession_forbids_standing(server))
-        log_info(server->log, "Not standing cause=\"too many of our links are stuck\"");
+    else if (obstacle != NULL)
+        log_info(server->log, "Not standing cause=\"%s\"", obstacle);
     else
         return membership_obstacle(server) == NULL && !namesakes_forbid_standing(server);
     return false;
@@ -92,7 +78,7 @@ static bool may_stand(struct server *server)
 /* Only the leader can give leadership away. */
 static void take_over(struct server *server)
 {
-    if (server->message->server_id != server->leader_id || !may_stand(server))
+    if (server->message->server_id != server->leader_id || !may_stand(server, true))
         return;
     server->campaign.transfer = true;
     if (server->message->is_chosen)
@@ -147,13 +133,14 @@ static void become_candidate(struct server *server)
 {
     if (await_promise(server) || timer_give_way(server))
         return;
-    if (!may_stand(server)) {
+    if (!may_stand(server, false)) {
         server->hint.leader_silent = true; /* clients must not wait for this leader */
         proposals_release_impatient(server);
         rescue_ask(server);
         if (server->membership.excluded) /* no log will tell us their outcome */
             proposals_abandon(server);
         timer_restart(server);
+        server->hint.awaits_replay = succession_awaits_replay(server);
         return;
     }
     double heard_ms = (double)(server->now_us - server->heard_us) / 1000;
@@ -180,6 +167,7 @@ void follow(struct server *server)
             become_candidate(server);
             break;
         case MAIL_CHANGED:
+            timer_watch_replay(server);
             break;
         }
     }

@@ -11,6 +11,8 @@
 #define LOSS_MEMORY_US       60000000 /* failures count this long, because links may lose packets only under load */
 #define GRACE_SHARE          10       /* of a wait: a better voter that is due this much later is worth waiting for */
 #define LAG_TIMEOUTS         2  /* a voter declines while its state machine is this many election timeouts behind */
+#define REPLAY_TIMEOUTS      5  /* such a voter stands back for this many election timeouts ... */
+#define PARTED_TIMEOUTS      10 /* ... and one whose data is wrong for this many */
 #define PROOF_PATIENCES      2  /* how long a leader waits for a proof, in times that a link takes to be stuck */
 #define RETRY_PATIENCES      10 /* how long it then turns to other voters */
 
@@ -168,7 +170,34 @@ bool succession_has_superior(const struct server *server)
     return false;
 }
 
-bool succession_forbids_standing(const struct server *server)
+static bool has_lacked_leader(const struct server *server, int timeouts)
+{
+    return server->now_us - server->heard_us >= timeouts * server->settings.election_timeout_max_us;
+}
+
+/* The time without a leader does not count, because no node can catch up then. */
+static bool lags(const struct server *server)
+{
+    int64_t lag_us = catchup_lag_us(server) - (server->now_us - server->heard_us);
+    return lag_us >= LAG_TIMEOUTS * server->settings.election_timeout_max_us;
+}
+
+static bool has_ready_rival(const struct server *server)
+{
+    for (int i = 0; i < server->peer_count; i++)
+        if (i != server->self && server->peers[i].id != server->leader_id && quorum_counts(server, i) &&
+            server->peers[i].connected[CHANNEL_URGENT] && !server->peers[i].links.declines_lead)
+            return true;
+    return false;
+}
+
+bool succession_awaits_replay(const struct server *server)
+{
+    bool applies = server->applied_index < server->handed_index || server->handing.read_number != 0;
+    return applies && lags(server) && has_ready_rival(server) && !has_lacked_leader(server, REPLAY_TIMEOUTS);
+}
+
+static bool awaits_links(const struct server *server)
 {
     enum stuck_links stuck = links_summarize(server);
     return (stuck >= STUCK_CLIENTS || loss_denies_majority(server)) &&
@@ -176,12 +205,21 @@ bool succession_forbids_standing(const struct server *server)
                back_off_us(server, server->self, stuck == STUCK_COMMITS ? STAND_DOUBLINGS_MAX : 0);
 }
 
+const char *succession_obstacle(const struct server *server, bool is_told)
+{
+    if (server->digests.parted && !has_lacked_leader(server, PARTED_TIMEOUTS))
+        return "our data is wrong";
+    if (awaits_links(server))
+        return loss_denies_majority(server) ? "our links lose packets" : "too many of our links are stuck";
+    return !is_told && succession_awaits_replay(server) ? "the state machine still applies the log" : NULL;
+}
+
 bool succession_declines(const struct server *server)
 {
     int64_t lag_max_us = LAG_TIMEOUTS * server->settings.election_timeout_max_us;
     bool is_held_up = server_machine_is_busy(server) && server->now_us - server->machine.call_us >= lag_max_us;
     return distrusts_links(server) || server_disk_hangs(server) || server_machine_hangs(server) || is_held_up ||
-           healing_has_debt(server) || catchup_lag_us(server) >= lag_max_us || server->departure.stops;
+           healing_has_debt(server) || lags(server) || server->departure.stops;
 }
 
 /* ---- Reasons in the leader itself ---- */

@@ -18,9 +18,10 @@
  *            We fail if our links force us out. That is forgotten when they work again. Another voter fails if it
  *            leads for less than six times preference_wait_us, unless it gives way to a higher priority. Each such span
  *            as the leader undoes one failure. Every node counts for itself, because any node may lead next.
- * Standing:  a node that has given up for its links has the longest log, and would win again. So it stands only after a
- *            back-off. A voter also lets a higher priority stand first (timer.h). But each voter stands in the end,
- *            even with priority 0, because it may be the only one that can win.
+ * Standing:  a node that would lead badly stands back for a while: if its data is wrong, if its links fail, or during a
+ *            replay beside a voter that does not decline. A replay applies entries that were committed long ago.
+ *            A voter also lets a higher priority stand first (timer.h). But each voter stands in the end, even with
+ *            priority 0, because it may be the only one that can win.
  * Priority:  it moves nothing while the members change, or in a term whose leader an operator has chosen.
  * Threads:   the server's thread. */
 #ifndef RAFT_SUCCESSION_H
@@ -63,8 +64,11 @@ void succession_watch(struct server *server);                      /* counts fai
 void succession_note_successor(struct server *server, raft_id id); /* this voter is told to take over */
 int succession_priority(const struct server *server, int position);
 bool succession_has_superior(const struct server *server); /* a connected one, other than the leader that we lost */
-bool succession_forbids_standing(const struct server *server);
-bool succession_declines(const struct server *server); /* we should not lead, for a reason that a leader cannot see */
+bool succession_awaits_replay(const struct server *server);
+bool succession_declines(const struct server *server); /* we should not lead, for a reason that others cannot see */
+
+/* Returns why we stand back, or NULL. is_told: the leader hands over to us, so it has found no better voter. */
+const char *succession_obstacle(const struct server *server, bool is_told);
 
 /* ---- On the leader ---- */
 

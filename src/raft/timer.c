@@ -30,7 +30,7 @@ void timer_begin(struct server *server, int64_t promise_left_us)
 
 void timer_restart(struct server *server)
 {
-    server->hint.has_given_way = false;
+    server->hint.has_given_way = server->hint.awaits_replay = false;
     set_deadline(server, draw_timeout(server));
 }
 
@@ -123,6 +123,14 @@ bool timer_give_way(struct server *server)
               (double)span_us / 1000);
     set_deadline(server, span_us);
     return true;
+}
+
+void timer_watch_replay(struct server *server)
+{
+    if (!server->hint.awaits_replay || succession_awaits_replay(server))
+        return;
+    server->hint.awaits_replay = false;
+    set_deadline(server, random_between(0, first_span(server)));
 }
 
 void timer_insist(struct server *server)

@@ -17,6 +17,7 @@ struct server;
 struct hint {
     bool leader_silent;    /* the leader's connection closed or its time ran out, and it has not spoken since */
     bool has_given_way;    /* the present wait has been made longer for a higher priority */
+    bool awaits_replay;    /* the present wait ends early when we have applied our log */
     int64_t span_us;       /* early standing is drawn from 0 to this; 0: no hint */
     int64_t round_trip_us; /* slowest round trip to a follower, as the last heartbeat said */
 };
@@ -56,6 +57,9 @@ void timer_voter_promised(struct server *server, int64_t left_ms);
 /* Waits one more span, and returns true, if a voter with a higher priority should stand first (succession.h). Without a
  * hint, the span is that of the election timeout. Does so once in each timeout. */
 bool timer_give_way(struct server *server);
+
+/* Lets a follower that has stood back for its replay (succession.h) stand within one span, if that has ended. */
+void timer_watch_replay(struct server *server);
 
 /* Lets a candidate with a hint ask again before a voter that gives way can stand. */
 void timer_insist(struct server *server);

@@ -246,3 +246,162 @@ Test(outages, a_sole_voter_without_an_offset_of_its_own_takes_the_newest_one_in_
     assert_punctual();
     sim_free(sim);
 }
+
+/* ---- Replaced entries ---- */
+
+static raft_id starved_id; /* gets no entries; NO_ONE: no node gets any */
+
+static bool starves(struct sim *unused, const struct machine *from, const struct parcel *parcel)
+{
+    (void)unused, (void)from;
+    return parcel->channel != CHANNEL_BULK || (starved_id != NO_ONE && parcel->to != starved_id);
+}
+
+static void keep_from_standing(raft_id id)
+{
+    sim_server(sim, id)->settings.fast_failover = false;
+    sim_server(sim, id)->settings.election_timeout_max_us = HOUR;
+    sim_run_us(sim, 100 * MS); /* the next heartbeat restarts its timeout */
+}
+
+/* Returns a node that is down. Only its last entry counts an outage, which the others have lost. */
+static raft_id count_an_outage_in_vain(void)
+{
+    stop(ALL);
+    starved_id = NO_ONE;
+    sim->lets_pass = starves;
+    start(NODE(1) | NODE(2));
+    cr_assert(sim_run_until_leader(sim, 5 * SECOND));
+    raft_id first = sim_leader(sim);
+    sim_run_us(sim, 10 * MS);
+    stop(ALL);
+    sim->lets_pass = NULL;
+    sim_machine(sim, 3)->settings.counts_downtime = false;
+    start(ALL & ~NODE(first));
+    cr_assert_gt(delay_us(), OUTAGE_US);
+    sim_machine(sim, 3)->settings.counts_downtime = sim_server(sim, 3)->settings.counts_downtime = true;
+    set_key();
+    return first;
+}
+
+Test(outages, the_time_does_not_leap_to_that_of_a_replaced_entry)
+{
+    begin(1, 3);
+    raft_id first = count_an_outage_in_vain();
+    start(ALL);
+    sim_run_us(sim, SECOND);
+    cr_assert_str_eq(ask(first == 1 ? "RAFT TRANSFER 1" : "RAFT TRANSFER 2"), "OK");
+    assert_punctual();
+    cr_assert_eq(sim_leader(sim), first);
+    sim_free(sim);
+}
+
+/* That node hears heartbeats, but still has its entry. The other voter's clock is ahead, so it backs any estimate. */
+Test(outages, neither_a_vote_nor_an_offset_has_the_time_of_an_entry_that_is_to_be_replaced)
+{
+    for (int is_restarted = 0; is_restarted <= 1; is_restarted++) {
+        begin(1, 3);
+        raft_id first = starved_id = count_an_outage_in_vain();
+        sim->lets_pass = starves;
+        start(ALL);
+        sim_run_us(sim, 500 * MS);
+        for (raft_id id = 1; id <= 3; id++)
+            if (id != first || is_restarted)
+                sim_kill(sim, id);
+        sim->lets_pass = NULL;
+        sim_set_wall_clock(sim, 3, HOUR);
+        start(NODE(first) | NODE(3));
+        delay_us();
+        sim_free(sim);
+    }
+}
+
+/* ---- Pauses ---- */
+
+enum pause { IDLE, WITH_WRITE, VOTER_IS_BEHIND, OF_BOTH, OLD_FORMAT };
+
+/* A follower is paused before the leader dies. It reads the leader's last messages much later, and wins. */
+static void win_after_a_pause(enum pause kind)
+{
+    begin(1, 3);
+    sim_log_keep(sim);
+    raft_id old = sim_leader(sim), paused = old % 3 + 1, third = paused % 3 + 1;
+    keep_from_standing(third);
+    if (kind == VOTER_IS_BEHIND) {
+        sim_cut(sim, old, third);
+        set_key();
+    }
+    sim_pause(sim, paused);
+    if (kind == OF_BOTH)
+        sim_pause(sim, third);
+    if (kind == WITH_WRITE)
+        set_key();
+    sim_run_us(sim, 120 * MS);
+    sim_pause(sim, old);
+    sim_run_us(sim, OUTAGE_US);
+    sim_pause(sim, third);
+    sim_resume(sim, paused);
+    sim_run_us(sim, 20 * MS);
+    sim_resume(sim, third);
+    sim_run_us(sim, 20 * MS);
+    sim_kill(sim, old);
+    if (kind == OLD_FORMAT)
+        sim_server(sim, paused)->format = FORMAT_SIZES;
+    cr_assert(sim_run_until_leader(sim, 5 * SECOND));
+    cr_assert_eq(sim_leader(sim), paused);
+}
+
+Test(outages, a_winner_that_was_paused_takes_the_time_of_a_voter_that_has_kept_running)
+{
+    for (enum pause kind = IDLE; kind <= VOTER_IS_BEHIND; kind++) {
+        win_after_a_pause(kind);
+        assert_punctual();
+        cr_assert(sim_log_has(sim, sim_leader(sim), "has kept running"));
+        cr_assert_not(sim_log_has(sim, sim_leader(sim), "may expire late"));
+        sim_free(sim);
+    }
+}
+
+Test(outages, a_winner_that_was_paused_warns_if_no_voter_can_be_trusted)
+{
+    for (enum pause kind = OF_BOTH; kind <= OLD_FORMAT; kind++) {
+        win_after_a_pause(kind);
+        cr_assert_gt(delay_us(), OUTAGE_US - SKEW_US);
+        cr_assert(sim_log_has(sim, sim_leader(sim), "may expire late"));
+        sim_free(sim);
+    }
+}
+
+/* With a replay, the node that was away gets the entries by a rescue, and wins. */
+static void miss_a_suspension(bool has_replay)
+{
+    begin(1, 3);
+    raft_id old = sim_leader(sim), away = old % 3 + 1, third = away % 3 + 1;
+    sim_isolate(sim, away);
+    sim->suspends = true;
+    sim_pause(sim, old);
+    sim_run_us(sim, OUTAGE_US);
+    sim_resume(sim, old);
+    sim_run_us(sim, 100 * MS);
+    set_key();
+    cr_assert_eq(sim_leader(sim), old);
+    if (has_replay) {
+        sim_kill(sim, third);
+        sim_restart(sim, third);
+        sim_machine(sim, third)->life->replay_end_us = sim_now_us(sim) + 5 * SECOND;
+        sim_heal_way(sim, away, third);
+        sim_heal_way(sim, third, away);
+        sim_run_us(sim, SECOND);
+    }
+    sim_kill(sim, old);
+    sim_heal(sim);
+    assert_punctual();
+    cr_assert_eq(sim_leader(sim), has_replay ? away : third);
+    sim_free(sim);
+}
+
+Test(outages, a_voter_that_has_missed_the_suspension_of_the_leader_does_not_bring_that_time_back)
+{
+    miss_a_suspension(false);
+    miss_a_suspension(true);
+}

@@ -315,7 +315,10 @@ static bool tell_situations(const struct rare_tally *tally, uint64_t seeds)
         [SITUATION_BLOCKED_SUBSCRIBER] = "a message for a subscriber with a blocking command",
         [SITUATION_REMOVAL] = "an order to remove a living voter while another was down",
         [SITUATION_LEADS_TWICE] = "a node that led again after its follower's log was replaced",
-        [SITUATION_DAMAGE] = "a running node that gave up damaged entries beyond its commit index"};
+        [SITUATION_DAMAGE] = "a running node that gave up damaged entries beyond its commit index",
+        [SITUATION_FIRST_COMMIT] = "a second fault before a new leader's first commit",
+        [SITUATION_REPLAY] = "a second fault while a restarted node applied its log",
+        [SITUATION_COUNTED_OUTAGE] = "a second fault just after an outage was counted"};
     bool are_common = true;
 
     for (int i = 0; i < SITUATION_COUNT; i++) {

@@ -215,6 +215,7 @@ static bool machine_apply(void *context, const struct mailraft_entry *const *ent
     struct life *life = context;
     const struct mailraft_machine *store = enter(life);
 
+    thread_replay();
     for (size_t i = 0; i < count; i++) {
         work_if_slow(life, entries[i]->command, entries[i]->size);
         check_applying(life->machine, entries[i]);

@@ -189,6 +189,12 @@ void thread_work(int64_t us)
     thread_yield(the_sim->thread);
 }
 
+void thread_replay(void)
+{
+    if (the_sim->now_us < the_sim->life->replay_end_us)
+        thread_work(the_sim->life->replay_end_us - the_sim->now_us);
+}
+
 void thread_load(const struct machine *machine)
 {
     if (sim_chance(the_sim, 0.1))

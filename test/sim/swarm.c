@@ -11,6 +11,7 @@
 #include "sim/faults/narrows.h"
 #include "sim/faults/operators.h"
 #include "sim/faults/rot.h"
+#include "sim/faults/second_faults.h"
 #include "sim/faults/situations.h"
 #include "sim/checks/check_archive.h"
 #include "sim/checks/evictions.h"
@@ -793,6 +794,19 @@ static void check_lost_folder(struct swarm *swarm)
     check_all_are_ok(swarm);
 }
 
+static void check_second_faults(struct swarm *swarm)
+{
+    static void (*const FAULTS[])(struct swarm *) = {second_faults_hit_successor, second_faults_hit_replay,
+                                                     second_faults_repeat_outage};
+
+    for (int i = 0; i < LENGTH(FAULTS); i++)
+        if (sim_chance(swarm->sim, 0.35)) {
+            FAULTS[i](swarm);
+            rot_check_healing(swarm->sim, SCRIBE_RETRY_US + 60 * swarm->timeout_us);
+            check_leader_comes(swarm);
+        }
+}
+
 static void check_situations(struct swarm *swarm)
 {
     situations_read_around_writes(swarm);
@@ -809,9 +823,6 @@ static void check_situations(struct swarm *swarm)
 
 static void check_liveness(struct swarm *swarm)
 {
-    if (swarm->sim->operators != NULL)
-        check_changes_end(swarm);
-    rot_check_healing(swarm->sim, SCRIBE_RETRY_US + 60 * swarm->timeout_us);
     check_all_count(swarm);
     dilemma_pose(swarm->sim, swarm->timeout_us);
     leave_some_out(swarm);
@@ -832,6 +843,7 @@ static void check_liveness(struct swarm *swarm)
     check_all_are_ok(swarm); /* before a new leader forgets what this one believes */
     check_serves(swarm);
     check_situations(swarm);
+    check_second_faults(swarm);
     check_hand_over(swarm, 0);
     check_agreement(swarm);
     check_hand_over(swarm, RUSH_CALLS);
@@ -939,6 +951,10 @@ static void check_after_faults(struct swarm *swarm)
         survivor_recover(swarm->sim, swarm->timeout_us);
         return;
     }
+    if (swarm->sim->operators != NULL)
+        check_changes_end(swarm);
+    if (!rot_await_healing(swarm->sim, SCRIBE_RETRY_US + 60 * swarm->timeout_us))
+        return;
     check_liveness(swarm);
     if (swarm->users != NULL)
         check_reads(swarm);
@@ -969,6 +985,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     sim_trace_to(swarm->sim, trace);
     swarm->next_proposal.fire = proposal_fire;
     swarm_draw(swarm);
+    swarm->sim->has_true_clocks = swarm->sim->clock_drift_max == 0 && !swarm->sim->suspends;
     for (int i = 0; i < FAULT_COUNT; i++)
         result->kinds[i] = faults_include(swarm->faults, (enum fault)i);
     event_schedule(swarm->sim, &swarm->next_proposal, 0);

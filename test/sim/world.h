@@ -69,11 +69,12 @@ struct life {
     struct machine *machine;
     uint64_t number; /* unique over all machines */
     int64_t clock_offset_us;
-    int64_t clock_drift;  /* error of the clock's speed, in millionths; positive: fast */
-    int64_t slept_us;     /* how far the monotonic clock is behind the boot clock */
-    int64_t frozen_us;    /* what the monotonic clock shows while the machine is suspended; 0: it is not */
-    struct block *blocks; /* all allocated memory, ... */
-    size_t bytes;         /* ... and its total size */
+    int64_t clock_drift;   /* error of the clock's speed, in millionths; positive: fast */
+    int64_t slept_us;      /* how far the monotonic clock is behind the boot clock */
+    int64_t frozen_us;     /* what the monotonic clock shows while the machine is suspended; 0: it is not */
+    int64_t replay_end_us; /* its state machine is busy with its first entry until then */
+    struct block *blocks;  /* all allocated memory, ... */
+    size_t bytes;          /* ... and its total size */
     struct sim_thread *threads;
     struct sim_thread *first; /* main thread; the life ends when it returns */
     void (*function)(void *context);
@@ -366,6 +367,8 @@ struct machine {
     size_t text_size, text_room;
 };
 
+#define TIMED_TERMS 4096
+
 struct sim {
     uint64_t seed;
     uint64_t random;
@@ -404,6 +407,10 @@ struct sim {
     size_t known_room;
     struct chosen *chosen; /* committed entries; entry i is at i - 1 */
     size_t chosen_count, chosen_room;
+
+    int64_t time_leads_us[TIMED_TERMS]; /* by term: its leader's time, less now_us */
+    bool has_true_clocks;               /* none drifts, stops, or is set while its node is down */
+
     struct lineup lineup;        /* the newest committed one */
     struct operators *operators; /* owned; NULL: there are none (operators.h) */
     uint64_t changes;            /* CONFIG entries that leaders have appended since the birth */
@@ -484,6 +491,7 @@ void thread_fire(struct event *event); /* continues the thread that the event be
 void thread_yield(struct sim_thread *thread);
 #define PORTION_US 200                           /* how long a state machine takes for a portion of a snapshot */
 void thread_work(int64_t us);                    /* the running thread takes this long for something */
+void thread_replay(void);                        /* works until the replay_end_us of its life */
 void thread_load(const struct machine *machine); /* it loads a snapshot; now and then longer than any timeout */
 
 void memory_forget(struct life *life); /* frees all memory of the life */
@@ -527,6 +535,9 @@ void check_log_life_began(struct machine *machine);
 void check_log_fini(struct sim *sim);
 const struct chosen *check_chosen(const struct sim *sim, raft_index index); /* NULL: not committed */
 bool check_is_chosen(const struct sim *sim, const struct known *known);
+
+void check_time_step(const struct machine *machine, const struct server *server);
+void check_time_chosen(const struct sim *sim, const struct known *entry);
 
 /* A node votes for a candidate, or is that candidate itself (check_debt.c). */
 void check_debt_allows(struct machine *machine, const struct server *candidate);

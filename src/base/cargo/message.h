@@ -129,7 +129,7 @@ struct message {
     raft_id server_id; /* the sender */
 
     /* REQUEST_PRE_VOTE, REQUEST_VOTE. A heartbeat to a damaged follower has the first two, too, and names that
-     * follower's process in request_incarnation. */
+     * follower's process in request_incarnation. Since version 1.1, a vote with a time has last_log_index. */
     raft_index last_log_index;
     raft_term last_log_term;
     bool transfer;       /* the leader has told the sender to stand, so a living leader is no reason to refuse */

@@ -42,8 +42,8 @@
 #define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
 #define FORMAT_READS   4 /* a follower asks for a read index, and answers queries itself (requests/barriers.h) */
 #define FORMAT_SIZES   5 /* members report their memory (repair/growth.h), and may agree on large entries */
-#define FORMAT_NEXT    6 /* not released yet: all new kinds of entries, requests and files go here */
-#define FORMAT_HIGHEST FORMAT_NEXT
+#define FORMAT_PAUSES  6 /* not released yet: a leader that was paused takes a voter's time (requests/downtime.h) */
+#define FORMAT_HIGHEST FORMAT_PAUSES
 
 enum suffrage {
     VOTER = 0,

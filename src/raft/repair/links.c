@@ -218,15 +218,14 @@ static void send_probe(struct server *server, const struct peer *peer, enum chan
                             .proven_channels = proven_from(server, &peer->links),
                             .wants_padding = server->probing.wants_padding,
                             .wants_proof = server->role == LEADER && peer->id == server->probing.asked_id,
+                            .declines_lead = succession_declines(server),
                             .credential_loads = credential_check_loads(server),
                             .is_padded = pads && channel != CHANNEL_URGENT};
     tolerance_describe(server, &probe);
     liveness_describe(server, &probe);
     loss_describe(server, &probe);
-    if (peer->id == server->leader_id) {
-        probe.declines_lead = succession_declines(server);
+    if (peer->id == server->leader_id)
         probe.proven_members = server->now_us < server->probing.prove_until_us ? count_proven(server) : 0;
-    }
     server_send_over(server, peer->id, channel, &probe, NULL);
 }
 

@@ -40,6 +40,7 @@ static void extend_log(struct server *server, raft_id source_id, struct entry_id
         if (server->role == CANDIDATE) /* the votes so far may be those of other members than the log lists now */
             server_transition(server, FOLLOWER, "%d has entries that we lack", source_id);
         entries_put(server, entry_hold(entries->list[i]));
+        downtime_forget(server);
         server->healing.source_id = source_id;
     }
 }
@@ -113,7 +114,7 @@ void rescue_read(struct server *server)
 void rescue_offer(struct server *server)
 {
     const struct message *request = server->message;
-    if (healing_has_debt(server))
+    if (healing_has_debt(server) || (server->format >= FORMAT_HEALING && succession_awaits_replay(server)))
         answer(server, server_find(server, request->server_id),
                (struct entry_id){request->last_log_index, request->last_log_term});
 }

@@ -5,13 +5,14 @@
  *            timeout. It goes on asking the member that has answered, each time that the entries are durable.
  * Answering: a node answers from its remnant or from its log, if either has the entry that the request names. A node
  *            with a debt also answers a candidate whose log is too short for its vote. So a whole node that is behind
- *            gets what only damaged nodes have.
+ *            gets what only damaged nodes have. A node that stands back for its replay (succession.h) does the same,
+ *            so that a ready node can win.
  * Safety:    entries are only added at the end of a log, and never acknowledged. By log matching (the paper, section
  *            5.3), the longer log is one that a leader of at most our term had. It is as if that leader's message had
  *            come in time.
- * Limit:     only a leader sends snapshots. So if an entry is left only in the snapshot of a node whose debt has no
- *            bound, the members wait for an operator. They may also have to if a lost frame had replaced entries,
- *            because its log then ends on a branch that no member continues.
+ * Limit:     only a leader sends snapshots. So if a node needs an entry that is left only in snapshots, and a second
+ *            node's debt has no bound, three members may wait for an operator. They may also have to if a lost frame
+ *            had replaced entries, because its log then ends on a branch that no member continues.
  * Threads:   the server's thread only. */
 #ifndef RAFT_RESCUE_H
 #define RAFT_RESCUE_H

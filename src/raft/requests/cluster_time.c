@@ -20,8 +20,7 @@ void cluster_time_hear(struct cluster_time *time, int64_t time_us, int64_t now_u
 
 void cluster_time_entry(struct cluster_time *time, int64_t time_us)
 {
-    if (time_us > time->entry_time_us)
-        time->entry_time_us = time_us;
+    time->entry_time_us = time_us;
 }
 
 int64_t cluster_time_now(const struct cluster_time *time, int64_t now_us)

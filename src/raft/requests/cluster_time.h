@@ -16,7 +16,7 @@
 struct cluster_time {
     int64_t heard_time_us;  /* the time that was last heard ... */
     int64_t heard_us;       /* ... and when that was, by our clock */
-    int64_t entry_time_us;  /* time of the newest entry, below which the time never falls; 0: there is none */
+    int64_t entry_time_us;  /* time of the log's last entry, below which the time never falls; 0: there is none */
     int64_t wall_offset_us; /* wall clock minus this time, as the newest no-op or TIME entry says */
 };
 
@@ -28,7 +28,7 @@ bool cluster_time_known(const struct cluster_time *time);
 /* Takes over the time that the leader has sent. */
 void cluster_time_hear(struct cluster_time *time, int64_t time_us, int64_t now_us);
 
-/* Notes the time of an entry that was appended. */
+/* Notes the time of the log's new last entry. It is lower than before only if entries were replaced. */
 void cluster_time_entry(struct cluster_time *time, int64_t time_us);
 
 int64_t cluster_time_now(const struct cluster_time *time, int64_t now_us);

@@ -1,6 +1,7 @@
 #include "raft/requests/downtime.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "raft/server.h"
@@ -58,17 +59,45 @@ void downtime_watch_clock(struct server *server)
         save(server, offset);
 }
 
+/* ---- Our count ---- */
+
+static int64_t own_lead_us(const struct server *server)
+{
+    return cluster_time_now(&server->time, server->now_us) - server->now_us;
+}
+
+/* Notes that our count has just been heard or chosen. */
+static void note_count(struct server *server, bool has_entries)
+{
+    struct downtime *downtime = &server->downtime;
+    bool is_first = downtime->heard_term != server->current_term;
+    int64_t lead_us = own_lead_us(server);
+    if (is_first || has_entries)
+        downtime->entry_lead_us = lead_us;
+    if (is_first || lead_us > downtime->timely_lead_us - AGREEMENT_US)
+        downtime->timely_lead_us = lead_us;
+    downtime->heard_term = server->current_term;
+}
+
 /* A leader before version 1.0 names no epoch, and may have lost time. */
 void downtime_hear(struct server *server)
 {
     const struct message *message = server->message;
+    if (MAX(server->proven_index, server_known_commit(server)) < raft_log_last_index(&server->raft_log))
+        return;
     raft_term epoch = message->time_epoch != 0 ? message->time_epoch : message->curr_term;
     bool is_new = epoch != server->downtime.epoch;
     cluster_time_hear(&server->time, message->time_us, server->now_us);
-    server->downtime.heard_term = message->curr_term;
+    note_count(server, server->letter->entries != NULL);
     server->downtime.epoch = epoch;
     if (is_new || server->letter->link.channel == CHANNEL_URGENT)
         downtime_watch_clock(server);
+}
+
+void downtime_forget(struct server *server)
+{
+    server->downtime.heard_term = 0;
+    cluster_time_hear(&server->time, server->time.entry_time_us, server->now_us);
 }
 
 /* ---- Estimates ---- */
@@ -93,6 +122,7 @@ void downtime_tell(const struct server *server, struct message *vote)
     const struct downtime *downtime = &server->downtime;
     if (!server->settings.counts_downtime || downtime->epoch == 0)
         return;
+    vote->last_log_index = raft_log_last_index(&server->raft_log);
     vote->time_epoch = downtime->epoch;
     vote->has_heard_time = downtime->heard_term != 0 && downtime->heard_term >= server->message->last_log_term;
     vote->time_us =
@@ -107,12 +137,17 @@ static void add_estimate(struct server *server, raft_id id, const struct message
         votes->missing_id = id;
         return;
     }
-    if (vote->has_heard_time && (votes->heard.id == 0 || estimate.lead_us < votes->heard.lead_us))
-        votes->heard = estimate;
     if (votes->lowest.id == 0 || estimate.lead_us < votes->lowest.lead_us)
         votes->lowest = estimate;
     if (votes->highest.id == 0 || estimate.lead_us > votes->highest.lead_us)
         votes->highest = estimate;
+    if (vote->last_log_index == 0) /* a voter of version 1.0, whose count may rest on a replaced entry */
+        return;
+    /* A voter that has missed our last entry may also have missed a loss of time, as when the leader was suspended. */
+    if (server->downtime.heard_term != 0 && vote->last_log_index != raft_log_last_index(&server->raft_log))
+        estimate.lead_us = MIN(estimate.lead_us, server->downtime.entry_lead_us);
+    if (vote->has_heard_time && (votes->heard.id == 0 || estimate.lead_us < votes->heard.lead_us))
+        votes->heard = estimate;
 }
 
 void downtime_begin_round(struct server *server)
@@ -165,8 +200,7 @@ static void warn_of_loss(const struct server *server, raft_id id, const char *ca
 static bool is_behind_a_voter(const struct server *server)
 {
     struct estimate highest = server->downtime.votes.highest;
-    return highest.id != 0 &&
-           server->now_us + highest.lead_us - AGREEMENT_US > cluster_time_now(&server->time, server->now_us);
+    return highest.id != 0 && highest.lead_us - AGREEMENT_US > own_lead_us(server);
 }
 
 /* Returns false if no second node backs the result. */
@@ -189,16 +223,30 @@ static bool count_downtime(struct server *server)
     return !is_sole_voter(server);
 }
 
+/* Returns false if time may be lost all the same. A small lead is ignored, so that the time does not follow the fastest
+ * clock. */
+static bool count_pause(struct server *server)
+{
+    const struct downtime *downtime = &server->downtime;
+    struct estimate heard = downtime->votes.heard;
+    if (server->format >= FORMAT_PAUSES && heard.id != 0 && heard.lead_us - MOVED_US > own_lead_us(server))
+        leap(server, heard, "has kept running");
+    if (!is_behind_a_voter(server) && downtime->timely_lead_us - AGREEMENT_US <= own_lead_us(server))
+        return true;
+    warn_of_loss(server, server->settings.id, "has heard the time late");
+    return false;
+}
+
 void downtime_choose(struct server *server)
 {
     struct downtime *downtime = &server->downtime;
     bool keeps_epoch = downtime->heard_term != 0;
     if (!cluster_time_known(&server->time)) /* the first leader of all starts the cluster's time */
         cluster_time_hear(&server->time, clock_wall_us(), server->now_us);
-    else if (downtime->heard_term == 0 && server->settings.counts_downtime)
-        keeps_epoch = count_downtime(server);
+    else if (server->settings.counts_downtime)
+        keeps_epoch = downtime->heard_term == 0 ? count_downtime(server) : count_pause(server);
     if (!keeps_epoch || is_behind_a_voter(server))
         downtime->epoch = server->current_term;
-    downtime->heard_term = server->current_term;
+    note_count(server, true);
     downtime_watch_clock(server);
 }

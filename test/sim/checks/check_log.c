@@ -94,6 +94,7 @@ static void choose(struct sim *sim, const struct server *server, const struct kn
     sim->chosen[sim->chosen_count++] = (struct chosen){.entry = known, .committed_in = server->current_term};
     if (known->kind == ENTRY_CONFIG)
         sim->lineup = lineup_at(known);
+    check_time_chosen(sim, known);
     check_command_chosen(sim, &sim->chosen[sim->chosen_count - 1]);
 }
 
@@ -279,6 +280,7 @@ void check_log_step(struct machine *machine, const struct server *server)
     check_loaded(machine, server);
     check_durable(machine, server);
     check_leader(&machine->ghost, server);
+    check_time_step(machine, server);
     check_committed(machine, server);
     if (server->applied_index > server->commit_index)
         sim_fail("node %d has applied entry %" PRIu64 ", beyond its commit index %" PRIu64, machine->id,

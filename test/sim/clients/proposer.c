@@ -28,6 +28,7 @@ static bool machine_apply(void *context, const struct mailraft_entry *const *ent
     struct life *life = context;
     struct mailraft_machine counter = counter_machine(&life->counter);
 
+    thread_replay();
     for (size_t i = 0; i < count; i++) {
         if (the_sim->library.apply_us > 0 && entries[i]->command != NULL)
             thread_work(the_sim->library.apply_us);

@@ -392,10 +392,46 @@ static bool none_is_hurt(struct sim *sim, void *context)
     return true;
 }
 
-void rot_check_healing(struct sim *sim, int64_t within_us)
+/* Returns whether a sound or damaged voter can neither complete a debtor's log, nor get its vote. */
+static bool cannot_help(const struct server *server, const struct machine *debtor)
 {
-    if (!sim_run_until(sim, within_us, none_knows_of_damage, NULL))
-        sim_fail("long after the last fault, a node has not healed the damage that it has found");
+    const struct raft_log *log = &server->raft_log;
+
+    return raft_log_base_index(log) > raft_log_last_index(&sim_server(the_sim, debtor->id)->raft_log) &&
+           entry_id_is_behind(raft_log_end(log), debtor->ghost.log.owed);
+}
+
+/* Returns whether the cluster is at the limit that raft/repair/rescue.h names. Two of three voters have lost entries.
+ * One of them has a debt without a bound. The other needs an entry that is left only in snapshots. */
+static bool needs_operator(struct sim *sim)
+{
+    const struct server *sound = NULL, *unbounded = NULL;
+    const struct machine *debtor = NULL;
+
+    for (int i = 0; i < sim->machine_count; i++) {
+        const struct server *server = sim_server(sim, sim->machines[i]->id);
+
+        if (server == NULL || !ids_have(sim->lineup.voters, server->settings.id))
+            continue;
+        if (!healing_has_debt(server))
+            sound = server;
+        else if (server->healing.standing.debt.index == DEBT_UNBOUNDED)
+            unbounded = server;
+        else
+            debtor = sim->machines[i];
+    }
+    return ids_count(sim->lineup.voters) == 3 && sound != NULL && unbounded != NULL && debtor != NULL &&
+           cannot_help(sound, debtor) && cannot_help(unbounded, debtor);
+}
+
+bool rot_await_healing(struct sim *sim, int64_t within_us)
+{
+    if (!sim_run_until(sim, within_us, none_knows_of_damage, NULL)) {
+        if (!needs_operator(sim))
+            sim_fail("long after the last fault, a node has not healed the damage that it has found");
+        sim_trace(sim, "two logs are damaged, and the nodes wait for an operator");
+        return false;
+    }
     for (int i = 0; i < sim->machine_count; i++)
         if (is_hurt_member(sim, sim->machines[i])) {
             sim_kill(sim, sim->machines[i]->id);
@@ -403,4 +439,11 @@ void rot_check_healing(struct sim *sim, int64_t within_us)
         }
     if (!sim_run_until(sim, within_us, none_is_hurt, NULL))
         sim_fail("long after a start without faults, a node has not healed its damage");
+    return true;
+}
+
+void rot_check_healing(struct sim *sim, int64_t within_us)
+{
+    if (!rot_await_healing(sim, within_us))
+        sim_fail("the nodes wait for an operator, although only one was damaged");
 }

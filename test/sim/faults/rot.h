@@ -46,4 +46,7 @@ void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot
  * damage. */
 void rot_check_healing(struct sim *sim, int64_t within_us);
 
+/* Like rot_check_healing(), but returns false if two damaged logs leave the cluster to an operator. */
+bool rot_await_healing(struct sim *sim, int64_t within_us);
+
 #endif

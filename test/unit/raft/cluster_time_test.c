@@ -33,12 +33,12 @@ Test(cluster_time, follows_the_leader_even_if_our_own_clock_was_faster)
     cr_assert_eq(cluster_time_now(&now, CLOCK + 1000), TIME + 900);
 }
 
-Test(cluster_time, does_not_go_back_with_an_older_entry)
+Test(cluster_time, forgets_an_entry_that_was_replaced)
 {
     cluster_time_begin(&now, TIME, CLOCK);
     cluster_time_entry(&now, TIME + 500);
     cluster_time_entry(&now, TIME + 400);
-    cr_assert_eq(cluster_time_now(&now, CLOCK), TIME + 500);
+    cr_assert_eq(cluster_time_now(&now, CLOCK), TIME + 400);
 }
 
 Test(cluster_time, goes_on_by_our_own_clock)
