@@ -182,7 +182,8 @@ static bool is_spared(const struct mailraft_entry *entry, struct store_contents 
     assert(contents.arguments_max <= ARGUMENTS_MAX);
     enum store_op op = store_contents_take_op(&contents, arguments, &count);
 
-    return op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_TIME_OUT || op == STORE_REGISTER;
+    return op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_TIME_OUT || op == STORE_REGISTER ||
+           op == STORE_END_LEASE;
 }
 
 static bool take_eviction(struct text *news, struct text *name)
