@@ -1,4 +1,5 @@
 /* Scenarios in which a member is short of real memory (raft/repair/growth.h). */
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -62,4 +63,49 @@ Test(shortage, the_stop_outlasts_the_leader_but_not_the_small_member)
     sim_kill(sim, small);
     sim_run_us(sim, 3 * SECOND);
     cr_assert_str_eq(caller_ask(caller, "SET new v"), "OK");
+}
+
+static void restart_with_limit(size_t bytes)
+{
+    caller_close(caller);
+    for (raft_id id = 1; id <= 5; id++) {
+        sim_kill(sim, id);
+        sim_machine(sim, id)->settings.memory_bytes_max = bytes;
+        sim_restart(sim, id);
+    }
+    sim_run_us(sim, 3 * SECOND);
+    small = sim_leader(sim) % 5 + 1;
+    caller = caller_open(sim, sim_leader(sim));
+}
+
+static void write_pages(int first, int count)
+{
+    for (int i = first; i < first + count; i++)
+        caller_say(caller, "SET page%d %0200d", i, i);
+    while (caller_waits(caller) > 0)
+        cr_assert_str_eq(caller_wait(caller), "OK");
+}
+
+static void read_hot_keys(void)
+{
+    sim_run_us(sim, 2 * SECOND);
+    for (int i = 0; i < 30; i++)
+        cr_assert_str_eq(caller_ask(caller, "STRLEN page%d", i), "200", "a key in use was evicted");
+    sim_run_us(sim, 2 * SECOND);
+}
+
+Test(shortage, a_burst_of_writes_evicts_the_keys_that_were_not_used)
+{
+    restart_with_limit(1 << 20);
+    cr_assert_str_eq(caller_ask(caller, "CONFIG SET maxmemory-policy allkeys-lru"), "OK");
+    for (int i = 0; i < 1000; i += 100)
+        write_pages(i, 100);
+    set_headroom(-100000);
+    write_pages(1000, 1); /* its entry tells all nodes the growth limit */
+    for (int i = 1100; i < 1500; i += 100) {
+        read_hot_keys();
+        write_pages(i, 100);
+    }
+    read_hot_keys();
+    cr_assert_lt(strtol(caller_ask(caller, "DBSIZE"), NULL, 10), 1100);
 }

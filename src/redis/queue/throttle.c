@@ -7,6 +7,8 @@
 
 #define PATIENCE_SHARE 6    /* of the timeouts; 100 ms by default */
 #define LOOK_US        1000 /* no letter says that this node has applied an eviction */
+#define SLACK_SHARE    4    /* of the room above a limit, because the other nodes send writes, too */
+#define COPIES         4    /* of a write in flight; they lower the growth limit before it is applied */
 #define KEY_BYTES      100  /* about what a new key takes beside its name and its value */
 
 const struct memory_view *throttle_memory(struct sessions *sessions)
@@ -36,6 +38,22 @@ static bool find_pool(const struct exchange *exchange, const struct maxmemory *s
             contents.script == STORE_FCALL);
 }
 
+/* Returns how many bytes the growth limit allows in flight; negative if evictions lag. Near that limit, lowers *slack
+ * to the limit's own. */
+static int64_t growth_room(const struct pools *pools, uint64_t *slack)
+{
+    if (pools->growth_limit == 0)
+        return INT64_MAX;
+    int64_t room = (int64_t)pools->growth_limit;
+    for (size_t i = 0; i < POOL_COUNT; i++)
+        room -= (int64_t)pools->list[i].bytes;
+    uint64_t growth_slack = pools_growth_slack(pools->growth_limit) / SLACK_SHARE;
+    room = room > 0 ? room / COPIES : room;
+    if (room < (int64_t)*slack && growth_slack < *slack)
+        *slack = growth_slack;
+    return room + (int64_t)growth_slack;
+}
+
 /* The size of the next request does not count. Otherwise small requests could keep a large one waiting for ever. */
 static bool has_room(struct sessions *sessions, size_t number)
 {
@@ -43,10 +61,11 @@ static bool has_room(struct sessions *sessions, size_t number)
     const struct pool *pool = &memory->pools.list[number];
     struct throttle *throttle = &sessions->throttles[number];
     uint64_t limit = pool_limit(&memory->pools, &memory->settings, throttle_capacity(sessions), number);
-    uint64_t most = store_with_reserve(limit), slack = (most - limit) / 4;
-    if (pool->bytes <= limit + slack) {
+    uint64_t most = store_with_reserve(limit), slack = (most - limit) / SLACK_SHARE, ceiling = limit + slack;
+    int64_t room = growth_room(&memory->pools, &slack);
+    if (pool->bytes <= ceiling && room >= 0) {
         throttle->full_us = 0;
-        return pool->bytes + throttle->flight_bytes <= limit + slack;
+        return pool->bytes + throttle->flight_bytes <= ceiling && throttle->flight_bytes <= (uint64_t)room;
     }
     if (throttle->full_us == 0)
         throttle->full_us = clock_now_us();

@@ -5,6 +5,7 @@
  * it exceed the pool's limit by some *slack*. The later requests of its connection wait behind it. All others go on,
  * and so do the writes to other pools.
  *
+ * Growth:    the same holds for all data together and the growth limit (raft/repair/growth.h).
  * Patience:  if the data stay too large, the limit was lowered, nothing can be evicted, or this node is behind. Writes
  *            then go on, with only the slack in flight.
  * Room:      a session that is held is not read from. Its requests do not count against flight_bytes_max, until they
