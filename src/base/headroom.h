@@ -33,8 +33,8 @@ struct growth_limit {
 };
 
 struct headroom {
-    _Atomic int64_t bytes;      /* negative within the margin */
-    int64_t margin_bytes;       /* constant */
+    _Atomic int64_t bytes;        /* negative within the margin */
+    _Atomic int64_t margin_bytes; /* changes only with the limit */
     atomic_bool is_fragmented;  /* set by the thread that measures; cleared by the applier after it has defragmented */
     memory_mover *move;         /* constant; for the defragmentation */
     struct growth_limit growth; /* of the cluster, while this node leads. Only the server's thread uses it */

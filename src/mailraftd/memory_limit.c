@@ -1,5 +1,6 @@
 #include "mailraftd/memory_limit.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,13 @@ static void read_process_limits(struct memory_limit *limit)
 
 /* ---- Control groups ---- */
 
+static FILE *open_source(const char *path, struct memory_limit *limit)
+{
+    FILE *file = fopen(path, "re");
+    limit->is_incomplete |= file == NULL && (errno == EMFILE || errno == ENFILE);
+    return file;
+}
+
 /* Reads one limit of a group. A file that is missing, or that says "max", sets none. Version 1 writes a number that is
  * larger than any memory instead. */
 static void read_group_limit(const char *group, const char *name, struct memory_limit *limit)
@@ -34,7 +42,7 @@ static void read_group_limit(const char *group, const char *name, struct memory_
     unsigned long long bytes;
     if (snprintf(path, sizeof path, "%s/%s", group, name) >= (int)sizeof path)
         return;
-    FILE *file = fopen(path, "re");
+    FILE *file = open_source(path, limit);
     if (file == NULL)
         return;
     if (fscanf(file, "%llu", &bytes) == 1)
@@ -80,7 +88,7 @@ static void read_all_groups(const char *root, struct memory_limit *limit)
     char path[PATH_MAX], *line = NULL;
     size_t room = 0;
     snprintf(path, sizeof path, "%s/proc/self/cgroup", root);
-    FILE *file = fopen(path, "re");
+    FILE *file = open_source(path, limit);
     if (file == NULL)
         return;
     while (getline(&line, &room, file) >= 0)
@@ -92,6 +100,7 @@ static void read_all_groups(const char *root, struct memory_limit *limit)
 void memory_limit_find(const char *root, struct memory_limit *limit)
 {
     limit->bytes = UINT64_MAX;
+    limit->is_incomplete = false;
     lower(limit, (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE), "the machine");
     read_process_limits(limit);
     read_all_groups(root, limit);

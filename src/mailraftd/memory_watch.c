@@ -18,10 +18,11 @@
 #define BYTES_PER_US 4000 /* no load takes memory faster */
 #define PAUSE_US_MIN 2000
 #define PAUSE_US_MAX 1000000
-#define DETAILS_US   20000 /* between two looks at the sockets and the gaps, which cost more */
+#define DETAILS_US   20000   /* between two looks at the sockets and the gaps, which cost more */
+#define LIMIT_US     1000000 /* between two looks at the limit */
 
 struct memory_watch {
-    const struct memory_limit *limit;
+    struct memory_limit limit;
     struct headroom *headroom;
     struct thread thread;
     struct pile *pile; /* gets only the letter that ends the thread */
@@ -29,15 +30,30 @@ struct memory_watch {
     uint64_t socket_bytes;
     uint64_t purged_bytes; /* the least resident memory since the last purge */
     uint64_t gap_bytes;    /* the least that the gaps have taken since the last defragmentation */
-    int64_t details_due_us;
+    int64_t details_due_us, limit_due_us;
 };
+
+static void set_limit(struct memory_watch *watch, const struct memory_limit *limit)
+{
+    watch->limit = *limit;
+    watch->headroom->margin_bytes =
+        (int64_t)MIN(limit->bytes / SMALL_MARGIN_SHARE, limit->bytes / LARGE_MARGIN_SHARE + LARGE_MARGIN_BYTES);
+}
+
+static void follow_limit(struct memory_watch *watch)
+{
+    struct memory_limit limit;
+    memory_limit_find("", &limit);
+    if (!limit.is_incomplete)
+        set_limit(watch, &limit);
+}
 
 /* Purges only after some growth, because the allocator soon needs most of its free pages again. */
 static void measure(struct memory_watch *watch)
 {
     int64_t margin = watch->headroom->margin_bytes;
-    int64_t usable = (int64_t)watch->limit->bytes - margin -
-                     (int64_t)(watch->socket_bytes + MIN(SOCKET_RESERVE_BYTES, watch->limit->bytes / 16));
+    int64_t usable = (int64_t)watch->limit.bytes - margin -
+                     (int64_t)(watch->socket_bytes + MIN(SOCKET_RESERVE_BYTES, watch->limit.bytes / 16));
     uint64_t resident = footprint_resident_bytes();
     watch->purged_bytes = MIN(watch->purged_bytes, resident);
     if ((int64_t)resident > usable - margin && resident - watch->purged_bytes > (uint64_t)margin / 16) {
@@ -70,9 +86,13 @@ static void keep_watch(void *context)
     struct memory_watch *watch = context;
     struct letter *end = NULL;
     for (int64_t now_us = clock_now_us(); end == NULL;) {
+        if (now_us >= watch->limit_due_us) {
+            watch->limit_due_us = now_us + LIMIT_US;
+            follow_limit(watch);
+        }
         if (now_us >= watch->details_due_us) {
             watch->details_due_us = now_us + DETAILS_US;
-            watch->socket_bytes = memory_limit_socket_bytes(watch->limit);
+            watch->socket_bytes = memory_limit_socket_bytes(&watch->limit);
             look_at_gaps(watch);
         }
         measure(watch);
@@ -92,9 +112,8 @@ struct memory_watch *memory_watch_start(const struct memory_limit *limit, struct
                                         struct mailraft_error *err)
 {
     struct memory_watch *watch = memory_new(sizeof *watch);
-    *watch = (struct memory_watch){.limit = limit, .headroom = headroom, .pile = pile_new()};
-    headroom->margin_bytes =
-        (int64_t)MIN(limit->bytes / SMALL_MARGIN_SHARE, limit->bytes / LARGE_MARGIN_SHARE + LARGE_MARGIN_BYTES);
+    *watch = (struct memory_watch){.headroom = headroom, .pile = pile_new()};
+    set_limit(watch, limit);
     headroom->bytes = HEADROOM_PLENTY;
     headroom->move = allocator_move;
     measure(watch);

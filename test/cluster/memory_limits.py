@@ -330,6 +330,22 @@ def one_small_member_stops_the_growth_of_all():
     wait_for("room", lambda: user.rpush("jobs", b"j" * MIB))
 
 
+def the_guard_follows_a_resized_container():
+    def resize(mib, is_short):
+        Path("new").write_text(str(mib * MIB))
+        Path("new").rename("group1/memory.max")
+        wait_for("the metric", lambda: metric(1, "mailraft_memory_short") == is_short)
+
+    start(1024, max_memory_policy="allkeys-lru", election_timeout_ms=None)
+    user, before = member(1), capacity()
+    assert all(user.set(n, b"v" * MIB) for n in range(20))
+    resize(24, True)
+    assert SHORT in error_of(user.set, "new", "v")
+    assert user.dbsize() == 20 and capacity() == before
+    resize(512, False)
+    assert user.set("new", b"v" * MIB) and user.dbsize() == 21
+
+
 def requests_of_32_mib_need_the_memory_of_all_members():
     def refusal(size):
         return error_of(member(1).set, "large", b"v" * size)

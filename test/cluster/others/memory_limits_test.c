@@ -10,6 +10,7 @@ TestSuite(memory_limits, .timeout = 900);
 SCRIPTED(no_load_takes_more_than_128_mib)
 SCRIPTED(a_node_keeps_no_large_buffer_for_a_former_leader)
 SCRIPTED(one_small_member_stops_the_growth_of_all)
+SCRIPTED(the_guard_follows_a_resized_container)
 SCRIPTED(requests_of_32_mib_need_the_memory_of_all_members)
 SCRIPTED(a_small_disk_takes_no_requests_of_32_mib)
 SCRIPTED(a_cluster_with_a_way_back_keeps_the_former_limits)
