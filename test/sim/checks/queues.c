@@ -400,6 +400,8 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
 
     if (call == queues->calls) { /* a subscriber's, or one behind a worker's call */
         close_earlier(queues, id);
+        if (queues->next_answer[0] == 'W') /* it waits */
+            renew_lease(queues, id.process);
         return;
     }
     call->woken_index = 0;
