@@ -19,15 +19,18 @@
 
 /* dirty_decay_ms:  how long free pages stay with the process. Blocks of another size often cannot use them. So with the
  *                  usual ten seconds, a store that is flushed and filled again would need its memory twice.
- * tcache_max:      threads cache only small blocks, because an idle thread never empties its cache. */
-#define OPTIONS "dirty_decay_ms:1000,tcache_max:2048,max_background_threads:1"
+ * tcache_max:      threads cache only small blocks, because an idle thread never empties its cache.
+ * The last two let a large value reuse the pages of one that was just freed. By default, jemalloc returns a large free
+ * range at once, and never splits it for a much smaller block. */
+#define OPTIONS                                                                                                        \
+    "dirty_decay_ms:1000,tcache_max:2048,max_background_threads:1,oversize_threshold:0,lg_extent_max_active_fit:32"
 
 /* Each arena keeps memory of its own. By default, their number would grow with the machine's cores. */
 #define USUAL_OPTIONS OPTIONS ",narenas:4"
 
 /* ulimit -v and -d count addresses, and an arena keeps those of the pages that it has returned. So there is only one
  * arena then. */
-#define LIMITED_OPTIONS OPTIONS ",narenas:1,oversize_threshold:0"
+#define LIMITED_OPTIONS OPTIONS ",narenas:1"
 
 /* Under a small limit, free addresses are unmapped. Each gap between values then splits a mapping. With more data, the
  * process could run out of its 65,530 mappings (vm.max_map_count). */

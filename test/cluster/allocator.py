@@ -38,6 +38,21 @@ def a_large_answer_takes_its_memory_only_once():
     stop(node)
 
 
+def a_large_value_reuses_the_pages_of_the_one_before():
+    def touched_bytes():
+        return int(Path(f"/proc/{node.pid}/stat").read_text().split()[9]) * resource.getpagesize()  # minor faults
+
+    node, user = start("--port", "6379"), client()
+    resident, touched = bytes_of(node.pid, "RssAnon"), touched_bytes()
+    transaction = user.pipeline()
+    for _ in range(20):
+        transaction.setbit("seen", 8 * 40 * MIB, 1).delete("seen")
+    transaction.execute()
+    assert touched_bytes() - touched < 5 * 40 * MIB
+    wait_for("the pages' return", lambda: bytes_of(node.pid, "RssAnon") < resident + 10 * MIB)
+    stop(node)
+
+
 def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
     resource.setrlimit(resource.RLIMIT_AS, (128 * MIB, resource.RLIM_INFINITY))
     node, user = start("--port", "6379"), client()
