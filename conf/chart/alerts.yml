@@ -101,12 +101,13 @@ groups:
           summary: "Member {{ $labels.member }} of {{ $labels.job }} does not keep up. Ask RAFT MEMBERS."
 
       # All nodes hold the same data under the same limit, so one alert stands for the cluster. Keys that may be
-      # evicted do not count, because a cache is full by design. Nodes of earlier versions lack that metric.
+      # evicted do not count, because a cache is full by design. A node's real memory may set a lower limit. Nodes of
+      # earlier versions lack both metrics.
       - alert: MailraftMemoryFills
         expr: >
           max by (job) (
             (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes or mailraft_memory_used_bytes)
-            / mailraft_memory_max_bytes) > 0.8
+            / (mailraft_memory_growth_limit_bytes < mailraft_memory_max_bytes or mailraft_memory_max_bytes)) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -116,7 +117,7 @@ groups:
         expr: >
           max by (job) (
             (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes or mailraft_memory_used_bytes)
-            / mailraft_memory_max_bytes) > 0.95
+            / (mailraft_memory_growth_limit_bytes < mailraft_memory_max_bytes or mailraft_memory_max_bytes)) > 0.95
         for: 1m
         labels: {severity: critical}
         annotations:

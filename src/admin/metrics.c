@@ -1,6 +1,7 @@
 /* metrics.c - the page /metrics, in Prometheus's text format.
  * https://prometheus.io/docs/instrumenting/exposition_formats */
 #include <inttypes.h>
+#include <sys/param.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -261,6 +262,10 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_memory_used_bytes", facts->status->memory_bytes, "Memory of the data.");
     put(out, "mailraft_memory_max_bytes", client_stats_limit(stats, facts->status->memory_bytes_max),
         "How much memory the data may take.");
+    if (facts->status->vitals.growth_bytes != 0)
+        put(out, "mailraft_memory_growth_limit_bytes",
+            MAX(facts->status->vitals.growth_bytes, facts->status->memory_bytes),
+            "Size to which this node's real memory lets the data grow.");
     put(out, "mailraft_memory_evictable_bytes", stats->evictable_bytes, "Memory of the keys that may be evicted.");
     put(out, "mailraft_evicted_keys_total", stats->evicted_keys, "Keys that the cluster has evicted.");
     for (size_t i = 0; i < sizeof CACHE_METRICS / sizeof *CACHE_METRICS; i++)

@@ -191,6 +191,7 @@ static void put_figures(const void *context, const struct status *status, struct
     add_number(figures, "memory_bytes", status->memory_bytes);
     if (status->memory_bytes_max != UINT64_MAX)
         add_number(figures, "memory_bytes_max", client_stats_limit(facts.stats, status->memory_bytes_max));
+    add_number(figures, "growth_limit_bytes", status->vitals.growth_bytes);
     add_number(figures, "evictable_bytes", facts.stats->evictable_bytes);
     cache_figures_add(figures, facts.stats);
     add_number(figures, "disk_bytes", status->vitals.log_bytes + status->snapshot.file_bytes);

@@ -4,16 +4,23 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
-static void lower(struct memory_limit *limit, uint64_t bytes, const char *source)
+static void lower_hidden(struct memory_limit *limit, uint64_t bytes, const char *source)
 {
     if (bytes >= limit->bytes)
         return;
     limit->bytes = bytes;
     limit->counts_addresses = strncmp(source, "ulimit", strlen("ulimit")) == 0;
     snprintf(limit->source, sizeof limit->source, "%s", source);
+}
+
+static void lower(struct memory_limit *limit, uint64_t bytes, const char *source)
+{
+    limit->visible_bytes = MIN(limit->visible_bytes, bytes);
+    lower_hidden(limit, bytes, source);
 }
 
 static void read_process_limits(struct memory_limit *limit)
@@ -50,6 +57,31 @@ static void read_group_limit(const char *group, const char *name, struct memory_
     fclose(file);
 }
 
+/* Returns a figure of memory.stat, or 0. Closes the file, which may be NULL. name: ends with a space. */
+static uint64_t take_figure(FILE *file, const char *name)
+{
+    char line[100];
+    uint64_t figure = 0;
+    if (file == NULL)
+        return 0;
+    while (figure == 0 && fgets(line, sizeof line, file) != NULL)
+        if (strncmp(line, name, strlen(name)) == 0)
+            figure = strtoull(line + strlen(name), NULL, 10);
+    fclose(file);
+    return figure;
+}
+
+/* Reads the smallest limit of the groups above the highest visible one, in version 1. */
+static void read_hidden_limit(const char *mount, struct memory_limit *limit)
+{
+    char path[PATH_MAX];
+    if (snprintf(path, sizeof path, "%s/memory.stat", mount) >= (int)sizeof path)
+        return;
+    uint64_t bytes = take_figure(open_source(path, limit), "hierarchical_memory_limit ");
+    if (bytes != 0)
+        lower_hidden(limit, bytes, path);
+}
+
 /* Reads the limits of a group and of all groups above it. A container may see its own group as the highest one,
  * although `path` is the one that the group has outside. Then the folders of that path do not exist, and only the
  * highest group counts. */
@@ -81,6 +113,8 @@ static void read_line(const char *root, char *line, struct memory_limit *limit)
     if ((has_memory || names[1] == '\0') &&
         snprintf(mount, sizeof mount, "%s/sys/fs/cgroup%s", root, has_memory ? "/memory" : "") < (int)sizeof mount)
         read_groups(mount, path, limit);
+    if (has_memory)
+        read_hidden_limit(mount, limit);
 }
 
 static void read_all_groups(const char *root, struct memory_limit *limit)
@@ -99,7 +133,7 @@ static void read_all_groups(const char *root, struct memory_limit *limit)
 
 void memory_limit_find(const char *root, struct memory_limit *limit)
 {
-    limit->bytes = UINT64_MAX;
+    limit->bytes = limit->visible_bytes = UINT64_MAX;
     limit->is_incomplete = false;
     lower(limit, (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE), "the machine");
     read_process_limits(limit);
@@ -108,17 +142,10 @@ void memory_limit_find(const char *root, struct memory_limit *limit)
 
 uint64_t memory_limit_socket_bytes(const struct memory_limit *limit)
 {
-    char path[PATH_MAX], line[100];
-    unsigned long long bytes = 0;
+    char path[PATH_MAX];
     const char *name = strrchr(limit->source, '/');
     if (name == NULL)
         return 0;
     snprintf(path, sizeof path, "%.*s/memory.stat", (int)(name - limit->source), limit->source);
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return 0;
-    while (fgets(line, sizeof line, file) != NULL && sscanf(line, "sock %llu", &bytes) != 1)
-        continue;
-    fclose(file);
-    return bytes;
+    return take_figure(fopen(path, "re"), "sock ");
 }

@@ -7,6 +7,8 @@
 
 #include "base/cargo/entry.h"
 #include "data/keyspace.h"
+#include "mailraftd/lone/redis_dir.h"
+#include "storage/folder.h"
 
 #define MIB ((uint64_t)1024 * 1024)
 
@@ -73,33 +75,51 @@ static uint64_t unguarded_limit(const struct config *config, uint64_t available)
     return MAX(MAX(MIB, available / 8), beside_buffers(config, available) / 5 * 2);
 }
 
-/* The guard measures resident memory, so it cannot protect a limit of addresses. */
-static uint64_t default_limit(const struct config *config, const struct memory_limit *memory)
+static uint64_t default_limit(const struct config *config, uint64_t available, bool is_guarded)
 {
     uint64_t fixed = FIXED_BYTES + ((config->named_sizes & NAMED_LOG_CACHE) != 0 ? config->node.log_cache_bytes : 0);
-    uint64_t guarded = memory->counts_addresses ? 0 : (memory->bytes - MIN(memory->bytes, fixed)) * 10 / DATA_TENTHS;
-    return MAX(guarded, unguarded_limit(config, memory->bytes));
+    uint64_t guarded = is_guarded ? (available - MIN(available, fixed)) * 10 / DATA_TENTHS : 0;
+    return MAX(guarded, unguarded_limit(config, available));
 }
 
-static void fit_data(struct config *config, const struct memory_limit *memory)
+/* Returns the highest limit that needs no warning. */
+static uint64_t fitting_limit(const struct config *config, uint64_t available, bool is_guarded)
+{
+    uint64_t rest = beside_buffers(config, available);
+    return MAX(default_limit(config, available, is_guarded), rest - MIN(rest - rest / 2, LARGE_VALUES_BYTES));
+}
+
+/* Returns the most memory that the node has had at a start with its folder. Versions up to 1.0 saved no figure, and
+ * went by the visible limit. The guard cannot protect a limit of addresses, so that one always counts. */
+static uint64_t largest_memory(const struct config *config, const struct memory_limit *memory)
+{
+    if (memory->counts_addresses || !redis_dir_has_node(config->node.data_dir))
+        return memory->bytes;
+    uint64_t saved = folder_read_memory(config->node.data_dir);
+    return MAX(memory->bytes, saved != 0 ? saved : memory->visible_bytes);
+}
+
+static void fit_data(struct config *config, uint64_t largest, uint64_t available)
 {
     struct node_settings *node = &config->node;
-    uint64_t rest = beside_buffers(config, memory->bytes), usual = default_limit(config, memory);
+    bool is_guarded = !config->memory.counts_addresses;
     if (node->memory_bytes_max == 0) {
-        node->memory_bytes_max = usual;
-        node->unguarded_bytes_max = unguarded_limit(config, memory->bytes);
+        node->memory_bytes_max = default_limit(config, largest, is_guarded);
+        node->unguarded_bytes_max = unguarded_limit(config, available);
     }
     size_t limit = node->memory_bytes_max;
     config->service.sessions.memory_bytes_max = config->service.clients.output_excess_max = limit;
-    uint64_t fitting = MAX(usual, rest - MIN(rest - rest / 2, LARGE_VALUES_BYTES));
-    config->memory_fits = limit <= fitting;
-    config->service.sessions.capacity_max = MAX(fitting, memory->counts_addresses ? 0 : memory->bytes / 2);
+    config->memory_fits = limit <= fitting_limit(config, config->memory.bytes, is_guarded);
+    config->service.sessions.capacity_max =
+        MAX(fitting_limit(config, largest, is_guarded), is_guarded ? largest / 2 : 0);
 }
 
 bool sizing_check_caches(const struct config *config, const struct memory_limit *memory, struct mailraft_error *err)
 {
     size_t limit = config->node.memory_bytes_max;
-    return config_check_budgets(config, limit != 0 ? limit : default_limit(config, memory), err);
+    if (limit == 0)
+        limit = default_limit(config, largest_memory(config, memory), !memory->counts_addresses);
+    return config_check_budgets(config, limit, err);
 }
 
 /* ---- Requests ---- */
@@ -125,9 +145,11 @@ static bool takes_large_entries(const struct config *config, uint64_t available)
 void sizing_fit(struct config *config, const struct memory_limit *memory)
 {
     config->memory = *memory;
-    fit_data(config, memory);
-    fit_budgets(config, memory->bytes);
-    config->node.takes_large_entries = takes_large_entries(config, memory->bytes);
+    uint64_t largest = largest_memory(config, memory), available = MIN(largest, memory->visible_bytes);
+    config->node.sizing_bytes = largest;
+    fit_data(config, largest, available);
+    fit_budgets(config, available);
+    config->node.takes_large_entries = takes_large_entries(config, available);
     config->service.sessions.takes_large_requests =
         config->node.takes_large_entries && (config->named_sizes & (NAMED_ENTRY | NAMED_REQUEST)) == 0;
 }

@@ -1,7 +1,10 @@
 /* sizing.h - fits the defaults of a config to the memory and the disk that its node has.
  *
  * The budgets of all buffers together exceed the memory of a small node, because they are hardly ever full at once.
- * base/headroom.h says what happens if they are. */
+ * base/headroom.h says what happens if they are.
+ *
+ * The default limit for the data never falls for a folder that has data, because that would evict keys or stop writes.
+ * The guard protects a node that has less memory than before (memory_watch.h). */
 #ifndef MAILRAFTD_SIZING_H
 #define MAILRAFTD_SIZING_H
 

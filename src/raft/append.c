@@ -48,6 +48,7 @@ static void reject(struct server *server)
 
 static void acknowledge(struct server *server, raft_id to, const struct link *link, uint64_t round)
 {
+    growth_observe(server);
     struct growth_limit growth = growth_report(server);
     struct message answer = {.curr_term = server->current_term,
                              .entries_appended = true,

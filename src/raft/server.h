@@ -259,6 +259,7 @@ struct server {
 
     struct room room;
     struct growth growth;
+    struct regrowth regrowth;
     struct healing healing;
     struct scrub scrub;
     struct digests digests;

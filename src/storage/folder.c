@@ -33,7 +33,7 @@ static bool has(const struct folder *folder, const char *name, bool *exists, str
 static bool is_our_name(const char *name)
 {
     static const char *const OURS[] = {"identity", "identity.tmp", "ballot", "ballot.tmp", "lock", "log", "snapshot",
-                                       ARCHIVE_NAME, END_MARK_NAME,
+                                       ARCHIVE_NAME, END_MARK_NAME, "memory", "memory.tmp",
                                        /* mailraftd's machine writes these: */
                                        "known-users", "known-users.tmp"};
     for (size_t i = 0; i < sizeof OURS / sizeof *OURS; i++)
@@ -329,6 +329,33 @@ static bool replace_identity(struct folder *folder, const struct identity *ident
         return false;
     folder->identity = *identity;
     return true;
+}
+
+uint64_t folder_read_memory(const char *data_dir)
+{
+    char path[PATH_MAX_BYTES], text[20] = "", *end;
+    struct mailraft_error ignored;
+    size_t got;
+    snprintf(path, sizeof path, "%s/memory", data_dir);
+    struct disk_file *file = disk_open(path, DISK_READ, &ignored);
+    bool is_read = file != NULL && disk_read(file, 0, text, sizeof text - 2, &got, &ignored);
+    disk_close(file);
+    long long bytes = strtoll(text, &end, 10);
+    return is_read && bytes > 0 && *end == '\n' ? (uint64_t)bytes : 0;
+}
+
+bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err)
+{
+    char path[PATH_MAX_BYTES], temporary[PATH_MAX_BYTES], text[24];
+    if (bytes == 0 || bytes == folder_read_memory(folder->path))
+        return true;
+    size_t length = (size_t)snprintf(text, sizeof text, "%" PRIu64 "\n", bytes);
+    struct disk_file *file = disk_open(path_of(folder, "memory.tmp", temporary), DISK_REPLACE, err);
+    bool is_written = file != NULL && disk_write(file, 0, text, length, err) && disk_sync(file, err);
+    disk_close(file);
+    if (!is_written || !disk_rename(temporary, path_of(folder, "memory", path), err))
+        return error_is(err, &FULL_ERROR);
+    return disk_sync_folder(folder->path, err);
 }
 
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err)

@@ -7,6 +7,7 @@
  *     end_mark    how far the log reached (end_mark.h); made once all members know it
  *     snapshot/   the newest snapshot (snapshot.h)
  *     history/    older snapshots and segments, if the settings ask for them (archive.h)
+ *     memory      the bytes of memory that default sizes go by, as a line of text (mailraftd/sizing.h); may be missing
  *     founding    marks a folder in which a new cluster is being founded; contains the next identity
  *     *.tmp       files that are being made
  * Making:    follows a fixed order: the subfolders; the first segment and the ballot; a sync of the folder; the
@@ -59,6 +60,12 @@ void folder_close(struct folder *folder); /* closing twice is harmless */
 /* Returns whether an errno means that something is wrong with the folder or its permissions, and not with the disk.
  * Such an error does not go away by itself. */
 bool folder_is_to_blame(int os_errno);
+
+/* Returns the number in the file `memory`, or 0 if there is no valid one. Any thread may call this. */
+uint64_t folder_read_memory(const char *data_dir);
+
+/* Saves that number. Does nothing if it is 0, or if the disk is full. */
+bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err);
 
 /* Makes the cluster's uuid durable, by replacing the identity file. */
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err);

@@ -342,7 +342,8 @@ static bool open_storage(struct scribe *scribe, struct mailraft_error *err)
 {
     struct letter *letter = letter_new(LETTER_STORAGE_OPENED);
     letter->opened = memory_new(sizeof *letter->opened);
-    if (!open_folder(scribe, letter->opened, err) || !open_log(scribe, letter->opened, err)) {
+    if (!open_folder(scribe, letter->opened, err) || !open_log(scribe, letter->opened, err) ||
+        !folder_note_memory(&scribe->folder, scribe->settings.memory_bytes, err)) {
         letter_free(letter);
         return false;
     }

@@ -46,6 +46,7 @@ struct scribe_settings {
     char data_dir[DISK_PATH_MAX]; /* absolute */
     raft_id id;
     char cluster_name[CLUSTER_NAME_MAX];
+    uint64_t memory_bytes;      /* for folder_note_memory() */
     int32_t pid;                /* of this process; shown to others that find the folder locked */
     uint64_t segment_bytes;     /* the largest size of a segment, unless an entry needs more */
     size_t entry_bytes_max;     /* each segment but the first has room for an entry of this size */

@@ -306,7 +306,15 @@ static void check_data_size(struct checkup *checkup)
     int64_t used = number_at(figures, "memory_bytes"), limit = number_at(figures, "memory_bytes_max");
     if (figures == NULL)
         miss(checkup, 0);
-    if (limit > 0 && (double)(used - number_at(figures, "evictable_bytes")) > MEMORY_FULL * (double)limit)
+    double fixed = (double)(used - number_at(figures, "evictable_bytes"));
+    JSON_FOR_EACH (member, members_of(checkup)) {
+        int64_t real = number_at(field_at(member, "figures"), "growth_limit_bytes");
+        if (real > 0 && real < limit && fixed > MEMORY_FULL * (double)real)
+            find(checkup, number_at(member, "id"), "Delete data, or give the node more memory.",
+                 "The data takes %s, and the node's memory is nearly full. Then writes are refused.",
+                 size_text((uint64_t)used, used_text));
+    }
+    if (limit > 0 && fixed > MEMORY_FULL * (double)limit)
         find(checkup, 0,
              "Delete data, or raise the limit: max_memory_bytes on all members, and maxmemory if it is set.",
              "The data takes %s of %s. At the limit, writes are refused.", size_text((uint64_t)used, used_text),
@@ -322,7 +330,7 @@ static void check_memory(struct checkup *checkup, int64_t id, const struct json_
             largest = number_at(setup_of(member), "memory_bytes_max");
     size_text((uint64_t)own, own_text);
     if (!flag_at(setup, "memory_fits"))
-        find(checkup, id, "Lower max_memory_bytes, leave it out, or give the node more memory.",
+        find(checkup, id, "Set a lower max_memory_bytes, or give the node more memory.",
              "The data may take %s, but the process can have only %s in all. It may be killed before the limit acts.",
              own_text, size_text((uint64_t)number_at(setup, "available_bytes"), text));
     if (own <= largest / 2)

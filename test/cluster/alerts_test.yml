@@ -131,6 +131,24 @@ tests:
           - exp_labels: {job: mailraft, severity: critical}
             exp_annotations: {summary: "The memory of mailraft is nearly full. At the limit, writes get -OOM."}
 
+  # The lower of the two limits counts.
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_memory_used_bytes{job="short",instance="a"}', values: 60x6}
+      - {series: 'mailraft_memory_max_bytes{job="short",instance="a"}', values: 100x6}
+      - {series: 'mailraft_memory_growth_limit_bytes{job="short",instance="a"}', values: 64x6}
+      - {series: 'mailraft_memory_used_bytes{job="roomy",instance="a"}', values: 85x6}
+      - {series: 'mailraft_memory_max_bytes{job="roomy",instance="a"}', values: 100x6}
+      - {series: 'mailraft_memory_growth_limit_bytes{job="roomy",instance="a"}', values: 900x6}
+    alert_rule_test:
+      - alertname: MailraftMemoryFills
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: short, severity: warning}
+            exp_annotations: {summary: "Data that cannot be evicted fill 93.75% of short's memory."}
+          - exp_labels: {job: roomy, severity: warning}
+            exp_annotations: {summary: "Data that cannot be evicted fill 85% of roomy's memory."}
+
   # A full cache is well, until keys that cannot be evicted take its place.
   - interval: 1m
     input_series:

@@ -346,6 +346,45 @@ def the_guard_follows_a_resized_container():
     assert user.set("new", b"v" * MIB) and user.dbsize() == 21
 
 
+def the_default_limit_of_a_folder_never_falls():
+    def restart(mib):
+        kill(1)
+        run_limited({1: mib})
+        assert member(1).set("new", "v") and member(1).dbsize() == 31
+        return capacity()
+
+    start(308, max_memory_policy="allkeys-lru", election_timeout_ms=None)
+    assert all(member(1).set(n, b"v" * MIB) for n in range(30))
+    assert [restart(mib) for mib in (128, 488, 308)] == [100 * MIB, 200 * MIB, 200 * MIB]
+    Path("data1/memory").unlink()
+    assert restart(308) == 100 * MIB
+
+
+def deletions_make_room_only_for_values_that_fill_their_gaps():
+    def fill_up(size, count):
+        """Returns the first name of each batch."""
+        return list(itertools.takewhile(lambda first: succeeds(user.eval, FILL, 0, first, count, size), serials))
+
+    def thin_out(step):
+        for first in firsts:
+            user.delete(*range(first, first + 100, step))
+
+    def large_values_after_small_deletions():
+        for step in 7, 3, 2:
+            thin_out(step)
+            together(8, lambda writer: [succeeds(writer.set, next(serials), b"v" * 500_000) for _ in range(20)])
+
+    start(128, max_memory_bytes="96mb", election_timeout_ms=None)
+    user = member(1)
+    firsts = fill_up(1024, 100)
+    Path("group1/memory.stat").write_text(f"sock {6 * MIB}\n")
+    wait_for("the stop", lambda: not fill_up(1024, 100) and metric(1, "mailraft_memory_short") and not fill_up(1024, 1))
+    assert 50 * MIB < metric(1, "mailraft_memory_growth_limit_bytes") < 80 * MIB
+    thin_out(25)
+    wait_for("room", lambda: succeeds(user.set, "new", b"v" * 1024))
+    run_watched(large_values_after_small_deletions)
+
+
 def requests_of_32_mib_need_the_memory_of_all_members():
     def refusal(size):
         return error_of(member(1).set, "large", b"v" * size)

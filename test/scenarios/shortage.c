@@ -45,11 +45,55 @@ Test(shortage, the_data_grow_only_by_the_headroom_of_the_smallest_member)
     cr_assert_str_eq(caller_ask(caller, "SETRANGE new 1999 v"), "2000");
 }
 
-Test(shortage, a_deletion_that_frees_no_real_memory_makes_no_room)
+static void delete_old(void)
 {
-    set_headroom(-1);
     cr_assert_str_eq(caller_ask(caller, "DEL old"), "1");
     sim_run_us(sim, SECOND);
+}
+
+Test(shortage, after_a_deletion_the_data_grow_back_to_their_size_at_the_stop)
+{
+    set_headroom(100);
+    set_headroom(-1000000);
+    delete_old();
+    sim_kill(sim, sim_leader(sim));
+    served_settle(sim);
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE new 8999 v"), "9000");
+    sim_run_us(sim, SECOND);
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE more 1999 v"), SHORT);
+}
+
+Test(shortage, a_deletion_also_makes_room_if_a_little_headroom_is_left)
+{
+    set_headroom(100);
+    delete_old();
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE new 8999 v"), "9000");
+}
+
+Test(shortage, the_data_stop_again_if_the_real_memory_grows_further)
+{
+    set_headroom(-1);
+    delete_old();
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE old 999 v"), "1000");
+    set_headroom(-1000000);
+    cr_assert_str_eq(caller_ask(caller, "SET new v"), SHORT);
+    delete_old();
+    cr_assert_str_eq(caller_ask(caller, "SET new v"), "OK");
+}
+
+Test(shortage, the_data_grow_back_in_small_steps)
+{
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE old 399999 v"), "400000");
+    set_headroom(-1);
+    delete_old();
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE new 299999 v"), SHORT);
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE new 199999 v"), "200000");
+}
+
+Test(shortage, a_deletion_makes_no_room_while_memory_is_critical)
+{
+    set_headroom(-2200000);
+    delete_old();
     cr_assert_str_eq(caller_ask(caller, "SET new v"), SHORT);
 }
 

@@ -6,14 +6,52 @@
 
 #define SHORT_SHARE 64      /* a member counts as short if the state can grow by less than this part */
 #define CALM_US     5000000 /* a shortage often comes back, so its end is logged only after this time */
+#define STEP_SHARE  16      /* this part of the margin is the least growth of the real memory that counts */
+
+static bool is_guarded(const struct server *server)
+{
+    return server->settings.headroom != NULL && server->format >= FORMAT_SIZES && !server_loads(server);
+}
+
+static int64_t step_bytes(const struct server *server)
+{
+    return server->settings.headroom->margin_bytes / STEP_SHARE;
+}
+
+void growth_observe(struct server *server)
+{
+    if (!is_guarded(server))
+        return;
+    struct regrowth *regrowth = &server->regrowth;
+    int64_t headroom = headroom_above(server->settings.headroom, WATERMARK_GROWTH), step = step_bytes(server);
+    uint64_t size = server->machine.bytes;
+    if (headroom >= step) {
+        *regrowth = (struct regrowth){0};
+        return;
+    }
+    raft_index last_index = raft_log_last_index(&server->raft_log);
+    if (headroom >= 0)
+        *regrowth = (struct regrowth){.bytes = regrowth->bytes, .stop_index = last_index};
+    else if (regrowth->stop_index == 0 || (size < regrowth->bytes && headroom < regrowth->headroom - step))
+        *regrowth = (struct regrowth){.stop_index = last_index};
+    if (!regrowth->has_stopped)
+        regrowth->bytes = MAX(regrowth->bytes, size);
+    if (size >= regrowth->bytes)
+        regrowth->headroom = MIN(regrowth->headroom, headroom);
+    regrowth->has_stopped = server->applied_index >= regrowth->stop_index;
+}
 
 struct growth_limit growth_report(const struct server *server)
 {
-    const struct headroom *headroom = server->settings.headroom;
-    if (headroom == NULL || server->format < FORMAT_SIZES || server_loads(server))
+    if (!is_guarded(server))
         return (struct growth_limit){0};
-    int64_t bytes = (int64_t)server->machine.bytes + headroom_above(headroom, WATERMARK_GROWTH);
-    return (struct growth_limit){(uint64_t)MAX(bytes, 1), headroom_is_below(headroom, WATERMARK_CRITICAL)};
+    const struct headroom *headroom = server->settings.headroom;
+    bool is_critical = headroom_is_below(headroom, WATERMARK_CRITICAL);
+    int64_t size = (int64_t)server->machine.bytes, room = headroom_above(headroom, WATERMARK_GROWTH);
+    int64_t deleted = (int64_t)server->regrowth.bytes - size;
+    if (deleted > 0 && !is_critical)
+        room = MAX(room, MIN(deleted, step_bytes(server)));
+    return (struct growth_limit){(uint64_t)MAX(size + room, 1), is_critical};
 }
 
 bool growth_is_short(const struct server *server, uint64_t limit)
@@ -87,6 +125,7 @@ void growth_decide(struct server *server)
     struct headroom *headroom = server->settings.headroom;
     if (headroom == NULL)
         return;
+    growth_observe(server);
     raft_id id;
     struct growth_limit limit = lowest_report(server, &id);
     log_shortage(server, limit.bytes, id);

@@ -8,6 +8,10 @@
  * A report may lie below the present size. The limit is then that size, and falls as the state shrinks. So nothing has
  * to be removed, and the state machine's reserve above the limit is still free.
  *
+ * Deletions often free no real memory, but leave gaps that new values can fill. So a member without headroom lets the
+ * state grow back to its size at the stop. It allows one small step at a time, because the new values may not fit into
+ * the gaps. If its real memory grows by a step, the state stops again, at its present size.
+ *
  * Learners count, too. A member that is silent or loads a snapshot does not. Below FORMAT_SIZES there is no limit. */
 #ifndef RAFT_GROWTH_H
 #define RAFT_GROWTH_H
@@ -23,6 +27,15 @@ struct growth {
     int64_t short_us;      /* when a member was last short of memory; 0: the end of the shortage is logged */
 };
 
+/* What this node remembers of its own shortage, in any role. All zeros: it has enough headroom. */
+struct regrowth {
+    uint64_t bytes;        /* the size to which the state may grow back */
+    int64_t headroom;      /* the lowest while the state had that size; at most 0 */
+    raft_index stop_index; /* the last entry at the stop */
+    bool has_stopped;      /* that entry is applied, so `bytes` is final */
+};
+
+void growth_observe(struct server *server); /* updates struct regrowth; call it before a report that counts */
 struct growth_limit growth_report(const struct server *server);    /* returns this node's own */
 bool growth_is_short(const struct server *server, uint64_t limit); /* returns whether the state can hardly grow */
 

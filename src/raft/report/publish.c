@@ -31,6 +31,7 @@ static struct vitals vitals_of(const struct server *server)
                            .disk_owes_us = disk_owes ? server->now_us - asked_us : 0,
                            .disk_hangs = disk_owes && server_disk_hangs(server),
                            .machine_hangs = server_machine_hangs(server),
+                           .growth_bytes = growth_report(server).bytes,
                            .lacks_memory = growth_is_short(server, growth_report(server).bytes),
                            .room = server->room.own,
                            .log_bytes = compaction_bytes_after(server, 0),

@@ -113,7 +113,7 @@ static const struct config *fitted(const char *text, size_t available)
 {
     struct config *config = read_good(text, 0);
     strcpy(config->node.data_dir, "/proc/missing/data"); /* that file system reports no limit */
-    sizing_fit(config, &(struct memory_limit){.bytes = available});
+    sizing_fit(config, &(struct memory_limit){.bytes = available, .visible_bytes = available});
     return config;
 }
 
@@ -141,8 +141,26 @@ Test(config, without_the_guard_the_data_may_take_two_fifths_of_the_memory_that_b
     cr_assert_eq(fitted(WITH(""), 1024 * MIB)->node.unguarded_bytes_max, (1024 * MIB - buffers) / 5 * 2);
     cr_assert_eq(fitted(WITH(""), 256 * MIB)->node.unguarded_bytes_max, 32 * MIB, "buffers are hardly ever full");
     struct config *config = read_good(WITH(""), 0);
-    sizing_fit(config, &(struct memory_limit){.bytes = 1024 * MIB, .counts_addresses = true});
+    sizing_fit(config,
+               &(struct memory_limit){.bytes = 1024 * MIB, .visible_bytes = 1024 * MIB, .counts_addresses = true});
     cr_assert_eq(config->node.memory_bytes_max, config->node.unguarded_bytes_max);
+}
+
+Test(config, a_limit_out_of_sight_sizes_only_a_new_folder)
+{
+    const struct memory_limit hidden = {.bytes = 488 * MIB, .visible_bytes = (128 + 3600) * MIB};
+    char identity[64];
+    snprintf(identity, sizeof identity, "%s/identity", folder);
+    for (int has_data = 0; has_data <= 1; has_data++) {
+        struct config *config = read_good(WITH(""), 0);
+        strcpy(config->node.data_dir, folder);
+        sizing_fit(config, &hidden);
+        cr_assert_eq(config->node.memory_bytes_max, (has_data ? 2000 : 200) * MIB);
+        cr_assert_eq(config->service.clients.output_total_max, (has_data ? 256 : 122) * MIB);
+        FILE *file = fopen(identity, "w");
+        cr_assert(file != NULL && fclose(file) == 0);
+    }
+    cr_assert_eq(remove(identity), 0);
 }
 
 Test(config, only_the_budgets_that_a_config_does_not_name_follow_the_memory)

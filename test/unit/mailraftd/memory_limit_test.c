@@ -82,6 +82,16 @@ Test(memory_limit, is_found_in_control_groups_of_version_1)
     cr_assert_eq(limit.bytes, 20 * MIB);
 }
 
+Test(memory_limit, is_that_of_a_group_out_of_sight_in_version_1)
+{
+    write_file("/proc/self/cgroup", "4:memory:/task/container\n");
+    write_file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "31457280\n");
+    write_file("/sys/fs/cgroup/memory/memory.stat", "rss 5\nhierarchical_memory_limit 20971520\ntotal_rss 5\n");
+    cr_assert_str_eq(source(), "/sys/fs/cgroup/memory/memory.stat");
+    cr_assert_eq(limit.bytes, 20 * MIB);
+    cr_assert_eq(limit.visible_bytes, 30 * MIB);
+}
+
 Test(memory_limit, is_not_misled_by_files_that_make_no_sense)
 {
     write_file("/proc/self/cgroup", "\n:\n::\n0::/../..\nmemory\n4:memory:no-slash\n0::");
