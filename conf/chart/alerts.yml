@@ -102,7 +102,7 @@ groups:
 
       # All nodes hold the same data under the same limit, so one alert stands for the cluster. Keys that may be
       # evicted do not count, because a cache is full by design. A node's real memory may set a lower limit. Nodes of
-      # earlier versions lack both metrics.
+      # earlier versions may lack the metrics for these two.
       - alert: MailraftMemoryFills
         expr: >
           max by (job) (

@@ -20,8 +20,8 @@
 /* dirty_decay_ms:  how long free pages stay with the process. Blocks of another size often cannot use them. So with the
  *                  usual ten seconds, a store that is flushed and filled again would need its memory twice.
  * tcache_max:      threads cache only small blocks, because an idle thread never empties its cache.
- * The last two let a large value reuse the pages of one that was just freed. By default, jemalloc returns a large free
- * range at once, and never splits it for a much smaller block. */
+ * oversize_threshold and lg_extent_max_active_fit let a large value reuse the pages of one that was just freed. By
+ * default, jemalloc returns a large free range at once, and never splits it for a much smaller block. */
 #define OPTIONS                                                                                                        \
     "dirty_decay_ms:1000,tcache_max:2048,max_background_threads:1,oversize_threshold:0,lg_extent_max_active_fit:32"
 

@@ -8,7 +8,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-static void lower_hidden(struct memory_limit *limit, uint64_t bytes, const char *source)
+static void lower_bytes(struct memory_limit *limit, uint64_t bytes, const char *source)
 {
     if (bytes >= limit->bytes)
         return;
@@ -20,7 +20,7 @@ static void lower_hidden(struct memory_limit *limit, uint64_t bytes, const char 
 static void lower(struct memory_limit *limit, uint64_t bytes, const char *source)
 {
     limit->visible_bytes = MIN(limit->visible_bytes, bytes);
-    lower_hidden(limit, bytes, source);
+    lower_bytes(limit, bytes, source);
 }
 
 static void read_process_limits(struct memory_limit *limit)
@@ -37,7 +37,7 @@ static void read_process_limits(struct memory_limit *limit)
 static FILE *open_source(const char *path, struct memory_limit *limit)
 {
     FILE *file = fopen(path, "re");
-    limit->is_incomplete |= file == NULL && (errno == EMFILE || errno == ENFILE);
+    limit->is_incomplete |= file == NULL && (errno == EMFILE || errno == ENFILE || errno == ENOMEM);
     return file;
 }
 
@@ -79,7 +79,7 @@ static void read_hidden_limit(const char *mount, struct memory_limit *limit)
         return;
     uint64_t bytes = take_figure(open_source(path, limit), "hierarchical_memory_limit ");
     if (bytes != 0)
-        lower_hidden(limit, bytes, path);
+        lower_bytes(limit, bytes, path);
 }
 
 /* Reads the limits of a group and of all groups above it. A container may see its own group as the highest one,

@@ -16,7 +16,7 @@ struct memory_limit {
     uint64_t visible_bytes; /* the limit without the groups that are out of sight */
     char source[PATH_MAX];  /* what sets the limit, for people: "the machine", "ulimit -v", or the file that holds it */
     bool counts_addresses;  /* the source is a ulimit, which also counts memory that is not resident */
-    bool is_incomplete;     /* a file could not be opened for lack of descriptors, so there may be a smaller limit */
+    bool is_incomplete;     /* a file could not be opened just now, so there may be a smaller limit */
 };
 
 /* Finds the smallest limit. root: the folder that /proc and /sys/fs/cgroup are in: "", except in tests. */

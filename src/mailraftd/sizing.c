@@ -90,7 +90,7 @@ static uint64_t fitting_limit(const struct config *config, uint64_t available, b
 }
 
 /* Returns the most memory that the node has had at a start with its folder. Versions up to 1.0 saved no figure, and
- * went by the visible limit. The guard cannot protect a limit of addresses, so that one always counts. */
+ * went by the visible limit. Under a limit of addresses, returns that limit, because there is no guard. */
 static uint64_t largest_memory(const struct config *config, const struct memory_limit *memory)
 {
     if (memory->counts_addresses || !redis_dir_has_node(config->node.data_dir))

@@ -3,7 +3,7 @@
  * The budgets of all buffers together exceed the memory of a small node, because they are hardly ever full at once.
  * base/headroom.h says what happens if they are.
  *
- * The default limit for the data never falls for a folder that has data, because that would evict keys or stop writes.
+ * While the guard works, a folder's default limit for the data does not fall, because that would evict keys.
  * The guard protects a node that has less memory than before (memory_watch.h). */
 #ifndef MAILRAFTD_SIZING_H
 #define MAILRAFTD_SIZING_H

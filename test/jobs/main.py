@@ -16,6 +16,7 @@ from runner import Job, Runner
 LOGS = Path(".build/jobs")
 ALL_PASSED = Path("test/jobs/all-passed")  # each suite has passed at this commit or a later one
 CHANGED_BUDGET_S = 500                     # for the suites whose files have changed since
+LONG_SUITES_S = {"large_memory": 750}      # processor time of the suites that far exceed the usual estimate
 CI_DEADLINE_S = 2400                       # of each job. Those under nice get little time until the others have ended
 VARIANTS = {"plain": "WERROR=1", "address": "SANITIZE=address,undefined", "thread": "SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
@@ -69,7 +70,7 @@ def optional_jobs() -> Iterator[tuple[Job, int, list[str]]]:
             for suite in changes.suites_in(file):
                 if suite in slow or (variant in SANITIZERS and suite not in ALWAYS_SANITIZED):
                     yield (test(variant, f"cluster-{suite}", f"test-cluster {only([suite])}", "build-releases"),
-                           150 if suite in slow else 50, changes.own_files(file))
+                           LONG_SUITES_S.get(suite, 150 if suite in slow else 50), changes.own_files(file))
         yield chaos(variant), 50, ["test/chaos/*"]
     for variant, program, files in [("address", "unit", "UNIT_TESTS"), ("address", "unit_sim", "UNIT_SIM_TESTS"),
                                     ("address", "scenarios", "SCENARIOS"), ("thread", "unit", "UNIT_TESTS")]:

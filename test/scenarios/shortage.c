@@ -79,6 +79,9 @@ Test(shortage, the_data_stop_again_if_the_real_memory_grows_further)
     cr_assert_str_eq(caller_ask(caller, "SET new v"), SHORT);
     delete_old();
     cr_assert_str_eq(caller_ask(caller, "SET new v"), "OK");
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE new 8999 v"), SHORT);
+    set_headroom(-1);
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE new 8999 v"), "9000");
 }
 
 Test(shortage, the_data_grow_back_in_small_steps)

@@ -6,7 +6,7 @@
 
 #define SHORT_SHARE 64      /* a member counts as short if the state can grow by less than this part */
 #define CALM_US     5000000 /* a shortage often comes back, so its end is logged only after this time */
-#define STEP_SHARE  16      /* this part of the margin is the least growth of the real memory that counts */
+#define STEP_SHARE  16      /* a step is this part of the margin */
 
 static bool is_guarded(const struct server *server)
 {
@@ -18,27 +18,35 @@ static int64_t step_bytes(const struct server *server)
     return server->settings.headroom->margin_bytes / STEP_SHARE;
 }
 
+/* Notes the size of the state at a stop, and the headroom that goes with that size. */
+static void measure_stop(const struct server *server, struct growth_stop *stop, int64_t headroom)
+{
+    if (stop->index == 0)
+        stop->index = raft_log_last_index(&server->raft_log);
+    if (!stop->is_applied)
+        stop->bytes = MAX(stop->bytes, server->machine.bytes);
+    if (server->machine.bytes >= stop->bytes)
+        stop->headroom = MIN(stop->headroom, headroom);
+    stop->is_applied = server->applied_index >= stop->index;
+}
+
 void growth_observe(struct server *server)
 {
     if (!is_guarded(server))
         return;
-    struct regrowth *regrowth = &server->regrowth;
-    int64_t headroom = headroom_above(server->settings.headroom, WATERMARK_GROWTH), step = step_bytes(server);
-    uint64_t size = server->machine.bytes;
-    if (headroom >= step) {
-        *regrowth = (struct regrowth){0};
+    struct growth_stop *first = &server->regrowth.first, *latest = &server->regrowth.latest;
+    int64_t step = step_bytes(server), headroom = headroom_above(server->settings.headroom, WATERMARK_GROWTH);
+    if (headroom >= 0)
+        *first = (struct growth_stop){.bytes = headroom < step ? MAX(first->bytes, server->machine.bytes) : 0};
+    else
+        measure_stop(server, first, headroom);
+    if (headroom >= first->headroom - step) {
+        *latest = *first;
         return;
     }
-    raft_index last_index = raft_log_last_index(&server->raft_log);
-    if (headroom >= 0)
-        *regrowth = (struct regrowth){.bytes = regrowth->bytes, .stop_index = last_index};
-    else if (regrowth->stop_index == 0 || (size < regrowth->bytes && headroom < regrowth->headroom - step))
-        *regrowth = (struct regrowth){.stop_index = last_index};
-    if (!regrowth->has_stopped)
-        regrowth->bytes = MAX(regrowth->bytes, size);
-    if (size >= regrowth->bytes)
-        regrowth->headroom = MIN(regrowth->headroom, headroom);
-    regrowth->has_stopped = server->applied_index >= regrowth->stop_index;
+    if (server->machine.bytes < latest->bytes && headroom < latest->headroom - step)
+        *latest = (struct growth_stop){0};
+    measure_stop(server, latest, headroom);
 }
 
 struct growth_limit growth_report(const struct server *server)
@@ -48,7 +56,7 @@ struct growth_limit growth_report(const struct server *server)
     const struct headroom *headroom = server->settings.headroom;
     bool is_critical = headroom_is_below(headroom, WATERMARK_CRITICAL);
     int64_t size = (int64_t)server->machine.bytes, room = headroom_above(headroom, WATERMARK_GROWTH);
-    int64_t deleted = (int64_t)server->regrowth.bytes - size;
+    int64_t deleted = (int64_t)server->regrowth.latest.bytes - size;
     if (deleted > 0 && !is_critical)
         room = MAX(room, MIN(deleted, step_bytes(server)));
     return (struct growth_limit){(uint64_t)MAX(size + room, 1), is_critical};

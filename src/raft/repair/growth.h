@@ -10,7 +10,8 @@
  *
  * Deletions often free no real memory, but leave gaps that new values can fill. So a member without headroom lets the
  * state grow back to its size at the stop. It allows one small step at a time, because the new values may not fit into
- * the gaps. If its real memory grows by a step, the state stops again, at its present size.
+ * the gaps. If its real memory grows by a step, the state stops again, at its present size. If that memory is
+ * freed, as after a snapshot, the first stop counts again.
  *
  * Learners count, too. A member that is silent or loads a snapshot does not. Below FORMAT_SIZES there is no limit. */
 #ifndef RAFT_GROWTH_H
@@ -27,15 +28,19 @@ struct growth {
     int64_t short_us;      /* when a member was last short of memory; 0: the end of the shortage is logged */
 };
 
-/* What this node remembers of its own shortage, in any role. All zeros: it has enough headroom. */
-struct regrowth {
-    uint64_t bytes;        /* the size to which the state may grow back */
-    int64_t headroom;      /* the lowest while the state had that size; at most 0 */
-    raft_index stop_index; /* the last entry at the stop */
-    bool has_stopped;      /* that entry is applied, so `bytes` is final */
+struct growth_stop {
+    raft_index index; /* the last entry at the stop; 0: there is no stop */
+    bool is_applied;  /* that entry is applied, so `bytes` is final */
+    uint64_t bytes;   /* the size to which the state may grow back */
+    int64_t headroom; /* the lowest headroom that was measured at that size */
 };
 
-void growth_observe(struct server *server); /* updates struct regrowth; call it before a report that counts */
+/* What this node remembers of its own shortage, in any role. The latest stop is in force. */
+struct regrowth {
+    struct growth_stop first, latest;
+};
+
+void growth_observe(struct server *server); /* updates struct regrowth; call it before reporting to the leader */
 struct growth_limit growth_report(const struct server *server);    /* returns this node's own */
 bool growth_is_short(const struct server *server, uint64_t limit); /* returns whether the state can hardly grow */
 
