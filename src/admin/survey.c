@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "admin/attention.h"
 #include "admin/cache_figures.h"
@@ -141,6 +142,15 @@ static void add_guard(struct json_object *object, const struct guard *guard, boo
     add_flag(object, "authenticated", guard->requires_certificate || has_secret);
 }
 
+/* Estimates how much the history could keep for a flush that came now (storage/archive.h). An eighth is taken off,
+ * because the history keeps whole files, and leaves room for new ones. */
+static uint64_t undo_room(const struct facts *facts, const struct history_status *history)
+{
+    uint64_t free_bytes = space_bytes(facts->space);
+    uint64_t space = MIN(free_bytes, INT64_MAX) + history->bytes + facts->status->vitals.replay_bytes;
+    return MIN(facts->setup.history_bytes_max, (space - MIN(space, facts->status->memory_bytes)) / 2) / 8 * 7;
+}
+
 /* Adds what `mailraft doctor` judges. */
 static void add_setup(struct json_object *object, const struct facts *facts)
 {
@@ -163,6 +173,8 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_flag(object, "memory_fits", setup->memory_fits);
     add_number(object, "history_wanted_us", (uint64_t)setup->history_us);
     add_number(object, "history_us", (uint64_t)history_reach_us(history, clock_wall_us()));
+    add_number(object, "undo_bytes", facts->status->vitals.replay_bytes);
+    add_number(object, "undo_bytes_max", undo_room(facts, history));
     add_flag(object, "history_cut_short", history->is_cut_short);
     add_guard(add_object(object, "peers"), &setup->peers, facts->board->secrets > 0);
     add_guard(add_object(object, "clients"), &setup->clients, facts->board->passwords > 0);

@@ -415,6 +415,7 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
         !set_paths(object, config, err))
         return false;
     complete(config);
+    config->node.is_history_soft = !json_object_object_get_ex(object, "history_bytes", NULL);
     config->named_sizes = named_sizes_of(object);
     config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
     config->service.sessions.first.has_maxmemory = json_object_object_get_ex(object, "max_memory_bytes", NULL);

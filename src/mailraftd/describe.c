@@ -128,6 +128,7 @@ struct setup describe_setup(const struct config *config)
         .election_max_us = node->election_timeout_max_us,
         .heartbeat_us = node->heartbeat_us,
         .history_us = node->history_us,
+        .history_bytes_max = node->is_history_soft ? UINT64_MAX : node->history_bytes,
         .memory_bytes_max = node->memory_bytes_max,
         .available_bytes = config->memory.bytes,
         .memory_fits = config->memory_fits,

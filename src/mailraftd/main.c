@@ -160,7 +160,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
     config->node.machine_steps = service_steps(service);
-    config->node.machine_pin = service_pin(service);
+    config->node.machine_pins = service_pins(service);
     config->node.machine_defragment = store_defragment;
     config->node.watcher = service_pile(service);
     config->node.drains = true;

@@ -57,7 +57,7 @@ static void read_group_limit(const char *group, const char *name, struct memory_
     fclose(file);
 }
 
-/* Returns a figure of memory.stat, or 0. Closes the file, which may be NULL. name: ends with a space. */
+/* Returns the number in the line that begins with a name, or 0. Closes the file, which may be NULL. */
 static uint64_t take_figure(FILE *file, const char *name)
 {
     char line[100];
@@ -140,12 +140,52 @@ void memory_limit_find(const char *root, struct memory_limit *limit)
     read_all_groups(root, limit);
 }
 
-uint64_t memory_limit_socket_bytes(const struct memory_limit *limit)
+/* ---- What is in use ---- */
+
+/* Returns a figure of the group that sets the limit, or 0. */
+static uint64_t group_figure(const struct memory_limit *limit, const char *name)
 {
     char path[PATH_MAX];
-    const char *name = strrchr(limit->source, '/');
-    if (name == NULL)
+    const char *end = strrchr(limit->source, '/');
+    if (end == NULL)
         return 0;
-    snprintf(path, sizeof path, "%.*s/memory.stat", (int)(name - limit->source), limit->source);
-    return take_figure(fopen(path, "re"), "sock ");
+    snprintf(path, sizeof path, "%.*s/memory.stat", (int)(end - limit->source), limit->source);
+    return take_figure(fopen(path, "re"), name);
+}
+
+uint64_t memory_limit_socket_bytes(const struct memory_limit *limit)
+{
+    return group_figure(limit, "sock ");
+}
+
+static FILE *open_of_process(int pid, const char *name)
+{
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/%s", pid, name);
+    return fopen(path, "re");
+}
+
+static bool shares_our_groups(int pid)
+{
+    char groups[2][PATH_MAX] = {"", ""};
+    for (int i = 0; i < 2; i++) {
+        FILE *file = open_of_process(i == 0 ? getpid() : pid, "cgroup");
+        if (file == NULL)
+            return false;
+        groups[i][fread(groups[i], 1, PATH_MAX - 1, file)] = '\0';
+        fclose(file);
+    }
+    return strcmp(groups[0], groups[1]) == 0;
+}
+
+uint64_t memory_limit_free_bytes(const struct memory_limit *limit, int other_pid)
+{
+    uint64_t available = 1024 * (take_figure(fopen("/proc/meminfo", "re"), "MemAvailable:") +
+                                 take_figure(fopen("/proc/meminfo", "re"), "SwapFree:"));
+    uint64_t grouped = group_figure(limit, "anon ") + group_figure(limit, "total_rss "); /* one for each version */
+    uint64_t used = 1024 * take_figure(open_of_process(getpid(), "status"), "RssAnon:");
+    if (!limit->counts_addresses && other_pid != getpid() && shares_our_groups(other_pid))
+        used += 1024 * take_figure(open_of_process(other_pid, "status"), "RssAnon:");
+    uint64_t left = limit->bytes - MIN(limit->bytes, MAX(grouped, used));
+    return available != 0 ? MIN(available, left) : left;
 }

@@ -25,4 +25,8 @@ void memory_limit_find(const char *root, struct memory_limit *limit);
 /* Returns how much of the limit the kernel's buffers for sockets take now. Only a group of version 2 counts them. */
 uint64_t memory_limit_socket_bytes(const struct memory_limit *limit);
 
+/* Returns how much more memory this process can take. Not every sandbox reports what a group uses, so the caller names
+ * one other large process that may be in it. */
+uint64_t memory_limit_free_bytes(const struct memory_limit *limit, int other_pid);
+
 #endif

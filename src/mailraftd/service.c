@@ -94,9 +94,9 @@ size_t service_clients_max(const struct service *service)
     return clients_can_connect(&service->settings.clients) ? service->settings.clients.connections_max : 0;
 }
 
-const _Atomic uint64_t *service_pin(const struct service *service)
+struct machine_pins *service_pins(const struct service *service)
 {
-    return &store_figures(service->store)->flush_index;
+    return store_flushes(service->store);
 }
 
 const _Atomic uint64_t *service_steps(const struct service *service)

@@ -32,7 +32,7 @@ struct pile *service_pile(const struct service *service);             /* for nod
 size_t service_clients_max(const struct service *service);            /* that the config and ulimit allow; 0: no port */
 const struct mailraft_machine *service_machine(const struct service *service);
 const _Atomic uint64_t *service_steps(const struct service *service); /* for node_settings.machine_steps */
-const _Atomic uint64_t *service_pin(const struct service *service);   /* for node_settings.machine_pin */
+struct machine_pins *service_pins(const struct service *service);     /* for node_settings.machine_pins */
 
 /* Starts to serve. Proposals may reach the node from here on, even before it runs. Raises BIND_ERROR or CONNECT_ERROR
  * if the clients' address cannot be used, and SERVER_ERROR if no thread can be started. */

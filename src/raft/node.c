@@ -105,7 +105,8 @@ static bool start_scribe(struct node *node, struct mailraft_error *err)
         .entry_bytes_max = node->settings.entry_bytes_max,
         .cache_bytes = node->settings.log_cache_bytes,
         .healers = {has_other_members, &node->settings},
-        .archive = {node->settings.history_us, node->settings.history_bytes, node->settings.machine_pin}};
+        .archive = {node->settings.history_us, node->settings.history_bytes, node->settings.machine_pins,
+                    node->settings.is_history_soft}};
     snprintf(settings.data_dir, sizeof settings.data_dir, "%s", node->settings.data_dir);
     snprintf(settings.cluster_name, sizeof settings.cluster_name, "%s", node->settings.cluster_name);
     node->scribe = scribe_start(&settings, node->pile, err);
@@ -250,7 +251,7 @@ static bool start_threads(struct node *node, struct mailraft_error *err)
     node->log_reader = log_reader_start(node->settings.data_dir, node->pile, err);
     if (node->log_reader == NULL)
         return false;
-    node->keeper = keeper_start(node->settings.data_dir, node->settings.machine_pin, node->pile, err);
+    node->keeper = keeper_start(node->settings.data_dir, node->settings.machine_pins, node->pile, err);
     if (node->keeper == NULL || !start_archivist(node, err))
         return false;
     node->applier = applier_start(&node->settings, node->keeper, node->pile, node->log, err);

@@ -52,6 +52,7 @@ struct node_settings {
     uint64_t log_keep_bytes;     /* of the newest log files, which stay although a snapshot holds their entries */
     int64_t history_us; /* how long older snapshots and files of the log are kept (storage/archive.h); 0: not at all */
     uint64_t history_bytes;    /* how large they may be together */
+    bool is_history_soft;      /* history_bytes is only a default, which flushes may exceed */
     int64_t scrub_interval_us; /* from the end of one pass of the scrub to the next (scrub.h); 0: no scrub */
 
     uint32_t feature_highest;   /* the highest feature level that this program understands (configuration.h) */
@@ -77,8 +78,8 @@ struct node_settings {
                            * nobody watches */
     /* A count that the machine raises while a call advances. NULL: only the end of a call is progress. */
     const _Atomic uint64_t *machine_steps;
-    /* The last applied entry that the history should keep before others (storage/archive_pins.h). May be NULL. */
-    const _Atomic raft_index *machine_pin;
+    /* The applied entries that the history should keep before others (storage/archive_pins.h). May be NULL. */
+    struct machine_pins *machine_pins;
     /* Moves a part of the state if the headroom asks for that. Returns false after the last part. May be NULL. */
     bool (*machine_defragment)(void *context);
     struct headroom *headroom;         /* outlives the node; NULL: the real memory is not measured */

@@ -324,17 +324,18 @@ raft_index archive_end_of_gaps(const struct archive *archive)
 
 /* Lets the newest retired segments count as if they were repacked already. Otherwise the padding of one could push out
  * days of older moments. The search ends at the first dense segment, except for pinned ones. Returns how many bytes
- * that makes. */
-static uint64_t discount_padding(const struct archive *archive)
+ * that makes, and adds the share of the pinned segments to *pinned_bytes. */
+static uint64_t discount_padding(const struct archive *archive, uint64_t *pinned_bytes)
 {
     uint64_t bytes = 0;
     for (size_t i = archive->segments.count, left = DISCOUNTED_MAX, pinned = 0; i > 0; i--) {
         struct archive_file *segment = &archive->segments.list[i - 1];
-        if (!segment->is_retired || (left == 0 && (segment->pin == 0 || ++pinned > DISCOUNTED_PINNED_MAX)))
+        if (!segment->is_retired || (left == 0 && (!segment->is_pinned || ++pinned > DISCOUNTED_PINNED_MAX)))
             continue;
         uint64_t counted = archive_repacked_size(archive, *segment),
                  saved = segment->bytes - MIN(segment->bytes, counted);
         bytes += saved;
+        *pinned_bytes += segment->is_pinned ? saved : 0;
         segment->bytes -= saved;
         left = saved > 0 && left > 0 ? left - 1 : 0;
     }
@@ -344,7 +345,7 @@ static uint64_t discount_padding(const struct archive *archive)
 /* Returns the position of the first retired file without a pin from this one on, or the count. */
 static size_t next_unpinned(const struct archive_files *files, size_t position)
 {
-    while (position < files->count && (!files->list[position].is_retired || files->list[position].pin != 0))
+    while (position < files->count && (!files->list[position].is_retired || files->list[position].is_pinned))
         position++;
     return position;
 }
@@ -365,22 +366,26 @@ struct trimming {
     const struct archive *archive;
     struct archive_limits limits;
     uint64_t needed_bytes;
-    uint64_t bytes;    /* of the retired files that are left */
-    bool is_cut_short; /* a file has gone before its time */
+    uint64_t bytes;        /* of the retired files that are left */
+    uint64_t exempt_bytes; /* the part of them that does not count against limits.bytes */
+    bool is_cut_short;     /* a file has gone before its time */
 };
 
 static bool fits(const struct trimming *work)
 {
     uint64_t left = disk_space(work->archive->data_dir);
-    return work->bytes <= work->limits.bytes && left >= work->needed_bytes && left - work->needed_bytes >= work->bytes;
+    return work->bytes - work->exempt_bytes <= work->limits.bytes && left >= work->needed_bytes &&
+           left - work->needed_bytes >= work->bytes;
 }
 
-/* Returns how large the archive may be after files were removed. */
-static uint64_t room_of(const struct trimming *work)
+/* Decides which pins stay in an archive that is too large. The padding of their files still takes space on the disk. */
+static void share_room(struct trimming *work)
 {
-    uint64_t space = disk_space(work->archive->data_dir);
+    uint64_t space = disk_space(work->archive->data_dir), pinned_padding = 0;
     space += MIN(work->bytes, UINT64_MAX - space);
-    return MIN(work->limits.bytes, (space - MIN(space, work->needed_bytes)) / 2);
+    work->bytes -= discount_padding(work->archive, &pinned_padding);
+    space -= pinned_padding;
+    work->exempt_bytes = archive_limit_pins(work->archive, work->limits, (space - MIN(space, work->needed_bytes)) / 2);
 }
 
 /* Removes files that have no pin. Each is only needed for the moments before a certain snapshot, its successor. */
@@ -406,26 +411,6 @@ static void remove_oldest(struct trimming *work)
     }
 }
 
-static void remove_pinned(struct trimming *work, const struct archive_files *files, raft_index pin)
-{
-    for (size_t i = 0; i < files->count; i++) {
-        struct archive_file *file = &files->list[i];
-        if (!file->is_retired || file->pin != pin)
-            continue;
-        work->bytes -= archive_remove(work->archive, *file) ? file->bytes : 0;
-        file->pin = 0;
-    }
-}
-
-/* Returns the lowest pin of a retired file, or `lowest` if that is lower. */
-static raft_index lowest_pin(const struct archive_files *files, raft_index lowest)
-{
-    for (size_t i = 0; i < files->count; i++)
-        if (files->list[i].is_retired && files->list[i].pin != 0)
-            lowest = MIN(lowest, files->list[i].pin);
-    return lowest;
-}
-
 /* Returns whether a file has gone before its time. */
 static bool trim(const struct archive *archive, struct archive_limits limits, uint64_t needed_bytes)
 {
@@ -433,19 +418,11 @@ static bool trim(const struct archive *archive, struct archive_limits limits, ui
     struct trimming work = {archive, limits, needed_bytes,
                             .bytes =
                                 archive_retired_bytes(archive, snapshots) + archive_retired_bytes(archive, segments)};
-    bool is_short = !fits(&work);
     if (limits.age_us > 0)
-        archive_mark_pinned(archive, limits.age_us, is_short ? room_of(&work) : UINT64_MAX);
-    if (is_short)
-        work.bytes -= discount_padding(archive);
+        archive_mark_pinned(archive, limits.age_us);
+    if (limits.age_us > 0 && !fits(&work))
+        share_room(&work);
     remove_oldest(&work);
-    for (raft_index pin;
-         (pin = lowest_pin(snapshots, lowest_pin(segments, UINT64_MAX))) != UINT64_MAX && !fits(&work);) {
-        archive_unpin(archive->data_dir, pin);
-        remove_pinned(&work, snapshots, pin);
-        remove_pinned(&work, segments, pin);
-        work.is_cut_short = true;
-    }
     return work.is_cut_short;
 }
 
@@ -458,7 +435,7 @@ void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t n
     archive_fini(&archive);
     if (limits.age_us > 0)
         return;
-    archive_unpin(data_dir, UINT64_MAX);
+    archive_unpin_all(data_dir);
     archive_note_gap(data_dir, 0);
     archive_remove_temporary(data_dir);
     archive_note_cut_short(data_dir, false);

@@ -12,7 +12,7 @@
  *            The archivist syncs the new name soon after, so that no other thread has to wait for that.
  * Shrinking: the archivist (archivist.h) then takes the padding out of segments, and removes needless snapshots.
  * Trimming:  removes the oldest files. A snapshot goes before the segments behind it, which are useless without it.
- *            Pinned files go only after all others, so they may leave gaps.
+ *            Pinned files stay while their pin does, so they may leave gaps.
  *            Padding that is about to be taken out does not count against the limits.
  * Room:      the archive takes at most half of the space that the log and the next snapshot leave.
  * Errors:    a file that cannot be removed stays, and is tried again later.
@@ -26,9 +26,10 @@
 #define ARCHIVE_MARGIN_BYTES (1024 * 1024) /* of the disk, which the archive leaves to the node's small files */
 
 struct archive_limits {
-    int64_t age_us;                        /* files that only hold older moments are removed; 0: there is no archive */
-    uint64_t bytes;                        /* of all retired files */
-    const _Atomic raft_index *machine_pin; /* for the file maker; see raft/settings.h */
+    int64_t age_us; /* files that only hold older moments are removed; 0: there is no archive */
+    uint64_t bytes; /* of all retired files */
+    const struct machine_pins *machine_pins; /* for the file maker; see raft/settings.h */
+    bool is_soft;                            /* the first three pins do not count against `bytes` */
 };
 
 /* Makes the folders if the limits ask for an archive. Returns whether they exist, and so need trimming. */
@@ -64,7 +65,7 @@ struct archive_file {
     raft_term term;  /* of a snapshot; 0: it is a segment */
     bool is_retired; /* when it was listed */
     uint64_t bytes;  /* only archive_retired_bytes() fills this in */
-    raft_index pin;  /* the newest pin that needs the file, or 0; from archive_mark_pinned() */
+    bool is_pinned;  /* only archive_pins.h fills this in */
 };
 
 struct archive_files {

@@ -181,7 +181,7 @@ static void thin_snapshots(struct archivist *archivist, const struct archive *ar
     struct archive rest = *archive;
     if (archive->segments.count == 0)
         return;
-    archive_mark_pinned(archive, archivist->age_us, UINT64_MAX);
+    archive_mark_pinned(archive, archivist->age_us);
     for (size_t base = 0, i = 1; i < archive->snapshots.count && list[i].is_retired; i++) {
         if (list[i].number <= archivist->thinned_index) {
             base = i;
@@ -191,7 +191,7 @@ static void thin_snapshots(struct archivist *archivist, const struct archive *ar
         struct archive log = view_up_to(rest, list[i].number);
         if (log.segments.list[log.segments.count - 1].number > archivist->repacked_number || is_closed(archivist))
             return;
-        if (list[i].pin != 0 || !is_redundant(archivist, &log, list[base], list[i]) ||
+        if (list[i].is_pinned || !is_redundant(archivist, &log, list[base], list[i]) ||
             !archive_remove(archive, list[i]))
             base = i;
         archivist->thinned_index = list[i].number;

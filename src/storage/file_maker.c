@@ -12,6 +12,7 @@
 
 #define TRIM_EVERY_US 10000000
 #define SEGMENT_SHARE 16 /* of the free space */
+#define ARCHIVE_SHARE 32 /* of the archive's limit */
 
 struct file_maker {
     char data_dir[DISK_PATH_MAX];
@@ -66,8 +67,8 @@ static bool make_if_room(const struct file_maker *maker, struct segment_header *
 static bool make_segment(struct file_maker *maker, struct segment_header *header, struct mailraft_error *err)
 {
     maker->has_archive = archive_prepare(maker->data_dir, maker->archive);
-    if (maker->has_archive && maker->archive.machine_pin != NULL)
-        archive_pin(maker->data_dir, *maker->archive.machine_pin, &maker->pinned_index);
+    if (maker->has_archive && maker->archive.machine_pins != NULL)
+        archive_pin(maker->data_dir, (struct pin){.index = maker->archive.machine_pins->newest}, &maker->pinned_index);
     if (maker->has_archive)
         archive_trim(maker->data_dir, maker->archive, maker->needed_bytes);
     if (make_if_room(maker, header, err))
@@ -82,7 +83,11 @@ static uint64_t size_for(const struct file_maker *maker, const struct letter *re
 {
     uint64_t share = space_beyond(maker, request->spare_bytes) / SEGMENT_SHARE;
     uint64_t most = MAX(share, MAX(request->least_bytes, SEGMENT_FIRST_BYTES));
-    return segment_size(request->number, MIN(maker->segment_bytes, most), request->entry_bytes);
+    uint64_t size = segment_size(request->number, MIN(maker->segment_bytes, most), request->entry_bytes);
+    if (maker->archive.age_us == 0 || maker->archive.is_soft || share < size)
+        return size; /* on a disk that fills, the last segment must have room for any entry */
+    uint64_t small = MAX(maker->archive.bytes / ARCHIVE_SHARE, SEGMENT_FIRST_BYTES / 4);
+    return MIN(size, segment_size(request->number, small, request->waiting_bytes));
 }
 
 /* Returns NULL if the segment was made, and an error otherwise. The caller frees the error. */
@@ -158,6 +163,7 @@ void file_maker_make(struct file_maker *maker, const struct segment_header *head
     letter->is_aligned = header->is_aligned;
     letter->entry_bytes = needs.entry_bytes;
     letter->least_bytes = needs.least_bytes;
+    letter->waiting_bytes = needs.waiting_bytes;
     letter->spare_bytes = needs.spare_bytes;
     letter->is_last_resort = needs.is_last_resort;
     pile_put(maker->pile, LANE_CONTROL, letter);

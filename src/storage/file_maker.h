@@ -9,6 +9,7 @@
  *            Each answer reports the *surplus*: the free space beyond what another such segment needs. On a small disk,
  *            segments are smaller, because the log can only shrink by whole ones.
  * Archive:   the maker trims it (archive.h) before each segment, and every ten seconds after the first one.
+ *            The archive keeps whole segments. So if its limit is small and strict, they are small, too.
  * Threads:   any thread may call these functions. Only the maker's own thread touches the disk. */
 #ifndef STORAGE_FILE_MAKER_H
 #define STORAGE_FILE_MAKER_H
@@ -29,6 +30,7 @@ struct file_needs {
     uint64_t least_bytes; /* a lack of space makes the segment no smaller than this */
     uint64_t spare_bytes; /* of the disk, which must be left for the next snapshot */
     bool is_last_resort;  /* no space has to be left for a second segment */
+    size_t waiting_bytes; /* of the last entry that did not fit; replaces entry_bytes for a small archive */
 };
 
 /* Asks for a segment with the number, data id and version of this header. */

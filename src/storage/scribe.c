@@ -45,6 +45,7 @@ struct scribe {
 
     /* Only its own thread uses the rest. */
     size_t entry_bytes_max; /* the next segment gets room for such an entry; grows if a larger entry comes */
+    size_t waiting_bytes;   /* as in struct file_needs */
     uint64_t spare_bytes;   /* of the disk, for the next snapshot */
     uint64_t surplus_bytes; /* from the file maker's last answer; UINT64_MAX: unknown */
     bool is_last_resort;    /* needs_last_resort() held for the last segment that was asked for, ... */
@@ -168,7 +169,8 @@ static void make_next_file(struct scribe *scribe)
     scribe->is_next_aligned = next.is_aligned;
     file_maker_make(scribe->maker, &next,
                     (struct file_needs){scribe->entry_bytes_max, scribe->settings.segment_bytes_min,
-                                        scribe->spare_bytes, scribe->is_last_resort});
+                                        scribe->spare_bytes, scribe->is_last_resort, scribe->waiting_bytes});
+    scribe->waiting_bytes = 0;
 }
 
 static void ask_for_next_file(struct scribe *scribe)
@@ -466,6 +468,8 @@ static bool write_gathered(struct scribe *scribe, struct mailraft_error *err)
             return false;
         struct entry *const *rest = entries->list + gathered->written;
         size_t count = appender_count_fitting(&scribe->appender, rest, entries->count - gathered->written);
+        if (count == 0)
+            scribe->waiting_bytes = (*rest)->size;
         if (count == 0 && (*rest)->size > scribe->entry_bytes_max)
             scribe->entry_bytes_max = (*rest)->size;
         if (count == 0 && scribe->next_file != NEXT_FILE_MADE)

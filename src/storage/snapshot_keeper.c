@@ -29,9 +29,9 @@ struct sent {
 
 struct snapshot_keeper {
     char data_dir[DISK_PATH_MAX];
-    struct pile *pile;                     /* its own */
-    struct pile *answers;                  /* the server's */
-    const _Atomic raft_index *machine_pin; /* may be NULL */
+    struct pile *pile;                       /* its own */
+    struct pile *answers;                    /* the server's */
+    const struct machine_pins *machine_pins; /* may be NULL */
     struct thread thread;
 
     /* Only its own thread uses the rest. */
@@ -100,6 +100,12 @@ static void end_writing(struct snapshot_keeper *keeper, const struct mailraft_er
     tell_saved(keeper, written, keeper->writer.size, false, failure);
 }
 
+static void pin_entries(struct snapshot_keeper *keeper, struct pin largest, raft_index newest)
+{
+    archive_pin(keeper->data_dir, largest, &keeper->pinned_index);
+    archive_pin(keeper->data_dir, (struct pin){.index = newest}, &keeper->pinned_index);
+}
+
 static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter, struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX];
@@ -108,6 +114,7 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
     if (letter->portion.snapshot != NULL) {
         keeper->written = letter->portion.snapshot;
         letter->portion.snapshot = NULL;
+        pin_entries(keeper, keeper->written->largest_pin, keeper->written->pin);
         if (!snapshot_writer_open(&keeper->writer, path, keeper->written, err))
             return false;
     }
@@ -115,7 +122,6 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
         *err = *letter->portion.failure;
         return false;
     }
-    archive_pin(keeper->data_dir, keeper->written->pin, &keeper->pinned_index);
     return snapshot_writer_add(&keeper->writer, &letter->portion.bytes, letter->portion.last, err) &&
            (!letter->portion.last ||
             snapshot_publish(keeper->data_dir, path, keeper->written->index, keeper->written->term, err));
@@ -195,8 +201,9 @@ static void publish_received(struct snapshot_keeper *keeper)
     struct part part = keeper->received;
     end_receiving(keeper);
     struct snapshot *snapshot = name_of(&part);
-    if (keeper->machine_pin != NULL)
-        archive_pin(keeper->data_dir, *keeper->machine_pin, &keeper->pinned_index);
+    const struct machine_pins *pins = keeper->machine_pins;
+    if (pins != NULL)
+        pin_entries(keeper, (struct pin){pins->largest, pins->largest_bytes}, pins->newest);
     bool good = check_received(temporary_path(keeper, RECEIVING, path), &part, snapshot, &err) &&
                 snapshot_publish(keeper->data_dir, path, part.index, part.term, &err);
     snapshot->index = part.index; /* even if the file has named another one */
@@ -545,14 +552,14 @@ static void keeper_free(struct snapshot_keeper *keeper)
     memory_free(keeper);
 }
 
-struct snapshot_keeper *keeper_start(const char *data_dir, const _Atomic raft_index *machine_pin, struct pile *answers,
-                                     struct mailraft_error *err)
+struct snapshot_keeper *keeper_start(const char *data_dir, const struct machine_pins *machine_pins,
+                                     struct pile *answers, struct mailraft_error *err)
 {
     struct snapshot_keeper *keeper = memory_new(sizeof *keeper);
     snprintf(keeper->data_dir, sizeof keeper->data_dir, "%s", data_dir);
     keeper->pile = pile_new();
     keeper->answers = answers;
-    keeper->machine_pin = machine_pin;
+    keeper->machine_pins = machine_pins;
     if (thread_start(&keeper->thread, "keeper", keeper_main, keeper, err))
         return keeper;
     keeper_free(keeper);

@@ -18,7 +18,7 @@
  *            of that client then make room for others. Those without a converter stay open under a higher limit,
  *            because a new connection may go on with them.
  * Room:      old files of the archive (archive.h) are removed before a snapshot would fill the disk.
- * Pins:      are made before a snapshot is published (archive_pins.h). machine_pin: see raft/settings.h.
+ * Pins:      are made before a snapshot is published (archive_pins.h). machine_pins: see raft/settings.h.
  * Scrub:     each LETTER_SCRUB checks the next portions of the newest snapshot, past the kernel's cache, and comes back
  *            as a LETTER_SCRUBBED. The check is done as soon as a newer snapshot has replaced the file.
  * Stalled:   a transfer in either direction is given up after a minute without a part.
@@ -35,8 +35,8 @@ struct snapshot_keeper;
 
 /* Starts the thread. answers: the server's pile, borrowed until keeper_join() returns, or for ever after
  * keeper_abandon(). Raises SERVER_ERROR if no thread can be started. */
-struct snapshot_keeper *keeper_start(const char *data_dir, const _Atomic raft_index *machine_pin, struct pile *answers,
-                                     struct mailraft_error *err);
+struct snapshot_keeper *keeper_start(const char *data_dir, const struct machine_pins *machine_pins,
+                                     struct pile *answers, struct mailraft_error *err);
 
 /* Adds a portion of this node's snapshot. snapshot: its description, with the first portion; otherwise NULL. failure:
  * the snapshot is given up for this reason; otherwise NULL. Takes over snapshot, bytes and failure. */

@@ -131,6 +131,27 @@ static struct line_index *lines_of(const struct store *store)
     return store->last.feature_level >= FEATURE_LINE_INDEX ? store->lines : NULL;
 }
 
+struct machine_pins *store_flushes(struct store *store)
+{
+    return &store->flushes;
+}
+
+/* One entry may flush several databases. */
+static void note_flush(struct store *store, size_t database)
+{
+    struct machine_pins *flushes = &store->flushes;
+    raft_index index = databases_moment(store->databases).index;
+    if (flushes->newest != index)
+        store->flushed_bytes = 0;
+    if (database < DATABASE_COUNT)
+        store->flushed_bytes += keyspace_bytes(databases_at(store->databases, database));
+    flushes->newest = index;
+    if (store->flushed_bytes >= flushes->largest_bytes) {
+        flushes->largest = index;
+        flushes->largest_bytes = store->flushed_bytes;
+    }
+}
+
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct store *store = context;
@@ -153,7 +174,7 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     if (event == KEY_CHANGED)
         return;
     if (is_flush(store, event, database, key) && store->trial.databases == NULL)
-        store->figures.flush_index = databases_moment(store->databases).index;
+        note_flush(store, database);
     waiters_see(store->databases, &store->ready, event, database, key);
     if (event == KEY_ADDED && database < DATABASE_COUNT)
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));

@@ -29,6 +29,7 @@
 
 #include <stdatomic.h>
 
+#include "base/cargo/snapshots.h"
 #include "data/keyspace.h"
 #include "lua/interpreter.h"
 #include "base/headroom.h"
@@ -147,16 +148,15 @@ void store_report_changes(struct store *store, bool wanted);
 
 /* The figures that this node's store has gathered since its start. Any thread may read them. */
 struct store_figures {
-    _Atomic uint64_t hits, misses;   /* keys that the reads of clients have looked up */
-    _Atomic uint64_t expired;        /* keys that were removed because their time had come */
-    _Atomic uint64_t expired_fields; /* likewise, of hashes */
-    _Atomic uint64_t returned;       /* elements, by the whole cluster since its birth (waiting/redelivery.h) */
-    _Atomic uint64_t bytes;          /* the present memory of all data ... */
-    _Atomic uint64_t key_bytes;      /* ... and of the keys of clients */
-    _Atomic uint64_t peak_bytes;     /* the most memory that all data have taken */
-    _Atomic uint64_t applied_index;  /* of the last entry that the data hold */
-    _Atomic uint64_t flush_index; /* of the last one that has flushed the functions, or a database that is no cache */
-    _Atomic uint64_t lua_bytes;   /* the memory of Lua after the last trial */
+    _Atomic uint64_t hits, misses;    /* keys that the reads of clients have looked up */
+    _Atomic uint64_t expired;         /* keys that were removed because their time had come */
+    _Atomic uint64_t expired_fields;  /* likewise, of hashes */
+    _Atomic uint64_t returned;        /* elements, by the whole cluster since its birth (waiting/redelivery.h) */
+    _Atomic uint64_t bytes;           /* the present memory of all data ... */
+    _Atomic uint64_t key_bytes;       /* ... and of the keys of clients */
+    _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
+    _Atomic uint64_t applied_index;   /* of the last entry that the data hold */
+    _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */
     _Atomic uint64_t tidied, tidy_us; /* leader: how much the last STORE_TIDY has freed, and how long that took */
     atomic_bool has_backlog;          /* more is gone than the entries have freed (reclaim.h) */
     atomic_bool is_reading;           /* a query runs now */
@@ -166,6 +166,7 @@ struct store_figures {
 };
 
 const struct store_figures *store_figures(const struct store *store);
+struct machine_pins *store_flushes(struct store *store); /* of the functions, or of a database that is no cache */
 
 /* Returns a count that grows while a command advances. Any thread may read it. */
 const _Atomic uint64_t *store_steps(const struct store *store);

@@ -34,11 +34,13 @@ struct store {
     _Atomic uint64_t steps;         /* store_steps(): other threads read it, but seldom */
     struct trial trial;
     struct news news;
-    struct collection ready;                   /* for waiters.h; empty between entries */
-    struct line_index *lines;                  /* valid from FEATURE_LINE_INDEX on */
-    struct maxmemory maxmemory;                /* as of the last entry that was applied for good */
-    bool has_new_settings;                     /* KEYSPACE_SETTINGS may have changed since */
-    uint64_t capacity;                         /* of the present entry; UINT64_MAX: it has executed no request */
+    struct collection ready;    /* for waiters.h; empty between entries */
+    struct line_index *lines;   /* valid from FEATURE_LINE_INDEX on */
+    struct maxmemory maxmemory; /* as of the last entry that was applied for good */
+    bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
+    uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
+    struct machine_pins flushes;
+    uint64_t flushed_bytes;                    /* by the newest entry that has flushed */
     uint64_t growth_limit;                     /* of the present entry; 0: none */
     uint64_t last_capacity, last_growth_limit; /* of the last entry that has executed a request */
     struct use_tracker *uses;

@@ -351,6 +351,12 @@ static void check_any_history(struct checkup *checkup)
 
 static void check_history(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
+    char needed_text[SIZE_TEXT_MAX], room_text[SIZE_TEXT_MAX];
+    int64_t needed = number_at(setup, "undo_bytes"), room = number_at(setup, "undo_bytes_max");
+    if (number_at(setup, "history_wanted_us") > 0 && needed > room)
+        find(checkup, id, "Raise history_bytes if it is set, or make room on the disk.",
+             "A flush could not be undone. That needs %s of history, and there is room for about %s.",
+             size_text((uint64_t)needed, needed_text), size_text((uint64_t)room, room_text));
     if (flag_at(setup, "history_cut_short"))
         find(checkup, id, "Raise history_bytes, or make room on the disk.",
              "For lack of space, the history reaches back only %" PRId64 " of %" PRId64 " minutes.",

@@ -1,25 +1,51 @@
 #include "tool/lost_keys.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/bytes.h"
+#include "base/memory.h"
 #include "move/choice.h"
 #include "move/sender.h"
 #include "move/value_hash.h"
 #include "store/news.h"
 
+#define DATA_PER_WORD 256 /* bytes of data for each word of the filter; so few keys share a word */
+
 struct lost_key {
-    uint64_t hash; /* of its type and value before the flush */
-    uint64_t fate; /* an enum fate */
+    uint64_t hash;      /* of its present type and value */
+    uint32_t fate;      /* an enum fate */
+    uint32_t is_judged; /* 0: the filter may have mistaken it for a key of the flush */
 };
 
 void lost_keys_fini(struct lost_keys *keys)
 {
     names_fini(&keys->names);
+    memory_free(keys->filter);
 }
 
 static bool counts(const struct lost_keys *keys, uint64_t database)
 {
     return (keys->databases & (database == RDB_LIBRARIES ? LOST_LIBRARIES : 1u << database)) != 0;
+}
+
+static bool is_chosen(const struct lost_keys *keys, const struct rdb_key *key)
+{
+    return counts(keys, key->database) && (keys->patterns.count == 0 || patterns_match(&keys->patterns, key->name));
+}
+
+/* Returns a name's word of the filter. *bits: gets its three bits in that word. */
+static uint64_t *filter_word(const struct lost_keys *keys, struct text name, uint64_t *bits)
+{
+    uint64_t hash = bytes_checksum(name.bytes, name.size);
+    *bits = UINT64_C(1) << (hash & 63) | UINT64_C(1) << (hash >> 6 & 63) | UINT64_C(1) << (hash >> 12 & 63);
+    return &keys->filter[(hash >> 18) % keys->filter_words];
+}
+
+static bool may_be_lost(const struct lost_keys *keys, uint64_t database, struct text name)
+{
+    uint64_t bits, word = *filter_word(keys, name, &bits);
+    return counts(keys, database) && (word & bits) == bits;
 }
 
 static bool find(const struct lost_keys *keys, uint64_t database, struct text name, struct lost_key *lost)
@@ -43,13 +69,14 @@ static bool show(struct rewinding *state, struct rdb_sink sink, int64_t now_ms)
     return rewind_show(state, choice_sink(&choice));
 }
 
-/* ---- Steps 1 and 3: the values of a state ---- */
+/* ---- Steps 1, 3 and 4: the values of a state ---- */
 
 struct hashing {
     struct lost_keys *keys;
     struct rdb_key key;
     struct value_hash value;
-    bool lives; /* the key has a part that has not expired */
+    uint64_t bytes; /* of the value, roughly */
+    bool lives;     /* the key has a part that has not expired */
 };
 
 static bool begin_hash(void *context, const struct rdb_key *key, struct mailraft_error *err)
@@ -69,6 +96,9 @@ static bool hash_part(void *context, const struct rdb_part *part, struct mailraf
         (part->kind == RDB_ELEMENT && part->time_ms != 0 && (int64_t)part->time_ms <= now_ms))
         return true;
     value_hash_add(&hashing->value, part);
+    hashing->bytes += part->name.size + part->value.size + sizeof(uint64_t);
+    for (size_t i = 0; part->kind == RDB_ENTRY && i < part->count; i++)
+        hashing->bytes += part->fields[i].size;
     hashing->lives = true;
     return true;
 }
@@ -76,12 +106,10 @@ static bool hash_part(void *context, const struct rdb_part *part, struct mailraf
 static bool note_key(void *context, struct mailraft_error *err)
 {
     struct hashing *hashing = context;
-    struct lost_keys *keys = hashing->keys;
-    const struct rdb_key *key = &hashing->key;
+    uint64_t bits, *word = filter_word(hashing->keys, hashing->key.name, &bits);
     (void)err;
-    if (counts(keys, key->database) && (keys->patterns.count == 0 || patterns_match(&keys->patterns, key->name)))
-        put(keys, key->database, key->name,
-            (struct lost_key){hashing->value.sum, hashing->lives ? FATE_MISSING : FATE_EXPIRED});
+    if (is_chosen(hashing->keys, &hashing->key))
+        *word |= bits;
     return true;
 }
 
@@ -89,18 +117,41 @@ static bool compare_key(void *context, struct mailraft_error *err)
 {
     struct hashing *hashing = context;
     const struct rdb_key *key = &hashing->key;
-    struct lost_key lost;
     (void)err;
-    if (!find(hashing->keys, key->database, key->name, &lost) || lost.fate == FATE_EXPIRED)
+    if (may_be_lost(hashing->keys, key->database, key->name))
+        put(hashing->keys, key->database, key->name,
+            (struct lost_key){hashing->value.sum, .fate = hashing->lives ? FATE_WRITTEN : FATE_DELETED});
+    return true;
+}
+
+static bool judge_key(void *context, struct mailraft_error *err)
+{
+    struct hashing *hashing = context;
+    struct lost_keys *keys = hashing->keys;
+    const struct rdb_key *key = &hashing->key;
+    struct lost_key lost = {.fate = FATE_MISSING};
+    (void)err;
+    keys->buffer_bytes = MAX(keys->buffer_bytes, hashing->bytes * (key->type == RDB_STREAM ? 2 : 1));
+    if (!is_chosen(keys, key))
         return true;
-    lost.fate = !hashing->lives ? FATE_DELETED : hashing->value.sum == lost.hash ? FATE_PRESENT : FATE_WRITTEN;
-    put(hashing->keys, key->database, key->name, lost);
+    bool is_known = find(keys, key->database, key->name, &lost);
+    if (!hashing->lives)
+        lost.fate = FATE_EXPIRED;
+    else if (lost.fate == FATE_WRITTEN && lost.hash == hashing->value.sum)
+        lost.fate = FATE_PRESENT;
+    keys->counts[lost.fate]++;
+    keys->bytes += lost.fate != FATE_PRESENT ? hashing->bytes : 0;
+    lost.is_judged = true;
+    if (is_known)
+        put(keys, key->database, key->name, lost);
     return true;
 }
 
 bool lost_keys_note(struct lost_keys *keys, struct rewinding *before)
 {
     struct hashing hashing = {.keys = keys};
+    keys->filter_words = rewind_bytes(before) / DATA_PER_WORD + 1;
+    keys->filter = memory_new(keys->filter_words * sizeof *keys->filter);
     return show(before, (struct rdb_sink){&hashing, begin_hash, hash_part, note_key, NULL}, INT64_MIN);
 }
 
@@ -110,19 +161,25 @@ bool lost_keys_compare(struct lost_keys *keys, struct rewinding *present)
     return show(present, (struct rdb_sink){&hashing, begin_hash, hash_part, compare_key, NULL}, INT64_MIN);
 }
 
+bool lost_keys_judge(struct lost_keys *keys, struct rewinding *before)
+{
+    struct hashing hashing = {.keys = keys};
+    return show(before, (struct rdb_sink){&hashing, begin_hash, hash_part, judge_key, NULL}, INT64_MIN);
+}
+
 /* ---- Step 2: the changes since ---- */
 
 /* A key that was written, and then evicted or lost in another flush, is missing: nobody has chosen to delete it. */
 void lost_keys_see(struct lost_keys *keys, struct text news)
 {
-    struct lost_key lost;
     for (struct report report; news_take(&news, &report);) {
-        if (report.kind != REPORT_CHANGED || !find(keys, report.body.bytes[0], report.subject, &lost))
+        if (report.kind != REPORT_CHANGED || !may_be_lost(keys, report.body.bytes[0], report.subject))
             continue;
         enum key_event event = report.body.bytes[1];
-        enum fate fate = event == KEY_REMOVED || event == KEY_EXPIRED ? FATE_DELETED : FATE_MISSING;
-        if (lost.fate != FATE_EXPIRED && lost.fate != fate)
-            put(keys, report.body.bytes[0], report.subject, (struct lost_key){lost.hash, fate});
+        if (event == KEY_REMOVED || event == KEY_EXPIRED)
+            put(keys, report.body.bytes[0], report.subject, (struct lost_key){.fate = FATE_DELETED});
+        else
+            names_remove(&keys->names, report.body.bytes[0], report.subject);
     }
 }
 
@@ -134,12 +191,12 @@ void lost_keys_list(const struct lost_keys *keys,
         struct item item = tree_read(&reader, i);
         struct lost_key lost;
         memcpy(&lost, item.value.bytes, sizeof lost);
-        if (counts(keys, item.order))
+        if (lost.is_judged && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED))
             each(context, &(struct rdb_key){.database = item.order, .name = item.name}, (enum fate)lost.fate);
     }
 }
 
-/* ---- Step 4: the way back ---- */
+/* ---- Step 5: the way back ---- */
 
 struct returning {
     const struct lost_keys *keys;
@@ -154,9 +211,10 @@ static bool begin_sending(void *context, const struct rdb_key *key, struct mailr
 {
     struct returning *returning = context;
     const struct key_delivery *delivery = returning->delivery;
-    struct lost_key lost;
+    struct lost_key lost = {.fate = FATE_MISSING};
+    find(returning->keys, key->database, key->name, &lost);
     returning->is_chosen =
-        find(returning->keys, key->database, key->name, &lost) &&
+        is_chosen(returning->keys, key) &&
         (lost.fate == FATE_MISSING || (delivery->replaces && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED)));
     if (!returning->is_chosen)
         return true;

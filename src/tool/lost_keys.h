@@ -3,11 +3,13 @@
  * Order:     the caller replays the history (mailraftd/backups/rewind.h), and calls
  *            1. lost_keys_note() with the state before the flush,
  *            2. lost_keys_see() with the news of each later entry,
- *            3. lost_keys_compare() with the present state, after which each key has its fate,
- *            4. lost_keys_send() with the state before the flush again.
+ *            3. lost_keys_compare() with the present state,
+ *            4. lost_keys_judge() with the state before the flush again, after which each key has its fate,
+ *            5. lost_keys_send() with that state.
  * Functions: a library counts as a key of the database RDB_LIBRARIES, as it does for the mover.
- * Repeating: the writes of step 4 become history, too. So a second run finds these keys present, or deleted since.
- * Memory:    the names of all keys before the flush, and no values.
+ * Repeating: the writes of step 5 become history, too. So a second run finds these keys present, or deleted since.
+ * Memory:    the names of the keys that were written since the flush. The names of all keys could take nearly as much
+ *            as the data, so there is only a Bloom filter of them.
  * Errors:    those of the history and of the remote. */
 #ifndef TOOL_LOST_KEYS_H
 #define TOOL_LOST_KEYS_H
@@ -35,7 +37,14 @@ struct lost_keys {
     uint32_t databases;       /* a bit for each that counts. The caller may clear bits until step 3 */
     int64_t now_ms;           /* keys and fields that expire up to this date are gone */
 
-    struct names names; /* each with a struct lost_key */
+    /* Step 4 sets these three. */
+    uint64_t counts[FATE_COUNT];
+    uint64_t bytes;        /* of the values that may come back */
+    uint64_t buffer_bytes; /* the most that step 5 holds: one whole value, and a stream twice */
+
+    uint64_t *filter;
+    size_t filter_words;
+    struct names names; /* each with a struct lost_key. A key that is not here is missing or expired */
 };
 
 void lost_keys_fini(struct lost_keys *keys);
@@ -43,8 +52,9 @@ void lost_keys_fini(struct lost_keys *keys);
 bool lost_keys_note(struct lost_keys *keys, struct rewinding *before);
 void lost_keys_see(struct lost_keys *keys, struct text news);
 bool lost_keys_compare(struct lost_keys *keys, struct rewinding *present);
+bool lost_keys_judge(struct lost_keys *keys, struct rewinding *before);
 
-/* Calls `each` for all keys, in the order of their databases and names. */
+/* Calls `each` for the keys that were written or deleted since, in the order of their databases and names. */
 void lost_keys_list(const struct lost_keys *keys,
                     void (*each)(void *context, const struct rdb_key *key, enum fate fate), void *context);
 

@@ -42,7 +42,6 @@ struct undo {
 
     struct lost_keys keys;
     bool replaces;
-    uint64_t counts[FATE_COUNT];
     uint64_t sent, overtaken; /* keys; the second are those of the first that a client has written meanwhile */
     struct json_object *changed;
 };
@@ -282,7 +281,8 @@ static bool make_plan(struct undo *undo)
                            "This node's history has no flush at entry %" PRIu64 ". mailraft undo lists the flushes",
                            undo->flush.moment.index);
     undo->keys.databases &= undo->flush.databases;
-    return lost_keys_compare(&undo->keys, undo->history);
+    return lost_keys_compare(&undo->keys, undo->history) && seek_flush(undo) &&
+           lost_keys_judge(&undo->keys, undo->history);
 }
 
 /* JSON has no place for bytes that are not UTF-8. */
@@ -314,12 +314,9 @@ static void report_change(struct undo *undo, const struct rdb_key *key, const ch
     add_text(item, "change", change);
 }
 
-static void count_key(void *context, const struct rdb_key *key, enum fate fate)
+static void report_fate(void *context, const struct rdb_key *key, enum fate fate)
 {
-    struct undo *undo = context;
-    undo->counts[fate]++;
-    if (fate == FATE_WRITTEN || fate == FATE_DELETED)
-        report_change(undo, key, fate == FATE_WRITTEN ? "written since" : "deleted since");
+    report_change(context, key, fate == FATE_WRITTEN ? "written since" : "deleted since");
 }
 
 static void show_plan(struct undo *undo)
@@ -336,14 +333,14 @@ static void show_plan(struct undo *undo)
     struct tool *tool = undo->tool;
     struct json_object *plan = add_object(tool->result, "plan");
     undo->changed = add_list(tool->result, "changed");
-    lost_keys_list(&undo->keys, count_key, undo);
+    lost_keys_list(&undo->keys, report_fate, undo);
     report_flush(tool, &undo->flush, add_object(tool->result, "flush"));
     tool_say(tool,
              "The plan for %s:", tool_flag(tool, "db") || tool_flag(tool, "match") ? "the chosen keys" : "its keys");
     for (int fate = 0; fate < FATE_COUNT; fate++) {
-        add_number(plan, ROWS[fate].name, undo->counts[fate]);
-        if (undo->counts[fate] > 0 || fate == FATE_MISSING)
-            tool_say(tool, "%10" PRIu64 " %s", undo->counts[fate],
+        add_number(plan, ROWS[fate].name, undo->keys.counts[fate]);
+        if (undo->keys.counts[fate] > 0 || fate == FATE_MISSING)
+            tool_say(tool, "%10" PRIu64 " %s", undo->keys.counts[fate],
                      undo->replaces && ROWS[fate].replacing != NULL ? ROWS[fate].replacing : ROWS[fate].keeping);
     }
     tool_say(tool, "All else stays as it is.");
@@ -355,12 +352,12 @@ static void show_plan(struct undo *undo)
 
 static uint64_t changed_count(const struct undo *undo)
 {
-    return undo->counts[FATE_WRITTEN] + undo->counts[FATE_DELETED];
+    return undo->keys.counts[FATE_WRITTEN] + undo->keys.counts[FATE_DELETED];
 }
 
 static uint64_t planned_count(const struct undo *undo)
 {
-    return undo->counts[FATE_MISSING] + (undo->replaces ? changed_count(undo) : 0);
+    return undo->keys.counts[FATE_MISSING] + (undo->replaces ? changed_count(undo) : 0);
 }
 
 /* Returns the terminal that can answer a question, or NULL. A password may have taken the place of standard input. */
@@ -404,7 +401,8 @@ static void note_overtaken(void *context, const struct rdb_key *key)
 static bool send_keys(struct undo *undo)
 {
     struct tool *tool = undo->tool;
-    if (!seek_flush(undo) || !ask_cluster(undo)) /* the second call renews a connection that has been idle too long */
+    if (!rewind_make_room(undo->history, undo->keys.bytes + undo->keys.buffer_bytes) ||
+        !ask_cluster(undo)) /* the second call renews an idle connection */
         return false;
     const struct key_delivery delivery = {&tool->contact->remote, undo->replaces, note_overtaken, note_sent, undo};
     struct evictions evictions = capacity_evictions(delivery.remote);

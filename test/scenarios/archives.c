@@ -20,7 +20,7 @@
 
 TestSuite(archives, .timeout = 120);
 
-static struct sim *open_cluster(int count, int64_t history_us, uint64_t history_bytes)
+static struct sim *open_limited(int count, struct archive_limits limits)
 {
     struct sim *sim = sim_new(1);
     sim_log_keep(sim);
@@ -30,12 +30,18 @@ static struct sim *open_cluster(int count, int64_t history_us, uint64_t history_
         sim_configure(&settings, id, count);
         settings.segment_bytes = SEGMENT;
         settings.snapshot_log_bytes = 2 * SEGMENT;
-        settings.history_us = history_us;
-        settings.history_bytes = history_bytes;
+        settings.history_us = limits.age_us;
+        settings.history_bytes = limits.bytes;
+        settings.is_history_soft = limits.is_soft;
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
     return sim;
+}
+
+static struct sim *open_cluster(int count, int64_t history_us, uint64_t history_bytes)
+{
+    return open_limited(count, (struct archive_limits){history_us, .bytes = history_bytes});
 }
 
 /* Returns the index of the last write. */
@@ -533,7 +539,7 @@ Test(archives, a_young_history_is_not_cut_short)
 
 Test(archives, a_history_that_lacks_space_says_so_until_it_is_long_enough)
 {
-    struct sim *sim = open_cluster(1, 60 * SECOND, 6 * REPACKED);
+    struct sim *sim = open_limited(1, (struct archive_limits){60 * SECOND, 6 * REPACKED, .is_soft = true});
     write_many(sim, WRITES);
     check_reach(sim, true);
     cr_assert(sim_log_has(sim, 1, "The history is shorter than history_ms"));
@@ -607,28 +613,112 @@ Test(archives, a_flush_outlasts_a_flood_and_a_crash_for_its_time_unless_it_is_of
     sim_free(sim);
 }
 
-Test(archives, the_oldest_flushes_go_if_they_alone_exceed_the_room)
+static void store_segments(struct sim *sim, int count)
 {
-    struct sim *sim = open_cluster(1, HOUR, (uint64_t)7 * SEGMENT);
-    raft_index flushes[20];
+    struct caller *caller = caller_open(sim, 1);
+    caller_ask(caller, "SETRANGE large %d x", count * SEGMENT);
+    cr_assert_str_eq(caller_ask(caller, "SAVE"), "OK");
+    caller_close(caller);
+}
+
+Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_moments)
+{
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)24 * SEGMENT);
+    store_segments(sim, 1);
+    raft_index large = flush(sim, 0), flushes[20];
     for (int i = 0; i < 20; i++) {
-        flushes[i] = flush(sim, 0);
+        flushes[i] = flush(sim, 2);
+        flood_cache(sim, 10);
+    }
+    flood_cache(sim, 30);
+    raft_index recent = write_many(sim, 1);
+    flood_cache(sim, 5);
+    sim_run_us(sim, 22 * SECOND);
+    cr_assert(can_undo(sim, large), "the large flush is gone");
+    cr_assert(can_undo(sim, recent), "the latest moments are gone");
+    cr_assert(can_undo(sim, flushes[19]) && can_undo(sim, flushes[18]) && !can_undo(sim, flushes[5]));
+    cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)24 * SEGMENT);
+    sim_free(sim);
+}
+
+Test(archives, the_largest_flush_the_newest_and_the_newest_large_one_may_exceed_the_default_limit)
+{
+    struct sim *sim = open_limited(1, (struct archive_limits){HOUR, (uint64_t)3 * SEGMENT, .is_soft = true});
+    raft_index flushes[4];
+    for (int i = 0; i < 4; i++) {
+        store_segments(sim, 8 - i);
+        flushes[i] = flush(sim, i < 3 ? 0 : 2);
+        flood_cache(sim, 10);
+    }
+    sim_run_us(sim, 22 * SECOND);
+    for (int i = 0; i < 4; i++)
+        cr_assert_eq(can_undo(sim, flushes[i]), i != 1, "%d", i);
+    sim_free(sim);
+}
+
+/* Gives the pins the names of version 1.0. */
+static void strip_sizes(void *context)
+{
+    struct disk_names names;
+    char from[DISK_PATH_MAX], to[DISK_PATH_MAX];
+    cr_assert(disk_list(SIM_DATA_DIR "/" ARCHIVE_NAME, &names, context));
+    for (size_t i = 0; i < names.count; i++)
+        if (strncmp(names.names[i], "pin-", 4) == 0) {
+            snprintf(from, sizeof from, RETIRED("%s"), names.names[i]);
+            *strrchr(strcpy(to, from), '-') = '\0';
+            cr_assert(disk_rename(from, to, context));
+        }
+    disk_names_free(&names);
+}
+
+Test(archives, a_pin_without_a_size_outlasts_a_small_flush)
+{
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)25 * SEGMENT);
+    store_segments(sim, 18);
+    raft_index large = flush(sim, 0);
+    flood_cache(sim, 15);
+    sim_kill(sim, 1);
+    cr_assert(sim_run_on(sim, 1, strip_sizes, &(struct mailraft_error){0}));
+    sim_restart(sim, 1);
+    served_settle(sim);
+    flush(sim, 2);
+    flood_cache(sim, 15);
+    cr_assert(can_undo(sim, large));
+    sim_free(sim);
+}
+
+Test(archives, if_only_one_flush_fits_a_new_one_replaces_it_unless_it_is_much_smaller)
+{
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)25 * SEGMENT);
+    raft_index flushes[3];
+    for (int i = 0; i < 3; i++) {
+        store_segments(sim, 20 - i);
+        flushes[i] = flush(sim, i < 2 ? 0 : 2);
         flood_cache(sim, 15);
     }
     sim_run_us(sim, 22 * SECOND);
-    int first = 0;
-    while (first < 20 && !can_undo(sim, flushes[first]))
-        first++;
-    cr_assert(first > 0 && first <= 17, "%d", first);
-    for (int i = first; i < 20; i++)
-        cr_assert(can_undo(sim, flushes[i]), "%d", i);
-    cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)7 * SEGMENT);
+    cr_assert(!can_undo(sim, flushes[0]) && can_undo(sim, flushes[1]) && !can_undo(sim, flushes[2]));
+    sim_free(sim);
+}
+
+Test(archives, snapshots_come_early_enough_for_the_users_limit)
+{
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)16 * SEGMENT);
+    sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)1000 * SEGMENT;
+    can_undo(sim, 0);
+    store_segments(sim, 8);
+    flood_cache(sim, 20);
+    raft_index index = flush(sim, 0);
+    flood_cache(sim, 20);
+    store_segments(sim, 0);
+    sim_run_us(sim, 22 * SECOND);
+    cr_assert(can_undo(sim, index), "a flush cannot be undone");
     sim_free(sim);
 }
 
 Test(archives, neither_padding_nor_a_later_flush_that_cannot_fit_pushes_out_a_flush)
 {
-    struct sim *sim = open_cluster(1, HOUR, (uint64_t)8 * SEGMENT);
+    struct sim *sim = open_limited(1, (struct archive_limits){HOUR, (uint64_t)8 * SEGMENT, .is_soft = true});
     sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)1000 * SEGMENT;
     can_undo(sim, 0);
     write_many(sim, WRITES);
@@ -636,6 +726,7 @@ Test(archives, neither_padding_nor_a_later_flush_that_cannot_fit_pushes_out_a_fl
     flood_cache(sim, 15);
     raft_index late = flush(sim, 2);
     sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)2 * SEGMENT;
+    sim_machine(sim, 1)->settings.is_history_soft = false;
     can_undo(sim, 0);
     flood_cache(sim, 15);
     sim_run_us(sim, 22 * SECOND);

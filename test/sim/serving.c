@@ -448,7 +448,7 @@ void serving_begin(struct life *life)
                                               .trial_assume = machine_trial_assume};
     node->machine = &life->serving;
     node->machine_steps = &life->steps;
-    node->machine_pin = service_pin(life->service);
+    node->machine_pins = service_pins(life->service);
     node->watcher = service_pile(life->service);
     node->drains = true;
 }

@@ -9,6 +9,18 @@
 struct disk_file;
 struct pile;
 
+/* An entry that an operator may want to undo (storage/archive_pins.h). */
+struct pin {
+    raft_index index; /* 0: none */
+    uint64_t bytes;   /* of the data that it has removed; 0: few, or not known */
+};
+
+/* The state machine notes such entries here as it applies them. Other threads only read. */
+struct machine_pins {
+    _Atomic raft_index newest, largest;
+    _Atomic uint64_t largest_bytes; /* the applier clears this when a snapshot begins */
+};
+
 /* The description of a snapshot, which its file begins with (storage/snapshot.h). */
 struct snapshot {
     raft_index index; /* of the last entry that it holds; 0: there is no snapshot */
@@ -18,7 +30,8 @@ struct snapshot {
     int64_t wall_offset_us; /* how far the wall clock was ahead of that */
     int64_t written_us;     /* when it was begun, by the wall clock of the node that wrote it */
     uint64_t file_bytes;    /* the size of its file; 0: it is not written yet */
-    raft_index pin;         /* an entry to pin before it is published (storage/archive_pins.h); 0: none */
+    raft_index pin;         /* the newest entry to pin before it is published; 0: none */
+    struct pin largest_pin; /* the largest one since the snapshot before */
     struct entry *config;   /* the newest CONFIG entry up to that one */
     struct disk_file *file; /* open, so that it can be read even if a newer one replaces it; NULL: it is not open */
 };

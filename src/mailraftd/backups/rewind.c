@@ -3,8 +3,10 @@
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/bytes.h"
@@ -12,6 +14,8 @@
 #include "mailraftd/config.h"
 #include "config/config_path.h"
 #include "mailraftd/backups/draft.h"
+#include "mailraftd/backups/memory_share.h"
+#include "mailraftd/backups/spill.h"
 #include "raft/members/rebuild.h"
 #include "resp/number.h"
 #include "storage/archive_reader.h"
@@ -31,7 +35,9 @@ struct rewinding {
     struct mailraft_machine machine;
     struct rebuild state;
     struct mailraft_error *err;
-    bool has_failed; /* an entry could not be applied */
+    bool has_failed; /* an entry could not be applied, or memory has run out */
+    struct memory_share memory;
+    FILE *spill; /* holds the state after rewind_make_room(); NULL: the store does */
 
     /* For rewind_play(). */
     const struct rewind_observer *observer;
@@ -92,14 +98,22 @@ static bool read_moment(const char *text, raft_index *before_index, int64_t *bef
 
 /* ---- The state ---- */
 
-/* If the machine runs out of memory, the kernel should end this process, and not the node beside it. */
-static void offer_to_die_first(void)
+static bool refuse_for_memory(struct rewinding *work, struct mailraft_error *err)
 {
-    FILE *file = fopen("/proc/self/oom_score_adj", "we");
-    if (file == NULL)
-        return;
-    fputs("1000", file);
-    fclose(file);
+    work->has_failed = true;
+    return error_raise(
+        err, &FULL_ERROR,
+        "Too little of the %" PRIu64 " MiB of memory is free to replay the history. Add as much memory "
+        "as the data took. Or copy the data folder to a larger machine. There, mailraftd --history COPY "
+        "lists the flushes, --before INDEX --backup FILE saves the data, and mailraft-move --keep --db N FILE "
+        "URL brings them back",
+        work->memory.limit.bytes >> 20);
+}
+
+static bool check_memory(void *context, struct mailraft_error *err)
+{
+    struct rewinding *work = context;
+    return memory_share_lasts(&work->memory) || refuse_for_memory(work, err);
 }
 
 /* Begins with the empty state, which is the one before the first entry. */
@@ -107,10 +121,12 @@ static void begin_state(struct rewinding *work)
 {
     rebuild_fini(&work->state);
     store_free(work->store);
+    malloc_trim(0);
     work->store = store_new(CONFIG_CACHE_BYTES_MAX, FEATURE_HIGHEST);
     store_report_changes(work->store, true);
     work->machine = store_machine(work->store);
-    work->state = (struct rebuild){&work->machine, .head.cluster_uuid = work->identity.cluster_uuid};
+    work->state = (struct rebuild){&work->machine, .head.cluster_uuid = work->identity.cluster_uuid,
+                                   .may_go_on = check_memory, .context = work};
 }
 
 /* Returns whether the log reaches back to the empty state. One that was lost and has healed begins in a later file. */
@@ -129,7 +145,9 @@ static bool load_state(struct rewinding *work, struct archive_file snapshot)
     begin_state(work);
     if (file != NULL && rebuild_load(&work->state, &(struct snapshot_source){.path = path}, file, &err))
         return true;
-    if (file != NULL || err.os_errno != ENOENT) /* a busy node trims its history meanwhile */
+    if (work->has_failed)
+        *work->err = err;
+    else if (file != NULL || err.os_errno != ENOENT) /* a busy node trims its history meanwhile */
         fprintf(stderr, "%s: warning: %s\n", program_invocation_short_name, err.message);
     begin_state(work);
     return false;
@@ -179,7 +197,7 @@ struct rewinding *rewind_open(const char *data_dir, struct mailraft_error *err)
         rewind_close(work);
         return NULL;
     }
-    offer_to_die_first();
+    memory_share_init(&work->memory, data_dir);
     begin_state(work);
     return work;
 }
@@ -190,6 +208,8 @@ void rewind_close(struct rewinding *work)
         return;
     rebuild_fini(&work->state);
     store_abandon(work->store);
+    if (work->spill != NULL)
+        fclose(work->spill);
     archive_fini(&work->archive);
     buffer_fini(&work->news);
     memory_free(work);
@@ -235,7 +255,7 @@ bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
     bool has_base = work->played_index == 0 ? has_first_segment(work) : work->played_index == rewind_index(work);
     if (has_base && !replay(work, play_entry))
         return false;
-    for (size_t i = 0; i < snapshots->count; i++) {
+    for (size_t i = 0; i < snapshots->count && !work->has_failed; i++) {
         if (snapshots->list[i].number <= work->played_index || !load_state(work, snapshots->list[i]))
             continue;
         work->played_index = rewind_index(work);
@@ -243,23 +263,54 @@ bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
         if (!replay(work, play_entry))
             return false;
     }
-    return true;
+    return !work->has_failed;
+}
+
+/* ---- Showing ---- */
+
+/* Passes the state to an exporter, or else to a file. */
+static bool pass_state(struct rewinding *work, struct exporter *exporter, FILE *file)
+{
+    const struct mailraft_machine *machine = &work->machine;
+    struct mailraft_buffer portion = {.bytes = NULL};
+    void *snapshot = machine->snapshot_begin(machine->context);
+    bool good = true;
+    for (bool more = true; good && more; buffer_clear(&portion)) {
+        good = check_memory(work, work->err) &&
+               (work->spill != NULL
+                    ? spill_read(work->spill, &portion, &more, work->err)
+                    : machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, work->err));
+        if (good && (portion.size > 0 || !more))
+            good = exporter != NULL ? exporter_read(exporter, portion.bytes, portion.size, !more, work->err)
+                                    : spill_write(file, &portion, more, work->err);
+    }
+    machine->snapshot_end(machine->context, snapshot);
+    buffer_fini(&portion);
+    return good;
 }
 
 bool rewind_show(struct rewinding *work, struct rdb_sink sink)
 {
-    const struct mailraft_machine *machine = &work->machine;
-    struct mailraft_buffer portion = {.bytes = NULL};
     struct exporter *exporter = exporter_new(sink);
-    void *snapshot = machine->snapshot_begin(machine->context);
-    bool good = true;
-    for (bool more = true; good && more; buffer_clear(&portion))
-        good = machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, work->err) &&
-               ((portion.size == 0 && more) || exporter_read(exporter, portion.bytes, portion.size, !more, work->err));
-    machine->snapshot_end(machine->context, snapshot);
+    bool good = pass_state(work, exporter, NULL);
     exporter_free(exporter);
-    buffer_fini(&portion);
     return good;
+}
+
+uint64_t rewind_bytes(const struct rewinding *work)
+{
+    return work->machine.memory_bytes(work->machine.context);
+}
+
+bool rewind_make_room(struct rewinding *work, uint64_t bytes)
+{
+    if (memory_share_left(&work->memory) >= rewind_bytes(work) + MAX(bytes, rewind_bytes(work)))
+        return true;
+    FILE *file = spill_create(work->archive.data_dir, rewind_bytes(work), work->err);
+    bool good = file != NULL && pass_state(work, NULL, file);
+    work->spill = file;
+    begin_state(work);
+    return good && (memory_share_left(&work->memory) >= bytes || refuse_for_memory(work, work->err));
 }
 
 /* ---- Seeking ---- */
@@ -282,11 +333,11 @@ static bool is_before_moment(const struct rewinding *work, struct archive_file s
 static bool load_base(struct rewinding *work)
 {
     const struct archive_files *snapshots = &work->archive.snapshots;
-    for (size_t i = snapshots->count; i > 0; i--)
+    for (size_t i = snapshots->count; i > 0 && !work->has_failed; i--)
         if (is_before_moment(work, snapshots->list[i - 1]) && load_state(work, snapshots->list[i - 1]))
             return true;
     begin_state(work);
-    return has_first_segment(work);
+    return !work->has_failed && has_first_segment(work);
 }
 
 static bool apply_wanted(void *context, struct entry *entry)
@@ -332,7 +383,7 @@ static bool check_gap(const struct rewinding *work)
 static bool reach_moment(struct rewinding *work)
 {
     work->is_reached = false;
-    if (load_base(work) && !replay(work, apply_wanted))
+    if ((load_base(work) && !replay(work, apply_wanted)) || work->has_failed)
         return false;
     work->played_index = rewind_index(work);
     if (has_moment(work))

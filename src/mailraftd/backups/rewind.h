@@ -3,7 +3,8 @@
  * The log is applied to a store of this process, so that needs as much memory as the data. The node may run meanwhile.
  *
  * Errors:    CONFIG_ERROR for a moment that cannot be read. SERVER_ERROR if the history does not hold the moment.
- *            DAMAGED_ERROR if the folder cannot be used, and those of draft.h. */
+ *            DAMAGED_ERROR if the folder cannot be used. FULL_ERROR before the node would lack memory
+ *            (memory_share.h). Those of draft.h and spill.h. */
 #ifndef MAILRAFTD_REWIND_H
 #define MAILRAFTD_REWIND_H
 
@@ -36,6 +37,7 @@ void rewind_close(struct rewinding *work); /* NULL is fine. The process should e
 
 const struct cluster_uuid *rewind_cluster(const struct rewinding *work);
 raft_index rewind_index(const struct rewinding *work); /* of the last entry that the state holds; 0: none */
+uint64_t rewind_bytes(const struct rewinding *work);   /* the memory of the state */
 
 /* Finds the files that the node has made meanwhile. committed: as in struct archive. */
 bool rewind_refresh(struct rewinding *work, struct entry_id committed);
@@ -48,6 +50,10 @@ bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
 
 /* Feeds the keys and libraries of the present state to a sink, which needs no `lack`. */
 bool rewind_show(struct rewinding *work, struct rdb_sink sink);
+
+/* Prepares for sending the state to the node. If memory is scarce, moves the state into a file. Fails if fewer than
+ * this many bytes are free even then. Only one rewind_show() may follow. */
+bool rewind_make_room(struct rewinding *work, uint64_t bytes);
 
 const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX]); /* in UTC, as --before takes it */
 

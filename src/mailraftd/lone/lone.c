@@ -525,13 +525,6 @@ static void put_cluster(struct translation *work)
     put(work, "cluster.members", members);
 }
 
-/* Lets mailraft undo take a flush back. The size is modest, because the user has not asked for these files. */
-static void put_history(struct translation *work)
-{
-    put(work, "history_ms", json_object_new_int(24 * 3600 * 1000));
-    put(work, "history_bytes", json_object_new_string("1gb"));
-}
-
 /* Puts the place of a directive before an error about its setting. Returns false. */
 static bool blame(const struct redis_conf *conf, struct mailraft_error *err)
 {
@@ -548,7 +541,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
 {
     struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
     put_cluster(&work);
-    put_history(&work);
+    put(&work, "history_ms", json_object_new_int(24 * 3600 * 1000)); /* for mailraft undo */
     if (is(&work, "count-downtime", "no"))
         put(&work, "count_downtime", json_object_new_boolean(false));
     translate_files(&work);
@@ -567,6 +560,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
         return NULL;
     }
     config->node.is_lone = true;
+    config->node.history_bytes = 1024 * CONFIG_MIB; /* modest, because the user has not asked for these files */
     config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
     print_warnings(conf);
     if (config->service.clients.denial != NULL)

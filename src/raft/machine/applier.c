@@ -44,7 +44,7 @@ struct applier {
     _Atomic int64_t *shown_command_us; /* settings.command_us */
     _Atomic int64_t *shown_apply_us;   /* settings.apply_us */
     bool (*defragment)(void *context); /* settings.machine_defragment */
-    const _Atomic raft_index *pin;     /* settings.machine_pin */
+    struct machine_pins *pins;         /* settings.machine_pins */
     struct headroom *headroom;
     struct log *log;
     struct thread thread;
@@ -509,7 +509,10 @@ static void begin_saving(struct applier *applier, struct letter *letter)
     assert(snapshot->index == applier->applied_index);
     snapshot->time_us = applier->time_us;
     snapshot->wall_offset_us = applier->wall_offset_us;
-    snapshot->pin = applier->pin != NULL ? *applier->pin : 0;
+    if (applier->pins != NULL) {
+        snapshot->pin = applier->pins->newest;
+        snapshot->largest_pin = (struct pin){applier->pins->largest, atomic_exchange(&applier->pins->largest_bytes, 0)};
+    }
     snapshotter_begin(applier->snapshotter, snapshot);
 }
 
@@ -767,7 +770,7 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
     applier->snapshotter = snapshotter_new(settings, keeper, applier->pile, &applier->standing, &applier->calls);
     applier->credit = credit_new(settings_queue_bytes(settings, UNHANDLED_BYTES_MAX));
     applier->defragment = settings->machine_defragment;
-    applier->pin = settings->machine_pin;
+    applier->pins = settings->machine_pins;
     applier->headroom = settings->headroom;
     applier->answers = answers;
     applier->watcher = settings->watcher;

@@ -62,6 +62,27 @@ static bool makes_room(const struct server *server, uint64_t deleted_bytes)
     return (next != NULL && next->file < compaction->last_file) || deleted_bytes >= worthwhile;
 }
 
+static uint64_t entry_bytes(const struct server *server)
+{
+    return server->raft_log.appended_bytes - server->compaction.appended_bytes;
+}
+
+uint64_t compaction_replay_bytes(const struct server *server)
+{
+    return server->compaction.status.file_bytes + entry_bytes(server);
+}
+
+/* See History in compaction.h. The entries get only half of the room, because more come while the next snapshot is
+ * written. If the snapshot alone nearly fills the limit, writing more of them would not help. */
+static bool outgrows_history(const struct server *server)
+{
+    const struct node_settings *settings = &server->settings;
+    uint64_t limit = settings->history_bytes, snapshot = server->compaction.status.file_bytes;
+    if (settings->history_us == 0 || settings->is_history_soft || snapshot >= limit - limit / 8)
+        return false;
+    return entry_bytes(server) >= MAX((limit - snapshot) / 2, MIN(settings->segment_bytes, SEGMENT_FIRST_BYTES));
+}
+
 /* See When in compaction.h. */
 static bool is_due(const struct server *server)
 {
@@ -70,12 +91,13 @@ static bool is_due(const struct server *server)
     uint64_t waste = compaction->log_bytes + deleted, surplus = compaction->surplus_bytes;
     if ((server->room.own != MAILRAFT_ROOM_ENOUGH || waste > surplus / 2) && makes_room(server, deleted))
         return true;
+    if (outgrows_history(server))
+        return true;
     if (waste < staggered(server, state / 4))
         return false;
-    uint64_t entries = server->raft_log.appended_bytes - compaction->appended_bytes;
     bool has_much_room = surplus != UINT64_MAX && surplus >= 3 * state + ROOMY_BYTES;
     return !has_much_room || waste >= staggered(server, 2 * state) ||
-           entries + deleted >= staggered(server, MIN(state, compaction->state_bytes));
+           entry_bytes(server) + deleted >= staggered(server, MIN(state, compaction->state_bytes));
 }
 
 /* Counts the log behind a snapshot. Its padding counts as entries, because the catalog cannot tell them apart. */

@@ -7,6 +7,8 @@
  *              - the entries, without their padding, are as large as the state in the last snapshot;
  *              - the log's files, with their padding, are twice as large as the state.
  *            The members' limits differ a little, so that they do not all write at once. The leader's is the highest.
+ * History:   undoing a flush needs the snapshot and the log before it. If the user has set history_bytes, a snapshot is
+ *            also due when the entries take half of what the last snapshot leaves of that limit.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
  *            stays within three times the size of the data, plus a constant.
@@ -82,5 +84,8 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
 
 /* Returns how many bytes of the log's files hold entries after `index`. */
 uint64_t compaction_bytes_after(const struct server *server, raft_index index);
+
+/* Returns the size of the newest snapshot, plus that of the entries behind it. */
+uint64_t compaction_replay_bytes(const struct server *server);
 
 #endif

@@ -14,6 +14,11 @@ void rebuild_fini(struct rebuild *rebuild)
     rebuild->head = (struct snapshot){.index = 0};
 }
 
+static bool may_go_on(const struct rebuild *rebuild, struct mailraft_error *err)
+{
+    return rebuild->may_go_on == NULL || rebuild->may_go_on(rebuild->context, err);
+}
+
 bool rebuild_load(struct rebuild *rebuild, const struct snapshot_source *source, struct disk_file *file,
                   struct mailraft_error *err)
 {
@@ -25,7 +30,7 @@ bool rebuild_load(struct rebuild *rebuild, const struct snapshot_source *source,
     bool good = file != NULL ? snapshot_reader_open(reader, file, source->path, "", &rebuild->head, err)
                              : snapshot_reader_open_source(reader, source, &rebuild->head, err);
     for (bool first = true, last = false; good && !last; first = false)
-        good = snapshot_reader_next(reader, &bytes, &size, &last, err) &&
+        good = may_go_on(rebuild, err) && snapshot_reader_next(reader, &bytes, &size, &last, err) &&
                (machine->restore(machine->context, bytes, size, first, last, err) ||
                 error_prefix(err, "%s", source->path));
     rebuild->head.file_bytes = reader->offset;
@@ -40,6 +45,8 @@ bool rebuild_apply(struct rebuild *rebuild, struct entry *entry, struct mailraft
                    struct mailraft_error *err)
 {
     struct snapshot *head = &rebuild->head;
+    if (!may_go_on(rebuild, err))
+        return false;
     head->index = entry->index;
     head->term = entry->term;
     head->time_us = entry->time_us;

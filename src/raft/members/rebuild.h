@@ -9,11 +9,15 @@
 #include "mailraft/machine.h"
 #include "storage/snapshot.h"
 
-/* The caller sets the machine, which must be empty, and leaves the rest zero. */
+/* The caller sets the machine, which must be empty, and perhaps may_go_on. The rest begins as zeros. */
 struct rebuild {
     const struct mailraft_machine *machine;
     struct snapshot head;           /* describes the state that the machine has */
     struct mailraft_buffer effects; /* the parts of a trial that the entries have brought so far */
+
+    /* Is asked before each portion and each entry, and may end the work with an error. May be NULL. */
+    bool (*may_go_on)(void *context, struct mailraft_error *err);
+    void *context;
 };
 
 void rebuild_fini(struct rebuild *rebuild);

@@ -35,6 +35,7 @@ static struct vitals vitals_of(const struct server *server)
                            .lacks_memory = growth_is_short(server, growth_report(server).bytes),
                            .room = server->room.own,
                            .log_bytes = compaction_bytes_after(server, 0),
+                           .replay_bytes = compaction_replay_bytes(server),
                            .digest_mismatches = server->digests.mismatches,
                            .replaced_folders = server->membership.replaced_folders,
                            .damage_found = server->healing.found,

@@ -90,6 +90,7 @@ Test(checkup, finds_each_weak_spot_and_nothing_else)
         {SETUP(0) "/certificate_left_s", "-5", "certificates [ 1 ] A certificate in the node's chain has expired"},
         {"/members/0/figures/memory_bytes", "81", "memory [ ] The data takes 81 B of 100 B."},
         {"/members/1/figures/growth_limit_bytes", "12", "memory [ 2 ] The data takes 10 B, and the node's memory"},
+        {SETUP(2) "/undo_bytes", "5", "history [ 3 ] A flush could not be undone. That needs 5 B"},
         {SETUP(2) "/memory_fits", "false", "memory [ 3 ] The data may take 1.0 GiB"},
         {SETUP(2) "/memory_bytes_max", "536870912", "memory [ 3 ] A limit of 512 MiB holds the whole cluster back."},
         {SETUP(2) "/history_cut_short", "true", "history [ 3 ] For lack of space, the history reaches back only 10 of"},
