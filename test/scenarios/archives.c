@@ -623,21 +623,22 @@ static void store_segments(struct sim *sim, int count)
 
 Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_moments)
 {
-    struct sim *sim = open_cluster(1, HOUR, (uint64_t)24 * SEGMENT);
-    store_segments(sim, 1);
-    raft_index large = flush(sim, 0), flushes[20];
-    for (int i = 0; i < 20; i++) {
+    struct sim *sim = open_cluster(1, HOUR, (uint64_t)44 * SEGMENT);
+    store_segments(sim, 8);
+    raft_index large = flush(sim, 0), flushes[30];
+    for (int i = 0; i < 30; i++) {
+        flood_cache(sim, 6);
         flushes[i] = flush(sim, 2);
-        flood_cache(sim, 10);
     }
     flood_cache(sim, 30);
     raft_index recent = write_many(sim, 1);
-    flood_cache(sim, 5);
+    for (int i = 0; i < 10; i++) /* slowly, so that the padding goes in time */
+        flood_cache(sim, 1);
     sim_run_us(sim, 22 * SECOND);
     cr_assert(can_undo(sim, large), "the large flush is gone");
     cr_assert(can_undo(sim, recent), "the latest moments are gone");
-    cr_assert(can_undo(sim, flushes[19]) && can_undo(sim, flushes[18]) && !can_undo(sim, flushes[5]));
-    cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)24 * SEGMENT);
+    cr_assert(can_undo(sim, flushes[29]) && can_undo(sim, flushes[28]) && !can_undo(sim, flushes[5]));
+    cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)44 * SEGMENT);
     sim_free(sim);
 }
 
