@@ -6,7 +6,6 @@
 #include "data/keyspace_state.h"
 #include "resp/number.h"
 
-#define MOVER_PREFIX        "mailraft-move:"
 #define COUNTER_SUFFIX      ":number"
 #define SUFFIX_BYTES        (sizeof COUNTER_SUFFIX - 1)
 #define LOCK_NAME_BYTES_MAX 1000

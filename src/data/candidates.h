@@ -13,6 +13,8 @@
 
 #include "data/keyspace.h"
 
+#define MOVER_PREFIX "mailraft-move:"
+
 #define CANDIDATES_DRAWN_MAX 64
 
 struct candidate {

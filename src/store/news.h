@@ -71,12 +71,13 @@ enum event_class {
 };
 
 struct news {
-    struct mailraft_buffer *out; /* NULL: nobody listens, or no entry is being applied */
-    char events[24];             /* the letters of notify-keyspace-events, with A spelled out */
-    bool has_changes;            /* the present entry's changes are reported */
-    struct log_point point;      /* how far the entry has come ... */
-    enum author author;          /* ... and what runs there */
-    uint64_t matched;            /* channels.c: how far this node has used up its steps for counting receivers */
+    struct mailraft_buffer *out;     /* NULL: nobody listens, or no entry is being applied */
+    char events[24];                 /* the letters of notify-keyspace-events, with A spelled out */
+    bool has_changes;                /* the present entry's changes are reported */
+    struct log_point point;          /* how far the entry has come ... */
+    enum author author;              /* ... and what runs there */
+    uint64_t matched;                /* channels.c: how far this node has used up its steps for counting receivers */
+    const struct rdb_sink *restores; /* of store_show_restores(), or NULL */
 };
 
 /* These three do nothing if `news` is NULL. The first does something only if changes are reported. */

@@ -827,6 +827,11 @@ void store_report_changes(struct store *store, bool wanted)
     atomic_store(&store->reports_changes, wanted);
 }
 
+void store_show_restores(struct store *store, const struct rdb_sink *sink)
+{
+    store->news.restores = sink;
+}
+
 const struct store_figures *store_figures(const struct store *store)
 {
     return &store->figures;

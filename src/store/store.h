@@ -146,6 +146,10 @@ bool store_has_functions(const struct store *store); /* the caller must be allow
  * figures->applied_index lacks after this call. Any thread may call this. */
 void store_report_changes(struct store *store, bool wanted);
 
+/* Lets a sink see each key that RESTORE makes, or that the mover renames into place. sink: borrowed; may be NULL. */
+struct rdb_sink;
+void store_show_restores(struct store *store, const struct rdb_sink *sink);
+
 /* The figures that this node's store has gathered since its start. Any thread may read them. */
 struct store_figures {
     _Atomic uint64_t hits, misses;    /* keys that the reads of clients have looked up */

@@ -8,20 +8,29 @@
 #include "move/choice.h"
 #include "move/sender.h"
 #include "move/value_hash.h"
+#include "resp/number.h"
 #include "store/news.h"
+#include "tool/merger.h"
 
 #define DATA_PER_WORD 256 /* bytes of data for each word of the filter; so few keys share a word */
 
+/* BullMQ numbers its jobs from 1 again after a flush. So an old id in a merged list would name a new job. */
+#define BULL_PREFIX "bull:"
+
 struct lost_key {
-    uint64_t hash;      /* of its present type and value */
-    uint32_t fate;      /* an enum fate */
-    uint32_t is_judged; /* 0: the filter may have mistaken it for a key of the flush */
+    uint64_t hash;        /* of its present type and value */
+    uint32_t restored[2]; /* short hashes of the first and the last value that was restored since; 0: none */
+    uint32_t merged;      /* elements that earlier runs have added */
+    uint8_t fate;         /* an enum fate */
+    uint8_t type;         /* the present one, with FATE_WRITTEN */
+    bool is_judged;       /* false: the filter may have mistaken it for a key of the flush */
 };
 
 void lost_keys_fini(struct lost_keys *keys)
 {
     names_fini(&keys->names);
     memory_free(keys->filter);
+    memory_free(keys->restores.context);
 }
 
 static bool counts(const struct lost_keys *keys, uint64_t database)
@@ -56,6 +65,23 @@ static bool find(const struct lost_keys *keys, uint64_t database, struct text na
     return value.size > 0;
 }
 
+static bool merges(const struct lost_keys *keys)
+{
+    return keys->progress[0] != '\0';
+}
+
+static bool may_merge(const struct lost_keys *keys, const struct rdb_key *key)
+{
+    return merges(keys) && merger_takes(key->type) && !text_begins(key->name, BULL_PREFIX);
+}
+
+static struct lost_key get(const struct lost_keys *keys, uint64_t database, struct text name)
+{
+    struct lost_key lost = {.fate = FATE_MISSING};
+    find(keys, database, name, &lost);
+    return lost;
+}
+
 static void put(struct lost_keys *keys, uint64_t database, struct text name, struct lost_key lost)
 {
     names_put(&keys->names, database, name, (struct text){(const uint8_t *)&lost, sizeof lost});
@@ -76,6 +102,7 @@ struct hashing {
     struct rdb_key key;
     struct value_hash value;
     uint64_t bytes; /* of the value, roughly */
+    uint64_t count; /* of its parts */
     bool lives;     /* the key has a part that has not expired */
 };
 
@@ -99,6 +126,7 @@ static bool hash_part(void *context, const struct rdb_part *part, struct mailraf
     hashing->bytes += part->name.size + part->value.size + sizeof(uint64_t);
     for (size_t i = 0; part->kind == RDB_ENTRY && i < part->count; i++)
         hashing->bytes += part->fields[i].size;
+    hashing->count++;
     hashing->lives = true;
     return true;
 }
@@ -113,15 +141,64 @@ static bool note_key(void *context, struct mailraft_error *err)
     return true;
 }
 
+/* Also reads the progress of earlier merges. */
+static bool compare_part(void *context, const struct rdb_part *part, struct mailraft_error *err)
+{
+    struct hashing *hashing = context;
+    struct lost_keys *keys = hashing->keys;
+    int64_t count;
+    if (merges(keys) && text_equals(hashing->key.name, text_from(keys->progress)) && number_read(part->value, &count)) {
+        struct lost_key lost = get(keys, hashing->key.database, part->name);
+        lost.merged = (uint32_t)count;
+        put(keys, hashing->key.database, part->name, lost);
+    }
+    return hash_part(context, part, err);
+}
+
 static bool compare_key(void *context, struct mailraft_error *err)
 {
     struct hashing *hashing = context;
     const struct rdb_key *key = &hashing->key;
     (void)err;
-    if (may_be_lost(hashing->keys, key->database, key->name))
-        put(hashing->keys, key->database, key->name,
-            (struct lost_key){hashing->value.sum, .fate = hashing->lives ? FATE_WRITTEN : FATE_DELETED});
+    hashing->keys->has_new_ids |=
+        text_begins(key->name, BULL_PREFIX) && memcmp(key->name.bytes + key->name.size - 3, ":id", 3) == 0;
+    if (!may_be_lost(hashing->keys, key->database, key->name))
+        return true;
+    struct lost_key lost = get(hashing->keys, key->database, key->name);
+    lost.hash = hashing->value.sum;
+    lost.type = (uint8_t)key->type;
+    lost.fate = hashing->lives ? FATE_WRITTEN : FATE_DELETED;
+    put(hashing->keys, key->database, key->name, lost);
     return true;
+}
+
+static uint32_t short_hash(const struct hashing *hashing)
+{
+    return (uint32_t)hashing->value.sum | 1;
+}
+
+/* Returns whether the user has asked for this very key, or for all. Any other pattern may be meant only as a filter. */
+static bool is_demanded(const struct patterns *patterns, struct text name)
+{
+    for (size_t i = 0; i < patterns->count; i++)
+        if (text_is(patterns->list[i], "*") || text_equals(patterns->list[i], name))
+            return true;
+    return false;
+}
+
+/* A plain undo leaves its trace only in the history, and a merge only in its hash. */
+static enum fate fate_in_merge(const struct hashing *old, struct lost_key lost)
+{
+    const struct lost_keys *keys = old->keys;
+    if (lost.merged >= old->count || lost.restored[0] == short_hash(old) || lost.restored[1] == short_hash(old))
+        return FATE_RESTORED;
+    if (lost.fate == FATE_WRITTEN && lost.type != old->key.type)
+        return FATE_WRITTEN;
+    bool may_lack_trace =
+        (keys->has_gap && lost.fate != FATE_MISSING) || (keys->lost_progress >> old->key.database & 1) != 0;
+    if (may_lack_trace && lost.merged == 0 && !is_demanded(&keys->patterns, old->key.name))
+        return FATE_DOUBTFUL;
+    return lost.fate == FATE_MISSING ? FATE_MISSING : FATE_MERGED;
 }
 
 static bool judge_key(void *context, struct mailraft_error *err)
@@ -139,10 +216,15 @@ static bool judge_key(void *context, struct mailraft_error *err)
         lost.fate = FATE_EXPIRED;
     else if (lost.fate == FATE_WRITTEN && lost.hash == hashing->value.sum)
         lost.fate = FATE_PRESENT;
+    else if (may_merge(keys, key))
+        lost.fate = (uint8_t)fate_in_merge(hashing, lost);
+    else if (merges(keys) && keys->has_new_ids && text_begins(key->name, BULL_PREFIX))
+        lost.fate = FATE_BULL;
+    keys->has_queues |= merger_takes(key->type);
     keys->counts[lost.fate]++;
     keys->bytes += lost.fate != FATE_PRESENT ? hashing->bytes : 0;
     lost.is_judged = true;
-    if (is_known)
+    if (is_known || lost.fate >= FATE_DOUBTFUL)
         put(keys, key->database, key->name, lost);
     return true;
 }
@@ -158,7 +240,7 @@ bool lost_keys_note(struct lost_keys *keys, struct rewinding *before)
 bool lost_keys_compare(struct lost_keys *keys, struct rewinding *present)
 {
     struct hashing hashing = {.keys = keys};
-    return show(present, (struct rdb_sink){&hashing, begin_hash, hash_part, compare_key, NULL}, INT64_MIN);
+    return show(present, (struct rdb_sink){&hashing, begin_hash, compare_part, compare_key, NULL}, INT64_MIN);
 }
 
 bool lost_keys_judge(struct lost_keys *keys, struct rewinding *before)
@@ -169,18 +251,51 @@ bool lost_keys_judge(struct lost_keys *keys, struct rewinding *before)
 
 /* ---- Step 2: the changes since ---- */
 
+static bool see_restored(void *context, struct mailraft_error *err)
+{
+    struct hashing *hashing = context;
+    const struct rdb_key *key = &hashing->key;
+    struct lost_key lost = get(hashing->keys, key->database, key->name);
+    (void)err;
+    lost.restored[lost.restored[0] != 0] = short_hash(hashing);
+    if (may_merge(hashing->keys, key) && may_be_lost(hashing->keys, key->database, key->name))
+        put(hashing->keys, key->database, key->name, lost);
+    return true;
+}
+
+const struct rdb_sink *lost_keys_restores(struct lost_keys *keys)
+{
+    if (!merges(keys))
+        return NULL;
+    struct hashing *hashing = memory_new(sizeof *hashing);
+    hashing->keys = keys;
+    keys->restores = (struct rdb_sink){hashing, begin_hash, hash_part, see_restored, NULL};
+    return &keys->restores;
+}
+
 /* A key that was written, and then evicted or lost in another flush, is missing: nobody has chosen to delete it. */
+static void see_change(struct lost_keys *keys, struct change change, struct text name)
+{
+    bool is_removed = change.event == KEY_REMOVED || change.event == KEY_EXPIRED;
+    if (text_equals(name, text_from(keys->progress)))
+        *(is_removed ? &keys->lost_progress : &keys->had_progress) |= 1u << change.database;
+    if (!may_be_lost(keys, change.database, name))
+        return;
+    struct lost_key lost = get(keys, change.database, name);
+    lost.fate = is_removed ? FATE_DELETED : FATE_MISSING;
+    if (is_removed || lost.restored[0] != 0)
+        put(keys, change.database, name, lost);
+    else
+        names_remove(&keys->names, change.database, name);
+}
+
 void lost_keys_see(struct lost_keys *keys, struct text news)
 {
-    for (struct report report; news_take(&news, &report);) {
-        if (report.kind != REPORT_CHANGED || !may_be_lost(keys, report.body.bytes[0], report.subject))
-            continue;
-        enum key_event event = report.body.bytes[1];
-        if (event == KEY_REMOVED || event == KEY_EXPIRED)
-            put(keys, report.body.bytes[0], report.subject, (struct lost_key){.fate = FATE_DELETED});
-        else
-            names_remove(&keys->names, report.body.bytes[0], report.subject);
-    }
+    for (struct report report; news_take(&news, &report);)
+        if (report.kind == REPORT_FLUSHED)
+            keys->lost_progress |= keys->had_progress & 1u << news_change_of(&report).database;
+        else if (report.kind == REPORT_CHANGED)
+            see_change(keys, news_change_of(&report), report.subject);
 }
 
 void lost_keys_list(const struct lost_keys *keys,
@@ -191,7 +306,7 @@ void lost_keys_list(const struct lost_keys *keys,
         struct item item = tree_read(&reader, i);
         struct lost_key lost;
         memcpy(&lost, item.value.bytes, sizeof lost);
-        if (lost.is_judged && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED))
+        if (lost.is_judged && lost.fate >= FATE_WRITTEN && lost.fate <= FATE_DOUBTFUL)
             each(context, &(struct rdb_key){.database = item.order, .name = item.name}, (enum fate)lost.fate);
     }
 }
@@ -202,7 +317,9 @@ struct returning {
     const struct lost_keys *keys;
     const struct key_delivery *delivery;
     struct sender sender;
-    struct rdb_sink next; /* the sender's */
+    struct merger merger;
+    bool is_for_queues;   /* this pass sends the lists, sets and sorted sets, and nothing else */
+    struct rdb_sink next; /* the sender's or the merger's */
     bool is_chosen;       /* the present key is sent */
 };
 
@@ -211,15 +328,17 @@ static bool begin_sending(void *context, const struct rdb_key *key, struct mailr
 {
     struct returning *returning = context;
     const struct key_delivery *delivery = returning->delivery;
-    struct lost_key lost = {.fate = FATE_MISSING};
-    find(returning->keys, key->database, key->name, &lost);
+    struct lost_key lost = get(returning->keys, key->database, key->name);
+    bool is_wanted = lost.fate == FATE_MISSING || lost.fate == FATE_MERGED ||
+                     (delivery->replaces && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED));
     returning->is_chosen =
-        is_chosen(returning->keys, key) &&
-        (lost.fate == FATE_MISSING || (delivery->replaces && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED)));
+        is_wanted && merger_takes(key->type) == returning->is_for_queues && is_chosen(returning->keys, key);
     if (!returning->is_chosen)
         return true;
     delivery->advance(delivery->context);
     returning->sender.keeps = lost.fate != FATE_WRITTEN;
+    returning->next =
+        may_merge(returning->keys, key) ? merger_sink(&returning->merger) : sender_sink(&returning->sender);
     return returning->next.begin(returning->next.context, key, err);
 }
 
@@ -239,10 +358,15 @@ bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, cons
 {
     struct pipeline pipeline = {
         .remote = delivery->remote, .see_existing = delivery->keep, .context = delivery->context};
-    struct returning returning = {keys, delivery, .sender.pipeline = &pipeline};
-    returning.next = sender_sink(&returning.sender);
-    delivery->remote->failed |=
-        !show(before, (struct rdb_sink){&returning, begin_sending, send_part, end_sending, NULL}, keys->now_ms);
+    struct returning returning = {keys, delivery, .sender.pipeline = &pipeline,
+                                  .merger = {&pipeline, .progress = text_from(keys->progress)}};
+    const struct rdb_sink sink = {&returning, begin_sending, send_part, end_sending, NULL};
+    bool good = !keys->has_queues || show(before, sink, keys->now_ms);
+    returning.is_for_queues = keys->has_queues;
+    rewind_expect_last_show(before);
+    if (!good || !show(before, sink, keys->now_ms))
+        delivery->remote->failed = true;
+    merger_fini(&returning.merger);
     sender_fini(&returning.sender);
     return pipeline_finish(&pipeline);
 }

@@ -28,20 +28,32 @@ enum fate {
     FATE_EXPIRED, /* its old expiry has come, so it stays absent */
     FATE_WRITTEN, /* a client has given it another value since the flush */
     FATE_DELETED, /* a client has written it since, and then it was deleted or has expired */
+
+    /* When merging, a list, set or sorted set may have these fates instead. */
+    FATE_MERGED,   /* its old elements are added */
+    FATE_DOUBTFUL, /* the history does not show whether an earlier undo has brought them back, so it is left alone */
+    FATE_RESTORED, /* an earlier undo has */
+    FATE_BULL,     /* of any type: it is left alone, because BullMQ has used its ids again */
     FATE_COUNT
 };
 
-/* The caller sets the first three fields, and leaves the rest zero. */
+/* The caller sets the first five fields, and leaves the rest zero. */
 struct lost_keys {
     struct patterns patterns; /* only keys that match one of these count; none: all keys */
     uint32_t databases;       /* a bit for each that counts. The caller may clear bits until step 3 */
     int64_t now_ms;           /* keys and fields that expire up to this date are gone */
+    char progress[48];        /* the hash of merger.h; empty: nothing is merged */
+    bool has_gap;             /* in the history behind the flush. The caller may set this until step 4 */
 
-    /* Step 4 sets these three. */
+    /* Step 4 sets these. */
+    bool has_queues; /* a list, set or sorted set may come back */
     uint64_t counts[FATE_COUNT];
     uint64_t bytes;        /* of the values that may come back */
     uint64_t buffer_bytes; /* the most that step 5 holds: one whole value, and a stream twice */
 
+    bool has_new_ids;                     /* BullMQ has numbered a job since the flush */
+    uint32_t had_progress, lost_progress; /* a bit for each database in which that hash was written; was then removed */
+    struct rdb_sink restores;
     uint64_t *filter;
     size_t filter_words;
     struct names names; /* each with a struct lost_key. A key that is not here is missing or expired */
@@ -51,10 +63,12 @@ void lost_keys_fini(struct lost_keys *keys);
 
 bool lost_keys_note(struct lost_keys *keys, struct rewinding *before);
 void lost_keys_see(struct lost_keys *keys, struct text news);
+const struct rdb_sink *lost_keys_restores(struct lost_keys *keys); /* for the observer of step 2; call it once */
 bool lost_keys_compare(struct lost_keys *keys, struct rewinding *present);
 bool lost_keys_judge(struct lost_keys *keys, struct rewinding *before);
 
-/* Calls `each` for the keys that were written or deleted since, in the order of their databases and names. */
+/* Calls `each` for the keys that were written or deleted since, up to FATE_DOUBTFUL. They come
+ * in the order of their databases and names. */
 void lost_keys_list(const struct lost_keys *keys,
                     void (*each)(void *context, const struct rdb_key *key, enum fate fate), void *context);
 
@@ -66,7 +80,8 @@ struct key_delivery {
     void *context;
 };
 
-/* Stores the missing keys in the cluster. Each appears at once, with its expiry. */
+/* Stores the missing keys in the cluster. Each appears at once, with its expiry, unless it is merged. Lists, sets and
+ * sorted sets come last, because a worker drops a job if it gets its id before the job's own key is back. */
 bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, const struct key_delivery *delivery);
 
 #endif

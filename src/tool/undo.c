@@ -15,6 +15,7 @@
 #include "store/news.h"
 #include "tool/contact.h"
 #include "tool/lost_keys.h"
+#include "tool/merger.h"
 
 #define SILENCE_S         60       /* a large key takes long */
 #define CATCH_UP_US       10000000 /* how long the folder may stand still behind the cluster */
@@ -36,7 +37,6 @@ struct undo {
     int64_t shown_us;        /* when progress was shown last */
 
     struct rewind_moment played; /* the entry that was seen last; zeros: none */
-    bool has_gap;                /* the history has begun anew behind the flush */
     struct flush flush;          /* the newest one in a list, or the one to take back */
     struct json_object *flushes, *spans;
 
@@ -210,7 +210,7 @@ static void list_entry(void *context, struct rewind_moment moment, struct text n
 static int list_flushes(struct undo *undo)
 {
     struct tool *tool = undo->tool;
-    const struct rewind_observer observer = {list_beginning, list_entry, undo};
+    const struct rewind_observer observer = {list_beginning, list_entry, undo, NULL};
     undo->flushes = add_list(tool->result, "flushes");
     undo->spans = add_list(tool->result, "spans");
     bool is_whole = play_to_present(undo, &observer);
@@ -240,7 +240,7 @@ static int list_flushes(struct undo *undo)
 static void plan_beginning(void *context, struct rewind_moment moment)
 {
     struct undo *undo = context;
-    undo->has_gap = true;
+    undo->keys.has_gap = true;
     undo->played = moment;
 }
 
@@ -274,7 +274,8 @@ static bool seek_flush(struct undo *undo)
 static bool make_plan(struct undo *undo)
 {
     if (!seek_flush(undo) || !lost_keys_note(&undo->keys, undo->history) ||
-        !play_to_present(undo, &(struct rewind_observer){plan_beginning, plan_entry, undo}))
+        !play_to_present(undo,
+                         &(struct rewind_observer){plan_beginning, plan_entry, undo, lost_keys_restores(&undo->keys)}))
         return false;
     if (undo->flush.databases == 0)
         return error_raise(&undo->tool->err, &SERVER_ERROR,
@@ -316,7 +317,11 @@ static void report_change(struct undo *undo, const struct rdb_key *key, const ch
 
 static void report_fate(void *context, const struct rdb_key *key, enum fate fate)
 {
-    report_change(context, key, fate == FATE_WRITTEN ? "written since" : "deleted since");
+    static const char *const CHANGES[] = {[FATE_WRITTEN] = "written since",
+                                          [FATE_DELETED] = "deleted since",
+                                          [FATE_MERGED] = "used since, and gets its old elements, too",
+                                          [FATE_DOUBTFUL] = "used since, and perhaps restored"};
+    report_change(context, key, CHANGES[fate]);
 }
 
 static void show_plan(struct undo *undo)
@@ -329,6 +334,10 @@ static void show_plan(struct undo *undo)
         [FATE_EXPIRED] = {"expired", "expired by now: left out", NULL},
         [FATE_WRITTEN] = {"written", "written since: left alone", "written since: REPLACED by the old value"},
         [FATE_DELETED] = {"deleted", "written and deleted since: left out", "written and deleted since: brought back"},
+        [FATE_MERGED] = {"merged", "used since: the old elements are added, to a list at its right end", NULL},
+        [FATE_RESTORED] = {"restored", "brought back by an earlier undo: left alone", NULL},
+        [FATE_BULL] = {"bullmq", "of BullMQ: left alone", NULL},
+        [FATE_DOUBTFUL] = {"doubtful", "perhaps brought back by an earlier undo: left alone", NULL},
     };
     struct tool *tool = undo->tool;
     struct json_object *plan = add_object(tool->result, "plan");
@@ -337,27 +346,33 @@ static void show_plan(struct undo *undo)
     report_flush(tool, &undo->flush, add_object(tool->result, "flush"));
     tool_say(tool,
              "The plan for %s:", tool_flag(tool, "db") || tool_flag(tool, "match") ? "the chosen keys" : "its keys");
-    for (int fate = 0; fate < FATE_COUNT; fate++) {
+    for (int fate = 0; fate < (tool_flag(tool, "merge") ? FATE_COUNT : FATE_MERGED); fate++) {
         add_number(plan, ROWS[fate].name, undo->keys.counts[fate]);
         if (undo->keys.counts[fate] > 0 || fate == FATE_MISSING)
             tool_say(tool, "%10" PRIu64 " %s", undo->keys.counts[fate],
                      undo->replaces && ROWS[fate].replacing != NULL ? ROWS[fate].replacing : ROWS[fate].keeping);
     }
+    if (tool_flag(tool, "merge"))
+        tool_say(tool, "The key %s records what was added, so that nothing comes twice.", undo->keys.progress);
     tool_say(tool, "All else stays as it is.");
-    add_flag(plan, "has_gap", undo->has_gap);
-    if (undo->has_gap)
+    if (undo->keys.counts[FATE_BULL] > 0)
+        tool_warn(tool, "the queues of BullMQ are not merged, because it uses its ids again. See history.md");
+    add_flag(plan, "has_gap", undo->keys.has_gap);
+    if (undo->keys.has_gap)
         tool_say(tool, "Warning: this node's history has a gap after the flush. Later deletions are unknown, so keys "
                        "that were deleted in it come back, too.");
 }
 
 static uint64_t changed_count(const struct undo *undo)
 {
-    return undo->keys.counts[FATE_WRITTEN] + undo->keys.counts[FATE_DELETED];
+    return undo->keys.counts[FATE_WRITTEN] + undo->keys.counts[FATE_DELETED] + undo->keys.counts[FATE_DOUBTFUL] +
+           undo->keys.counts[FATE_BULL];
 }
 
 static uint64_t planned_count(const struct undo *undo)
 {
-    return undo->keys.counts[FATE_MISSING] + (undo->replaces ? changed_count(undo) : 0);
+    return undo->keys.counts[FATE_MISSING] + undo->keys.counts[FATE_MERGED] +
+           (undo->replaces ? changed_count(undo) : 0);
 }
 
 /* Returns the terminal that can answer a question, or NULL. A password may have taken the place of standard input. */
@@ -428,19 +443,23 @@ static int take_back(struct undo *undo)
     add_number(tool->result, "restored", undo->sent - undo->overtaken);
     add_number(tool->result, "kept", kept);
     tool_say(tool, "Done: restored=%" PRIu64 " kept=%" PRIu64, undo->sent - undo->overtaken, kept);
+    if (undo->keys.counts[FATE_DOUBTFUL] > 0)
+        return tool_fail(tool, TOOL_ATTENTION,
+                         "Some keys were not merged, because this history does not show whether an earlier undo "
+                         "has restored them. If none has, add --match '*'");
     if ((asks ? undo->overtaken : kept) == 0 || tool_flag(tool, "keep"))
         return TOOL_DONE;
     return tool_fail(tool, TOOL_ATTENTION,
                      "%" PRIu64 " of the keys have changed since the flush, and were left as they are. --keep accepts "
-                     "that, and --replace gives them their old values",
-                     kept);
+                     "that, and --replace gives them their old values%s",
+                     kept, tool_flag(tool, "merge") ? "" : ". For job queues, use --merge");
 }
 
 _Static_assert(TOOL_OPTIONS_MAX <= PATTERNS_MAX, "every option may be a pattern");
 
 static bool read_arguments(struct undo *undo)
 {
-    static const char *const FOR_INDEX[] = {"yes", "keep", "replace", "db", "match"};
+    static const char *const FOR_INDEX[] = {"yes", "keep", "replace", "merge", "db", "match"};
     struct tool *tool = undo->tool;
     int64_t index = 0, database = -1;
     for (size_t i = 0; tool->count == 0 && i < sizeof FOR_INDEX / sizeof *FOR_INDEX; i++)
@@ -464,6 +483,10 @@ static bool read_arguments(struct undo *undo)
         databases = tool_flag(tool, "match") ? ALL_DATABASES : ALL_DATABASES | LOST_LIBRARIES;
     undo->keys.databases = databases;
     undo->keys.now_ms = clock_wall_us() / 1000;
+    if (undo->replaces && tool_flag(tool, "merge"))
+        return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --merge and --replace");
+    if (tool_flag(tool, "merge"))
+        snprintf(undo->keys.progress, sizeof undo->keys.progress, MERGER_PROGRESS "%" PRId64, index);
     return !(undo->replaces && tool_flag(tool, "keep")) ||
            error_raise(&tool->err, &CONFIG_ERROR, "give only one of --keep and --replace");
 }
@@ -493,6 +516,7 @@ const struct subcommand UNDO_COMMAND = {
             {"yes", NULL, "do not ask"},
             {"keep", NULL, "accept that keys which have changed since the flush stay as they are"},
             {"replace", NULL, "give such keys their old values"},
+            {"merge", NULL, "add the old elements to such lists, sets and sorted sets, as job queues need it"},
             {"db", "NUMBER", "bring back only this database; can be repeated"},
             {"match", "PATTERN", "bring back only the keys that match, as with KEYS; can be repeated"},
             {"data-dir", "DIR", "the node's folder. Default: that of the config, or ./" REDIS_DIR_FOLDER},

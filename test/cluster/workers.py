@@ -2,12 +2,14 @@
 
 $ROUNDS sets the length of the tests. The nodes have the default timeouts, so the machine must be quiet."""
 import os
+import re
+import shlex
 import signal
 import time
 from pathlib import Path
 
-from lib.applications import Applications
-from lib.daemon import MAILRAFTD, main, start, stop
+from lib.applications import AHEAD, WORKERS, Applications
+from lib.daemon import MAILRAFTD, SOURCE, client, main, start, stop
 from lib.hosts import add_bridge, add_host, host, run
 from lib.tool import config, kill, nodes, tool
 from processes import end, spawn
@@ -134,6 +136,55 @@ def faults():
     applications.make_busy()
     applications.await_delivery()
     print(applications)
+
+
+def undo_by_manual(option):
+    page = (SOURCE / "conf/manual/history.md").read_text()
+    options = shlex.split(re.search(rf"mailraft undo 4711 ({option}[^`\n]*)", page)[1])
+    return tool("undo", str(tool("undo", *config(1))["flushes"][-1]["index"]), "--yes", *options, *config(1))
+
+
+def signal_workers(applications, number):
+    for each in applications:
+        for worker in each.workers:
+            worker.send_signal(number)
+
+
+def flush():
+    """The workers fall behind, and then FLUSHALL hits their queues. Producers and workers go on during the merge."""
+    applications = start_cluster("--queues")
+    bull = applications[-1]
+    user = client(host="raft1", password=Path("my cluster/node1/password").read_text().strip(), ssl=True,
+                  ssl_ca_certs="my cluster/ca.crt")
+    applications.make_busy()
+    applications.await_all_jobs()
+    signal_workers(applications, signal.SIGSTOP)
+    for each in applications:
+        each.ahead, each.is_busy = 1000, True
+    applications.await_all("must fall behind", lambda each: each.backlog() >= 100)
+    # RQ's stopped workers have popped the ids of two jobs. These were not waiting, and RQ drops them.
+    held = {each: set(sorted(each.lost())[:WORKERS if each.name == "RQ" else 0]) for each in applications}
+    user.flushall()
+    for each in applications:
+        each.ahead = each.backlog() + AHEAD
+    signal_workers(applications, signal.SIGCONT)
+    applications.make_busy()
+    assert all(len(each.lost()) > 50 for each in applications), applications
+    for _ in range(2):
+        undo_by_manual("--merge")
+    applications.make_busy()
+    applications.make_idle()
+    applications.await_all("must finish", lambda _: not user.exists("bull:jobs:wait", "bull:jobs:active"))
+    for worker in bull.workers:
+        end(worker)
+    user.unlink(*user.keys("bull:*"))
+    undo_by_manual("--replace")
+    bull.workers = [bull.start("worker", i) for i in range(WORKERS)]
+    applications.make_busy()
+    applications.make_idle()
+    applications.await_all("must run each waiting job", lambda each: each.lost() <= held[each])
+    print(applications)
+    assert not any(each.repeated() for each in applications)
 
 
 if __name__ == "__main__":

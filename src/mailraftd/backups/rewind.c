@@ -37,6 +37,7 @@ struct rewinding {
     struct mailraft_error *err;
     bool has_failed; /* an entry could not be applied, or memory has run out */
     struct memory_share memory;
+    bool is_last_show;
     FILE *spill; /* holds the state after rewind_make_room(); NULL: the store does */
 
     /* For rewind_play(). */
@@ -238,6 +239,7 @@ static bool play_entry(void *context, struct entry *entry)
     const struct rewind_observer *observer = work->observer;
     bool had_functions = store_has_functions(work->store);
     buffer_clear(&work->news);
+    store_show_restores(work->store, observer->restores);
     work->has_failed = !rebuild_apply(&work->state, entry, &work->news, work->err);
     work->played_index = entry->index;
     struct rewind_moment moment = present_moment(work);
@@ -278,7 +280,7 @@ static bool pass_state(struct rewinding *work, struct exporter *exporter, FILE *
     for (bool more = true; good && more; buffer_clear(&portion)) {
         good = check_memory(work, work->err) &&
                (work->spill != NULL
-                    ? spill_read(work->spill, &portion, &more, work->err)
+                    ? spill_read(work->spill, work->is_last_show, &portion, &more, work->err)
                     : machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, work->err));
         if (good && (portion.size > 0 || !more))
             good = exporter != NULL ? exporter_read(exporter, portion.bytes, portion.size, !more, work->err)
@@ -295,6 +297,11 @@ bool rewind_show(struct rewinding *work, struct rdb_sink sink)
     bool good = pass_state(work, exporter, NULL);
     exporter_free(exporter);
     return good;
+}
+
+void rewind_expect_last_show(struct rewinding *work)
+{
+    work->is_last_show = true;
 }
 
 uint64_t rewind_bytes(const struct rewinding *work)
@@ -456,7 +463,8 @@ bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *
 {
     struct history_list list = {.key = settings->key};
     struct rewinding *work = rewind_open(settings->data_dir, err);
-    bool good = work != NULL && rewind_play(work, &(struct rewind_observer){print_beginning, print_changes, &list});
+    bool good =
+        work != NULL && rewind_play(work, &(struct rewind_observer){print_beginning, print_changes, &list, NULL});
     rewind_close(work);
     if (good && list.last.index == 0)
         return error_raise(err, &SERVER_ERROR,

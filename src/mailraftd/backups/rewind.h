@@ -29,6 +29,7 @@ struct rewind_observer {
     void (*begin)(void *context, struct rewind_moment moment); /* the history begins here, or goes on behind a gap */
     void (*see)(void *context, struct rewind_moment moment, struct text news); /* each change is in it (store/news.h) */
     void *context;
+    const struct rdb_sink *restores; /* for store_show_restores(); may be NULL */
 };
 
 /* Begins with the empty state, before all history. Returns NULL after an error. err also gets all later errors. */
@@ -52,8 +53,9 @@ bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
 bool rewind_show(struct rewinding *work, struct rdb_sink sink);
 
 /* Prepares for sending the state to the node. If memory is scarce, moves the state into a file. Fails if fewer than
- * this many bytes are free even then. Only one rewind_show() may follow. */
+ * this many bytes are free even then. Afterwards, the state can only be shown. */
 bool rewind_make_room(struct rewinding *work, uint64_t bytes);
+void rewind_expect_last_show(struct rewinding *work); /* lets the next rewind_show() free that file as it goes */
 
 const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX]); /* in UTC, as --before takes it */
 

@@ -53,7 +53,7 @@ bool spill_write(FILE *file, const struct mailraft_buffer *portion, bool more, s
     return good || error_raise_os(err, &STORAGE_ERROR, "Couldn't write a temporary file; set TMPDIR");
 }
 
-bool spill_read(FILE *file, struct mailraft_buffer *portion, bool *more, struct mailraft_error *err)
+bool spill_read(FILE *file, bool frees, struct mailraft_buffer *portion, bool *more, struct mailraft_error *err)
 {
     struct spill_head head = {0};
     uint8_t bytes[BUFSIZ];
@@ -68,7 +68,9 @@ bool spill_read(FILE *file, struct mailraft_buffer *portion, bool *more, struct 
         return error_raise_os(err, &STORAGE_ERROR, "Couldn't read a temporary file");
     *more = head.more != 0;
     off_t done = ftello(file) / HOLE_BYTES * HOLE_BYTES;
-    if (done > freed) /* a file system without holes frees the space at the end */
+    if (frees && done > freed) /* a file system without holes frees the space at the end */
         fallocate(fileno(file), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, freed, done - freed);
+    if (!*more)
+        rewind(file);
     return true;
 }

@@ -1,4 +1,4 @@
-/* spill.h - keeps the portions of a snapshot in a nameless file, for one reading. Each frees its space as it is read.
+/* spill.h - keeps the portions of a snapshot in a nameless file.
  *
  * Errors:    STORAGE_ERROR. */
 #ifndef MAILRAFTD_SPILL_H
@@ -13,8 +13,8 @@
  * this many bytes free. Returns NULL after an error. The caller closes the file. */
 FILE *spill_create(const char *other_folder, uint64_t bytes, struct mailraft_error *err);
 
-/* After the last portion, the file is ready for reading. */
+/* After the last portion, the next read returns the first one. frees: the portion is not needed again. */
 bool spill_write(FILE *file, const struct mailraft_buffer *portion, bool more, struct mailraft_error *err);
-bool spill_read(FILE *file, struct mailraft_buffer *portion, bool *more, struct mailraft_error *err);
+bool spill_read(FILE *file, bool frees, struct mailraft_buffer *portion, bool *more, struct mailraft_error *err);
 
 #endif

@@ -413,6 +413,7 @@ static void keep(const struct restoring *restoring, int64_t expiry_ms)
     if (expires)
         keyspace_set_expiry(call->keyspace, key, expiry_ms, call->index);
     store_notify(call, EVENT_GENERIC, "restore", name);
+    dump_show_restored(call, name);
 }
 
 void store_restore(struct store_call *call)
@@ -426,4 +427,13 @@ void store_restore(struct store_call *call)
     else if (read_ttl(&restoring, &expiry_ms) && build(&restoring))
         keep(&restoring, expiry_ms);
     buffer_fini(&restoring.string);
+}
+
+void dump_show_restored(const struct store_call *call, struct text name)
+{
+    const struct key *key =
+        call->news != NULL && call->news->restores != NULL ? keyspace_peek(call->keyspace, name) : NULL;
+    const struct rdb_key shown = {.database = keyspace_number(call->keyspace), .expiry_ms = RDB_STAYS};
+    if (key != NULL)
+        dump_show(call->databases, key, shown, 0, call->news->restores, &(struct mailraft_error){0});
 }

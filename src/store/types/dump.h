@@ -10,4 +10,7 @@
 bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, int64_t wall_offset_ms,
                const struct rdb_sink *sink, struct mailraft_error *err);
 
+struct store_call;
+void dump_show_restored(const struct store_call *call, struct text name); /* see store_show_restores() */
+
 #endif

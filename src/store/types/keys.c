@@ -6,12 +6,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "data/candidates.h"
 #include "base/bytes.h"
 #include "resp/number.h"
 #include "store/eviction/use_tracker.h"
 #include "store/feature.h"
 #include "store/scripts/functions.h"
 #include "store/types/hashes.h"
+#include "store/types/dump.h"
 
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */
@@ -107,6 +109,8 @@ static bool rename_key(struct store_call *call, bool replace, bool *renamed)
     keyspace_rename(call->keyspace, call->arguments[0], call->keyspace, name, call->index);
     store_notify(call, EVENT_GENERIC, "rename_from", call->arguments[0]);
     store_notify(call, EVENT_GENERIC, "rename_to", name);
+    if (text_begins(call->arguments[0], MOVER_PREFIX))
+        dump_show_restored(call, name);
     return true;
 }
 

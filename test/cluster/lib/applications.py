@@ -35,6 +35,7 @@ class Application:
         self.newest = [0] * WORKERS  # the highest job that each worker has done
         self.seen = {"sent": Counter(), "failed": Counter(), "received": Counter(), "done": Counter()}
         self.is_busy = False
+        self.ahead = AHEAD
         self.workers = [self.start("worker", i) for i in range(WORKERS)]
         self.producer = self.start("producer", 0)
 
@@ -64,7 +65,7 @@ class Application:
 
     def order(self):
         """Gives the producer its next job, if that is due."""
-        if self.is_busy and not self.is_sending() and self.backlog() < AHEAD and self.producer.poll() is None:
+        if self.is_busy and not self.is_sending() and self.backlog() < self.ahead and self.producer.poll() is None:
             self.ordered += 1
             print(self.ordered, file=self.producer.stdin, flush=True)
 

@@ -1,0 +1,13 @@
+/* Tests of mailraft undo --merge. test/cluster/merging.py has a function for each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(merging, .timeout = 300);
+
+#define SCRIPTED(Name) TEST_DOES(merging, Name, isolated_run("test/cluster/merging.py", #Name))
+
+SCRIPTED(old_elements_join_the_new_ones_of_the_same_type)
+SCRIPTED(other_nodes_finish_an_interrupted_merge_and_add_nothing_twice)
+SCRIPTED(the_keys_of_a_plain_undo_are_skipped)
+SCRIPTED(the_user_decides_if_the_history_may_hide_a_plain_undo)
+SCRIPTED(a_job_is_back_before_its_id)
