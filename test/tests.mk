@@ -48,8 +48,8 @@ SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*
 all_but         = !($(subst $() ,|,$(1)))/*
 # The commits that were released, oldest first. Tests run their real programs.
 RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7 9fef401d 5f9a9dd1
-RELEASE_SUITES := examples history moving release tool_elsewhere
-LAST_RELEASE_TESTS := @(release|examples)/v1_0_*
+RELEASE_SUITES := examples history moving release small_cluster tool_elsewhere
+LAST_RELEASE_TESTS := @(release|examples|small_cluster)/v1_0_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
 CHECK_O  := $(if $(SANITIZE),$(B)/test/check.o)
@@ -203,7 +203,7 @@ test-clients:
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
 	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
 
-WORKER_TESTS := restarts lone outages faults
+WORKER_TESTS := restarts lone outages faults flush
 
 test-workers:
 	@bin/install-packages $(TEST_PACKAGES)

@@ -124,7 +124,9 @@ groups:
           summary: "The memory of {{ $labels.job }} is nearly full. At the limit, writes get -OOM."
 
       - alert: MailraftMemoryShort
-        expr: mailraft_memory_short == 1
+        expr: >
+          mailraft_memory_critical == 1
+          or (mailraft_memory_short == 1 unless mailraft_memory_evictable_bytes > 0.1 * mailraft_memory_used_bytes)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -147,11 +149,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow."
 
-      # The log grows and shrinks between snapshots, so the trend needs hours.
+      # The log grows and shrinks between snapshots, so the trend needs hours. Versions up to 1.0 report no surplus.
       - alert: MailraftDiskFills
         expr: >
-          mailraft_disk_available_bytes < 2 * mailraft_snapshot_size_bytes + 400e6
-          or predict_linear(mailraft_disk_available_bytes[6h], 24 * 3600) < 0
+          (mailraft_disk_surplus_bytes or mailraft_disk_available_bytes - mailraft_memory_used_bytes)
+            < 0.25 * mailraft_memory_used_bytes + 32 * 2^20
+          or (predict_linear(mailraft_disk_surplus_bytes[6h], 24 * 3600)
+            or predict_linear(mailraft_disk_available_bytes[6h], 24 * 3600)) < 0
         for: 30m
         labels: {severity: warning}
         annotations:

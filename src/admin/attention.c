@@ -8,8 +8,12 @@
 
 #include "admin/json_fields.h"
 
-#define SPARE_DISK_BYTES 400000000 /* for the log, beside room for two snapshots */
-#define SENTENCE_MAX     512
+/* alerts.yml has the same three figures. */
+#define SURPLUS_BYTES (32 << 20) /* of a disk, plus ... */
+#define SURPLUS_SHARE 0.25       /* ... this share of the data, by which the log grows between two snapshots */
+#define CACHE_SHARE   0.1        /* if this share of the data can be evicted, a full memory refuses no write */
+
+#define SENTENCE_MAX 512
 
 /* The states of RAFT MEMBERS that need attention. */
 static const struct trouble {
@@ -36,7 +40,6 @@ static const struct {
     {"disk_hangs", "has waited for its disk for longer than disk_stall_ms"},
     {"reload_failed", "could not load its changed config, certificates or passwords"},
     {"has_placeholder", "has a password or secret that looks like a placeholder"},
-    {"lacks_memory", "is short of memory, so the data cannot grow"},
 };
 
 struct review {
@@ -177,6 +180,25 @@ static bool has_expired(struct json_object *member)
     return left_s != NULL && json_object_get_int64(left_s) <= 0;
 }
 
+double attention_least_surplus(double data_bytes)
+{
+    return SURPLUS_SHARE * data_bytes + SURPLUS_BYTES;
+}
+
+/* Versions up to 1.0 report only the free space, of which the next snapshot needs the size of the data. */
+static bool lacks_disk(struct json_object *figures, double used)
+{
+    double surplus = field_at(figures, "surplus_bytes") != NULL ? (double)number_at(figures, "surplus_bytes")
+                                                                : (double)number_at(figures, "free_bytes") - used;
+    return field_at(figures, "free_bytes") != NULL && surplus < attention_least_surplus(used);
+}
+
+static bool lacks_memory(struct json_object *figures, double used)
+{
+    bool is_cache = (double)number_at(figures, "evictable_bytes") > CACHE_SHARE * used;
+    return flag_at(figures, "memory_critical") || (flag_at(figures, "lacks_memory") && !is_cache);
+}
+
 static void add_alarms(const struct review *review, struct json_object *member)
 {
     int64_t id = number_at(member, "id");
@@ -188,8 +210,10 @@ static void add_alarms(const struct review *review, struct json_object *member)
     if (has_expired(member))
         say(review->troubles, "Node %" PRId64 " has an expired certificate.", id);
     double used = (double)number_at(figures, "memory_bytes"), limit = (double)number_at(figures, "memory_bytes_max");
+    if (lacks_memory(figures, used))
+        say(review->troubles, "Node %" PRId64 " is short of memory, so the data cannot grow.", id);
     int64_t free_bytes = number_at(figures, "free_bytes");
-    if (field_at(figures, "free_bytes") != NULL && (double)free_bytes < 2 * used + SPARE_DISK_BYTES)
+    if (lacks_disk(figures, used))
         say(review->troubles, "Node %" PRId64 " has only %s free on its disk.", id,
             size_text((uint64_t)free_bytes, text));
     if (member == review->leader && limit > 0 && used - (double)number_at(figures, "evictable_bytes") > 0.9 * limit)

@@ -23,6 +23,9 @@ void attention_add(struct json_object *survey);
 /* Returns whether a member with this state of RAFT MEMBERS is lost for the majority. */
 bool attention_is_lost(const char *state);
 
+/* Returns the surplus (space.h) below which a disk needs attention. */
+double attention_least_surplus(double data_bytes);
+
 #define SIZE_TEXT_MAX 24
 
 /* Writes a number of bytes for people, such as "1.5 GiB", and returns the text. */

@@ -1,12 +1,13 @@
 /* metrics.c - the page /metrics, in Prometheus's text format.
  * https://prometheus.io/docs/instrumenting/exposition_formats */
 #include <inttypes.h>
-#include <sys/param.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "admin/pages.h"
+#include "admin/space.h"
 #include "base/clock.h"
 #include "base/footprint.h"
 #include "base/letter.h"
@@ -190,6 +191,11 @@ static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_disk_full", status->vitals.room != MAILRAFT_ROOM_ENOUGH, "1 if the log has no room to grow.");
     put(out, "mailraft_memory_short", status->vitals.lacks_memory,
         "1 if this node's real memory stops the data's growth.");
+    put(out, "mailraft_memory_critical", status->vitals.is_memory_critical,
+        "1 if this node's real memory stops even the writes to a cache.");
+    uint64_t surplus = space_surplus(facts->space, status, facts->setup.least_segment_bytes);
+    if (surplus != UINT64_MAX)
+        put(out, "mailraft_disk_surplus_bytes", surplus, "How much more the disk can fill before writes stop.");
     if (facts->free_bytes != UINT64_MAX)
         put(out, "mailraft_disk_available_bytes", facts->free_bytes, "Free space on the disk of data_dir.");
     put(out, "mailraft_log_size_bytes", status->vitals.log_bytes, "Size of the entries in the log's files.");

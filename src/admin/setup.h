@@ -14,6 +14,7 @@ struct guard {
 struct setup {
     uint64_t machine; /* is the same for all nodes on one running kernel, also in containers; 0: not known */
     int64_t election_min_us, election_max_us, heartbeat_us;
+    uint64_t least_segment_bytes; /* on a full disk */
     int64_t history_us;
     uint64_t history_bytes_max;                 /* as the user has set it; UINT64_MAX: not set */
     uint64_t memory_bytes_max, available_bytes; /* for the data, and for the whole process ... */

@@ -6,6 +6,8 @@
 #include "base/disk.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "storage/file_maker.h"
+#include "storage/snapshot.h"
 
 #define PERIOD_US 1000000
 
@@ -15,6 +17,7 @@
 
 struct space {
     _Atomic uint64_t bytes;
+    _Atomic uint64_t written_bytes; /* of an unfinished snapshot */
     struct thread thread;
     struct mutex mutex; /* guards the state */
     struct wake stopped;
@@ -42,6 +45,7 @@ static void space_main(void *context)
     while (space->state == RESTING) {
         space->state = MEASURING;
         mutex_unlock(&space->mutex);
+        space->written_bytes = snapshot_written_bytes(space->path);
         space->bytes = disk_space(space->path);
         mutex_lock(&space->mutex);
         if (space->state == ABANDONED)
@@ -89,4 +93,14 @@ void space_stop(struct space *space)
 uint64_t space_bytes(const struct space *space)
 {
     return space->bytes;
+}
+
+uint64_t space_surplus(const struct space *space, const struct status *status, uint64_t segment_bytes)
+{
+    uint64_t bytes = space != NULL ? space->bytes : UINT64_MAX;
+    if (bytes == UINT64_MAX)
+        return bytes;
+    bytes += space->written_bytes + status->history.bytes;
+    uint64_t needed = file_maker_needed(segment_bytes, status->memory_bytes, false);
+    return bytes > needed ? bytes - needed : 0;
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "base/error.h"
+#include "base/status.h"
 
 struct space;
 
@@ -15,5 +16,9 @@ struct space *space_start(const char *path, struct mailraft_error *err);
 void space_stop(struct space *space); /* also frees it; NULL is fine */
 
 uint64_t space_bytes(const struct space *space); /* the last result; UINT64_MAX: unknown */
+
+/* Returns how much more the disk can fill before writes stop (storage/file_maker.h); UINT64_MAX: unknown. The history
+ * counts as free, because it gives way. segment_bytes: the size of a segment on a full disk. */
+uint64_t space_surplus(const struct space *space, const struct status *status, uint64_t segment_bytes);
 
 #endif

@@ -208,11 +208,14 @@ static void put_figures(const void *context, const struct status *status, struct
     cache_figures_add(figures, facts.stats);
     add_number(figures, "disk_bytes", status->vitals.log_bytes + status->snapshot.file_bytes);
     uint64_t free_bytes = space_bytes(facts.space);
-    if (free_bytes != UINT64_MAX)
+    if (free_bytes != UINT64_MAX) {
         add_number(figures, "free_bytes", free_bytes);
+        add_number(figures, "surplus_bytes", space_surplus(facts.space, status, facts.setup.least_segment_bytes));
+    }
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
     add_flag(figures, "disk_hangs", status->vitals.disk_hangs);
     add_flag(figures, "lacks_memory", status->vitals.lacks_memory);
+    add_flag(figures, "memory_critical", status->vitals.is_memory_critical);
     add_flag(figures, "reload_failed", facts.board->reload_failed);
     add_flag(figures, "has_placeholder", facts.board->has_placeholder);
     add_command_times(figures, facts.stats);

@@ -53,7 +53,16 @@ static inline bool headroom_is_below(const struct headroom *headroom, enum water
     return headroom_above(headroom, mark) < 0;
 }
 
+int64_t headroom_margin_of(uint64_t limit);
+int64_t headroom_usable_of(uint64_t limit); /* returns the headroom of a process that takes no memory */
+
 /* Returns how large an answer may be; at least 1. Only a moderate answer may use the margin. */
 uint64_t headroom_answer_bytes(const struct headroom *headroom);
+
+/* Returns how much memory a script may take even if memory is critical. */
+static inline size_t headroom_script_bytes(int64_t margin_bytes)
+{
+    return (size_t)margin_bytes / 8;
+}
 
 #endif

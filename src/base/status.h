@@ -72,9 +72,10 @@ struct vitals {
     int64_t disk_owes_us;     /* how long we have waited for the disk; 0: we do not wait, or it is full */
     bool disk_hangs;          /* that is longer than disk_stall_us */
     bool machine_hangs;
-    uint64_t replay_bytes; /* of the newest snapshot and the entries behind it */
-    uint64_t growth_bytes; /* the size to which this node's real memory lets the state grow; 0: any */
-    bool lacks_memory;     /* the headroom is nearly used up (raft/repair/growth.h) */
+    uint64_t replay_bytes;   /* of the newest snapshot and the entries behind it */
+    uint64_t growth_bytes;   /* the size to which this node's real memory lets the state grow; 0: any */
+    bool is_memory_critical; /* even a cache refuses writes (base/headroom.h) */
+    bool lacks_memory;       /* the headroom is nearly used up (raft/repair/growth.h) */
     enum mailraft_room room;
     uint64_t log_bytes;         /* of the entries in the log's files */
     uint64_t digest_mismatches; /* since the start */

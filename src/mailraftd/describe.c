@@ -11,6 +11,7 @@
 #include "config/address.h"
 #include "store/eviction/budgets.h"
 #include "store/waiting/channels.h"
+#include "storage/segment.h"
 
 /* The kernel draws this id at each boot. Unlike /etc/machine-id, it is not copied with an image. */
 static uint64_t machine_of_process(void)
@@ -127,6 +128,8 @@ struct setup describe_setup(const struct config *config)
         .election_min_us = node->election_timeout_min_us,
         .election_max_us = node->election_timeout_max_us,
         .heartbeat_us = node->heartbeat_us,
+        .least_segment_bytes =
+            segment_size(1, node->segment_bytes, node->takes_large_entries ? LARGE_ENTRY_BYTES : node->entry_bytes_max),
         .history_us = node->history_us,
         .history_bytes_max = node->is_history_soft ? UINT64_MAX : node->history_bytes,
         .memory_bytes_max = node->memory_bytes_max,

@@ -8,13 +8,6 @@
 #include "base/thread.h"
 #include "mailraftd/allocator.h"
 
-/* The margin is a fifth of a small limit. For a large one, it holds the store's reserve and the largest requests. */
-#define SMALL_MARGIN_SHARE 5
-#define LARGE_MARGIN_SHARE 16
-#define LARGE_MARGIN_BYTES (256 * 1024 * 1024)
-
-#define SOCKET_RESERVE_BYTES (8 * 1024 * 1024) /* the buffers of sockets may grow by this between two looks */
-
 #define BYTES_PER_US 4000 /* no load takes memory faster */
 #define PAUSE_US_MIN 2000
 #define PAUSE_US_MAX 1000000
@@ -36,8 +29,7 @@ struct memory_watch {
 static void set_limit(struct memory_watch *watch, const struct memory_limit *limit)
 {
     watch->limit = *limit;
-    watch->headroom->margin_bytes =
-        (int64_t)MIN(limit->bytes / SMALL_MARGIN_SHARE, limit->bytes / LARGE_MARGIN_SHARE + LARGE_MARGIN_BYTES);
+    watch->headroom->margin_bytes = headroom_margin_of(limit->bytes);
 }
 
 static void follow_limit(struct memory_watch *watch)
@@ -52,8 +44,7 @@ static void follow_limit(struct memory_watch *watch)
 static void measure(struct memory_watch *watch)
 {
     int64_t margin = watch->headroom->margin_bytes;
-    int64_t usable = (int64_t)watch->limit.bytes - margin -
-                     (int64_t)(watch->socket_bytes + MIN(SOCKET_RESERVE_BYTES, watch->limit.bytes / 16));
+    int64_t usable = headroom_usable_of(watch->limit.bytes) - (int64_t)watch->socket_bytes;
     uint64_t resident = footprint_resident_bytes();
     watch->purged_bytes = MIN(watch->purged_bytes, resident);
     if ((int64_t)resident > usable - margin && resident - watch->purged_bytes > (uint64_t)margin / 16) {

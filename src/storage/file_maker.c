@@ -99,8 +99,7 @@ static struct mailraft_error *make(struct file_maker *maker, const struct letter
                                     .is_aligned = request->is_aligned,
                                     .size = size_for(maker, request)};
     maker->spare_bytes = request->spare_bytes;
-    maker->needed_bytes =
-        header.size + (request->is_last_resort ? ARCHIVE_MARGIN_BYTES : header.size) + request->spare_bytes;
+    maker->needed_bytes = file_maker_needed(header.size, request->spare_bytes, request->is_last_resort);
     if (!make_segment(maker, &header, err))
         return err;
     memory_free(err);

@@ -25,6 +25,12 @@ struct file_maker;
 struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct archive_limits archive,
                                     struct pile *answers, struct mailraft_error *err);
 
+/* Returns the free space that a segment needs, given the size of the next snapshot. */
+static inline uint64_t file_maker_needed(uint64_t segment_bytes, uint64_t spare_bytes, bool is_last_resort)
+{
+    return segment_bytes + (is_last_resort ? ARCHIVE_MARGIN_BYTES : segment_bytes) + spare_bytes;
+}
+
 struct file_needs {
     size_t entry_bytes;   /* an entry of this size must fit into the segment */
     uint64_t least_bytes; /* a lack of space makes the segment no smaller than this */

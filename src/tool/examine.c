@@ -73,6 +73,15 @@ static struct json_object *piece_together(const struct json_object *roster, stru
 
 /* ---- One node ---- */
 
+/* Versions up to 1.0 pass on figures that they do not judge, and find fault with a small disk or a full cache. */
+static bool has_present_rules(struct json_object *survey)
+{
+    JSON_FOR_EACH (member, field_at(survey, "members"))
+        if (number_at(member, "id") == number_at(survey, "id"))
+            return field_at(field_at(member, "figures"), "memory_critical") != NULL;
+    return json_object_object_get_ex(survey, "failure_tolerance", NULL);
+}
+
 /* Returns the node's own survey. Otherwise returns NULL, and writes the reason. Leaves the connection unusable if the
  * node has not answered. */
 static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *reason, size_t size)
@@ -85,8 +94,8 @@ static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *
     const char *text = answer_string(reply);
     struct json_object *survey = json_tokener_parse(text);
     if (field_at(survey, "summary") != NULL) {
-        if (!json_object_object_get_ex(survey, "failure_tolerance", NULL))
-            attention_add(survey); /* an older node passes on figures that it does not judge */
+        if (!has_present_rules(survey))
+            attention_add(survey);
         return survey;
     }
     json_object_put(survey);

@@ -283,11 +283,14 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="a"}', values: 2e9x60}
-      - {series: 'mailraft_snapshot_size_bytes{job="mailraft",instance="a"}', values: 1e9x60}
+      - {series: 'mailraft_disk_surplus_bytes{job="mailraft",instance="a"}', values: 2.8e8x60}
+      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="a"}', values: 1e9x60}
+      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="old"}', values: 1.28e9x60}
+      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="old"}', values: 1e9x60}
       - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="b"}', values: 9e9-1e7x60}
-      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="good"}', values: 9e9-1e6x60}
-      - {series: 'mailraft_snapshot_size_bytes{job="mailraft",instance="good"}', values: 1e9x60}
+      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="good"}', values: 2e9-1e7x60}
+      - {series: 'mailraft_disk_surplus_bytes{job="mailraft",instance="good"}', values: 2.9e8x60}
+      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="good"}', values: 1e9x60}
     alert_rule_test:
       - alertname: MailraftDiskFills
         eval_time: 1h
@@ -296,6 +299,8 @@ tests:
             exp_annotations: {summary: "The disk of a will soon be full."}
           - exp_labels: {job: mailraft, instance: b, severity: warning}
             exp_annotations: {summary: "The disk of b will soon be full."}
+          - exp_labels: {job: mailraft, instance: old, severity: warning}
+            exp_annotations: {summary: "The disk of old will soon be full."}
 
   - interval: 1m
     input_series:
@@ -312,12 +317,18 @@ tests:
     input_series:
       - {series: 'mailraft_memory_short{job="mailraft",instance="a"}', values: 1 1}
       - {series: 'mailraft_memory_short{job="mailraft",instance="good"}', values: 0 1}
+      - {series: 'mailraft_memory_short{job="mailraft",instance="cache"}', values: 1 1}
+      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="cache"}', values: 100 100}
+      - {series: 'mailraft_memory_evictable_bytes{job="mailraft",instance="cache"}', values: 11 11}
+      - {series: 'mailraft_memory_critical{job="mailraft",instance="b"}', values: 1 1}
     alert_rule_test:
       - alertname: MailraftMemoryShort
         eval_time: 1m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
             exp_annotations: {summary: "a is short of real memory, so the data cannot grow."}
+          - exp_labels: {job: mailraft, instance: b, severity: critical}
+            exp_annotations: {summary: "b is short of real memory, so the data cannot grow."}
 
   - interval: 1m
     input_series:

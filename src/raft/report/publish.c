@@ -32,6 +32,7 @@ static struct vitals vitals_of(const struct server *server)
                            .disk_hangs = disk_owes && server_disk_hangs(server),
                            .machine_hangs = server_machine_hangs(server),
                            .growth_bytes = growth_report(server).bytes,
+                           .is_memory_critical = growth_report(server).is_critical,
                            .lacks_memory = growth_is_short(server, growth_report(server).bytes),
                            .room = server->room.own,
                            .log_bytes = compaction_bytes_after(server, 0),

@@ -110,7 +110,7 @@ static bool lacks_memory(const struct scripts *scripts)
 {
     const struct headroom *headroom = scripts->trial->headroom;
     return headroom_above(headroom, WATERMARK_CRITICAL) < 2 * (int64_t)scripts->trial->op_bytes.size &&
-           held_bytes(scripts) > scripts->began_bytes + (size_t)headroom->margin_bytes / 8;
+           held_bytes(scripts) > scripts->began_bytes + headroom_script_bytes(headroom->margin_bytes);
 }
 
 /* Returns whether the script must stop. Otherwise counts a step, so a script looks hung only if it cannot be

@@ -83,6 +83,28 @@ Test(attention, the_figures_of_each_member_are_judged)
                      "|Node 3 has only 1.5 MiB free on its disk.|Node 1 leads term 5. 3 of 3 voters answer.");
 }
 
+static bool is_well(const char *figures)
+{
+    char text[256];
+    snprintf(text, sizeof text, FOLLOWING ",memory_bytes:1000000000,%s", figures);
+    return strncmp(summary_of(LEADING VIEWS("ok", "ok"), FOLLOWING, text), "good", 4) == 0;
+}
+
+Test(attention, a_disk_is_judged_by_its_surplus)
+{
+    cr_assert(is_well("free_bytes:1,surplus_bytes:290000000"));
+    cr_assert_not(is_well("free_bytes:1400000000,surplus_bytes:280000000"));
+    cr_assert(is_well("free_bytes:1290000000"));
+    cr_assert_not(is_well("free_bytes:1280000000"));
+}
+
+Test(attention, a_full_cache_is_well_while_it_takes_writes)
+{
+    cr_assert(is_well("lacks_memory:true,evictable_bytes:900000000"));
+    cr_assert_not(is_well("lacks_memory:true,evictable_bytes:900000000,memory_critical:true"));
+    cr_assert_not(is_well("lacks_memory:true,evictable_bytes:90000000"));
+}
+
 Test(attention, a_certificate_needs_attention_once_it_has_expired)
 {
     cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok"), FOLLOWING ",setup:{certificate_left_s:1}",

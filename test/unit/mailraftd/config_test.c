@@ -9,9 +9,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "admin/attention.h"
 #include "bad_configs.h"
+#include "base/headroom.h"
 #include "check.h"
 #include "storage/segment.h"
+#include "store/call.h"
 
 /* A folder for one config. The end of the test removes it. */
 static char folder[] = "/tmp/mailraft-config-XXXXXX";
@@ -144,6 +147,54 @@ Test(config, without_the_guard_the_data_may_take_two_fifths_of_the_memory_that_b
     sizing_fit(config,
                &(struct memory_limit){.bytes = 1024 * MIB, .visible_bytes = 1024 * MIB, .counts_addresses = true});
     cr_assert_eq(config->node.memory_bytes_max, config->node.unguarded_bytes_max);
+}
+
+static size_t resident_at(size_t memory, enum watermark mark)
+{
+    const struct headroom empty = {.bytes = headroom_usable_of(memory), .margin_bytes = headroom_margin_of(memory)};
+    return (size_t)headroom_above(&empty, mark);
+}
+
+/* Returns a figure from the row of the manual's table that contains these words. */
+static size_t figure_in_manual(const char *words, int column)
+{
+    char line[1024];
+    size_t figures[3];
+    bool is_found = false;
+    FILE *page = fopen("conf/manual/production.md", "r");
+    cr_assert_not_null(page);
+    while (!is_found && fgets(line, sizeof line, page) != NULL)
+        is_found = strstr(line, words) != NULL &&
+                   sscanf(line, "|%*[^|]| %zu | %zu | %zu |", &figures[0], &figures[1], &figures[2]) == 3;
+    fclose(page);
+    cr_assert(is_found, "%s", words);
+    return figures[column] * MIB;
+}
+
+Test(config, the_table_of_sizes_in_the_manual_is_true)
+{
+    for (int column = 0; column < 3; column++) {
+        size_t memory = figure_in_manual("memory of the node", column);
+        const struct config *config = fitted(WITH(""), memory);
+        size_t data = config->node.memory_bytes_max;
+        const struct {
+            const char *words;
+            size_t bytes;
+        } rows[] = {{"default of `max_memory_bytes`", data},
+                    {"without the guard", config->node.unguarded_bytes_max},
+                    {"reserve for workers", store_with_reserve(data) - data},
+                    {"unread replies", config->service.clients.output_total_max},
+                    {"*tight*", resident_at(memory, WATERMARK_RECLAIM)},
+                    {"*short*", resident_at(memory, WATERMARK_GROWTH)},
+                    {"*critical*", resident_at(memory, WATERMARK_CRITICAL)},
+                    {"*exhausted*", resident_at(memory, WATERMARK_LAST)},
+                    {"largest answer", store_answer_bytes_short(data)},
+                    {"largest script", headroom_script_bytes(headroom_margin_of(memory))},
+                    {"disk's warning", (size_t)attention_least_surplus((double)data)}};
+        for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+            cr_expect_eq(figure_in_manual(rows[i].words, column) / MIB, rows[i].bytes / MIB, "%s, column %d: %zu",
+                         rows[i].words, column, rows[i].bytes / MIB);
+    }
 }
 
 Test(config, a_limit_out_of_sight_sizes_only_a_new_folder)
