@@ -10,7 +10,9 @@
 #define ROUNDS  18
 #define COUNT   "local n = (redis.call('get', 'n') or 0) + 1 redis.call('set', 'n', n) return n"
 #define ENDLESS "redis.call('set', 'trace', 1) redis.log(redis.LOG_WARNING, 'I\\nloop') while true do end"
-#define PATIENT STEADY ",\"script_timeout_ms\":30000,\"machine_stall_ms\":60000,\"client_timeout_ms\":30000"
+
+/* As long as PROCESS_WAIT_MS is with a sanitizer, whose realloc(3) copies a growing buffer at each step. */
+#define PATIENT STEADY ",\"script_timeout_ms\":150000,\"machine_stall_ms\":60000,\"client_timeout_ms\":150000"
 
 static void load_counter(struct cluster *cluster, char sha[41])
 {
