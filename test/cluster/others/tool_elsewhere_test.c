@@ -95,7 +95,7 @@ Test(tool_elsewhere, sees_the_small_disk_of_a_node_that_has_just_started)
     struct cluster *cluster = cluster_new(1, NULL);
     tool_expect(cluster, 3, "free on its disk",
                 "unshare -rmn sh -ec 'mount -t tmpfs none /etc; ip link set lo up; "
-                "mkdir small; mount -t tmpfs -o size=80m none small; "
+                "mkdir small; mount -t tmpfs -o size=60m none small; "
                 "setpriv --pdeathsig KILL mailraftd --dir small >log & "
                 "timeout 60 sh -c \"until redis-cli SET color blue | grep OK; do sleep 0.05; done\"; mailraft status'");
     cluster_free(cluster);
