@@ -22,6 +22,7 @@ struct setup {
     uint32_t feature_allowed, feature_highest;
     struct guard peers, clients;
     bool unlocks_default_user;
+    const _Atomic bool *dump_has_failed; /* NULL: this is no lone node */
 
     /* The settings that must be the same on all members, as a JSON object. The second text holds while the cluster has
      * large entries. */

@@ -18,6 +18,8 @@
 struct space {
     _Atomic uint64_t bytes;
     _Atomic uint64_t written_bytes; /* of an unfinished snapshot */
+    const struct outdated_files *outdated;
+    _Atomic bool has_outdated[OUTDATED_COUNT];
     struct thread thread;
     struct mutex mutex; /* guards the state */
     struct wake stopped;
@@ -37,6 +39,13 @@ static void space_free(struct space *space)
     memory_free(space);
 }
 
+static bool exists(const char *path)
+{
+    struct mailraft_error ignored;
+    bool is_found = false;
+    return path[0] != '\0' && disk_exists(path, &is_found, &ignored) && is_found;
+}
+
 static void space_main(void *context)
 {
     struct space *space = context;
@@ -47,6 +56,8 @@ static void space_main(void *context)
         mutex_unlock(&space->mutex);
         space->written_bytes = snapshot_written_bytes(space->path);
         space->bytes = disk_space(space->path);
+        for (int i = 0; i < OUTDATED_COUNT; i++)
+            space->has_outdated[i] = exists(space->outdated->paths[i]);
         mutex_lock(&space->mutex);
         if (space->state == ABANDONED)
             break;
@@ -60,10 +71,11 @@ static void space_main(void *context)
         space_free(space);
 }
 
-struct space *space_start(const char *path, struct mailraft_error *err)
+struct space *space_start(const char *path, const struct outdated_files *outdated, struct mailraft_error *err)
 {
     struct space *space = memory_new(sizeof *space + strlen(path) + 1);
     strcpy(space->path, path);
+    space->outdated = outdated;
     space->bytes = UINT64_MAX;
     mutex_init(&space->mutex);
     wake_init(&space->stopped);
@@ -93,6 +105,11 @@ void space_stop(struct space *space)
 uint64_t space_bytes(const struct space *space)
 {
     return space->bytes;
+}
+
+const char *space_outdated(const struct space *space, int position)
+{
+    return space->has_outdated[position] ? space->outdated->paths[position] : NULL;
 }
 
 uint64_t space_surplus(const struct space *space, const struct status *status, uint64_t segment_bytes)

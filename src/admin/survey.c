@@ -11,6 +11,7 @@
 #include "admin/json_fields.h"
 #include "admin/space.h"
 #include "base/clock.h"
+#include "base/line.h"
 #include "base/letter.h"
 #include "base/memory.h"
 
@@ -151,6 +152,16 @@ static uint64_t undo_room(const struct facts *facts, const struct history_status
     return MIN(facts->setup.history_bytes_max, (space - MIN(space, facts->status->memory_bytes)) / 2) / 8 * 7;
 }
 
+static void add_outdated(struct json_object *list, const struct space *space)
+{
+    for (int i = 0; i < OUTDATED_COUNT; i++) {
+        char shown[LINE_MAX_BYTES / 4];
+        const char *path = space_outdated(space, i);
+        if (path != NULL)
+            add_text(add_item(list), "path", line_escape(path, shown, sizeof shown));
+    }
+}
+
 /* Adds what `mailraft doctor` judges. */
 static void add_setup(struct json_object *object, const struct facts *facts)
 {
@@ -181,6 +192,8 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_flag(object, "has_password", facts->board->passwords > 0);
     add_flag(object, "unlocks_default_user", setup->unlocks_default_user);
     add_flag(object, "has_two_values", facts->board->passwords > 1 || facts->board->secrets > 1);
+    add_flag(object, "dump_failed", setup->dump_has_failed != NULL && *setup->dump_has_failed);
+    add_outdated(add_list(object, "outdated"), facts->space);
     add_refused(add_list(object, "refused"), facts->status);
     json_object_object_add(object, "settings", json_tokener_parse(setup->settings[facts->status->has_large_entries]));
     if (facts->certificate_expiry_s != NULL)

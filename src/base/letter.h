@@ -78,7 +78,7 @@ enum letter_kind {
     LETTER_BARRIER,       /* wait for all that is committed now (raft/requests/barriers.h) [proposer, view] */
     LETTER_REPLICAS,      /* how many other members have this entry on disk? [index, request, proposer, view] */
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
-    LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
+    LETTER_STATUS_WANTED, /* send a LETTER_STATUS to proposer.pile, or to the watcher if that is NULL */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: committed; it should hold it] */
     LETTER_FETCH,         /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
 

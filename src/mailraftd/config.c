@@ -11,6 +11,7 @@
 #include "mailraftd/words.h"
 #include "raft/members/configuration.h"
 #include "redis/commands/acl_names.h"
+#include "storage/segment.h"
 #include "store/eviction/budgets.h"
 #include "store/feature.h"
 #include "store/waiting/channels.h"
@@ -452,6 +453,12 @@ void config_hide_secrets(struct json_object *object)
 {
     hide_secret(object, "requirepass", "MAILRAFT_PASSWORD");
     hide_secret(json_object_object_get(object, "cluster"), "secret", "MAILRAFT_SECRET");
+}
+
+uint64_t config_least_segment_bytes(const struct config *config)
+{
+    const struct node_settings *node = &config->node;
+    return segment_size(1, node->segment_bytes, node->takes_large_entries ? LARGE_ENTRY_BYTES : node->entry_bytes_max);
 }
 
 bool config_peers_exposed(const struct config *config)

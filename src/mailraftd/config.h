@@ -33,6 +33,8 @@ struct config {
     struct redis_dir take_over;
     char source[DISK_PATH_MAX]; /* the data in take_over that is due (takeover.h); empty: none. main.c sets it ... */
     bool leaves_out;            /* ... and whether what mailraft cannot hold is passed over */
+    bool writes_dump;           /* the node keeps the dump in take_over current (dumper.h) ... */
+    bool renews_dump;           /* ... and `save` is not empty at its start */
     int64_t busy_poll_us;       /* for pile_set_busy_poll() */
     bool trusted_network;       /* clients on other machines may be served even if a port is unprotected */
     bool is_protected;          /* without a password, clients on other machines get only an error */
@@ -74,6 +76,9 @@ void config_disable_commands(const struct config *config);
 
 /* Refuses cache_databases that are too large for this limit of the data. */
 bool config_check_budgets(const struct config *config, uint64_t limit, struct mailraft_error *err);
+
+/* Returns the size of a file of the log on a full disk. */
+uint64_t config_least_segment_bytes(const struct config *config);
 
 /* Returns whether other machines can reach a peer address, and need neither a certificate nor a secret there. */
 bool config_peers_exposed(const struct config *config);

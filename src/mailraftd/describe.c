@@ -11,7 +11,6 @@
 #include "config/address.h"
 #include "store/eviction/budgets.h"
 #include "store/waiting/channels.h"
-#include "storage/segment.h"
 
 /* The kernel draws this id at each boot. Unlike /etc/machine-id, it is not copied with an image. */
 static uint64_t machine_of_process(void)
@@ -128,8 +127,7 @@ struct setup describe_setup(const struct config *config)
         .election_min_us = node->election_timeout_min_us,
         .election_max_us = node->election_timeout_max_us,
         .heartbeat_us = node->heartbeat_us,
-        .least_segment_bytes =
-            segment_size(1, node->segment_bytes, node->takes_large_entries ? LARGE_ENTRY_BYTES : node->entry_bytes_max),
+        .least_segment_bytes = config_least_segment_bytes(config),
         .history_us = node->history_us,
         .history_bytes_max = node->is_history_soft ? UINT64_MAX : node->history_bytes,
         .memory_bytes_max = node->memory_bytes_max,
@@ -143,6 +141,8 @@ struct setup describe_setup(const struct config *config)
         .clients = guard_of_clients(&config->service.clients),
         .unlocks_default_user = config->service.sessions.unlocks_default_user,
     };
+    if (config->service.sessions.dump != NULL)
+        setup.dump_has_failed = &config->service.sessions.dump->has_failed;
     for (int is_large = 0; is_large < 2; is_large++)
         write_settings(config, is_large, setup.settings[is_large], sizeof *setup.settings);
     return setup;

@@ -23,6 +23,7 @@
 #include "mailraftd/allocator.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
+#include "mailraftd/lone/dumper.h"
 #include "mailraftd/lone/lone.h"
 #include "mailraftd/memory_watch.h"
 #include "mailraftd/backups/new_cluster.h"
@@ -149,7 +150,7 @@ static bool start_admin(struct config *config, const struct service *service, co
 }
 
 /* Runs the node with its service. takeover: NULL if none is due. *stuck: a thread could not be joined, and may still
- * use the service and the log. */
+ * use the node, the service and the log. */
 static bool run_service(struct config *config, struct takeover *takeover, struct log *log, bool *stuck,
                         struct mailraft_error *err)
 {
@@ -157,6 +158,9 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     config->service.admin_files = config->listen_admin.port != 0 ? HTTP_FILES_MAX : 0;
     config->service.data_dir = config->node.data_dir;
     set_board(config);
+    static struct outdated_files outdated; /* static, because a thread that was left behind may still use it */
+    redis_dir_find_outdated(&config->take_over, config->node.data_dir, config->writes_dump, &outdated);
+    struct dumper *dumper = dumper_new(config);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
     config->node.machine_steps = service_steps(service);
@@ -166,22 +170,26 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     config->node.drains = true;
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
-    struct space *space = space_start(config->node.data_dir, err);
+    struct space *space = space_start(config->node.data_dir, &outdated, err);
     bool started =
         space != NULL && start_admin(config, service, space, log, &http, err) && service_start(service, node, log, err);
     if (started)
         daemon_note_bound();
     else if (takeover != NULL && err->os_errno == EADDRINUSE) /* a Redis that runs has newer data than its files */
         error_prefix(err, "%s was not taken over, because its Redis may still run", config->source);
-    started = started && (takeover == NULL || takeover_run(takeover, log, err));
+    started = started && (takeover == NULL || takeover_run(takeover, log, err)) && dumper_start(dumper, node, log, err);
+    if (started)
+        redis_dir_warn_of_outdated(&outdated);
     bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
+    *stuck = !dumper_stop(dumper) || node_is_stuck(node);
     http_stop(http);
     space_stop(space);
     service_stop(service);
-    *stuck = node_is_stuck(node);
+    if (*stuck)
+        return good;
     node_free(node);
-    if (!*stuck)
-        service_abandon(service);
+    service_abandon(service);
+    dumper_free(dumper);
     return good;
 }
 

@@ -135,7 +135,10 @@ void housekeeping_open_letter(struct server *server)
             trials_settle(server);
         break;
     case LETTER_STATUS_WANTED:
-        route_tell(server);
+        if (letter->proposer.pile != NULL)
+            route_send_status(server, letter->proposer.pile);
+        else
+            route_tell(server);
         break;
     case LETTER_SAVE_WANTED:
         compaction_ask(server);

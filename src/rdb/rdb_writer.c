@@ -308,6 +308,8 @@ void rdb_writer_begin_file(struct rdb_writer *writer)
     else
         buffer_print(&writer->out, "REDIS%04d",
                      writer->dialect == RDB_FOR_REDIS ? RDB_VERSION_FIELDS : RDB_VERSION_WRITTEN);
+    if (writer->has_origin)
+        buffer_print(&writer->out, RDB_ORIGIN);
     sum(writer);
 }
 

@@ -21,6 +21,9 @@ struct rdb_count {
     uint64_t count;
 };
 
+/* An auxiliary field, which servers pass over. It follows the version in the files that a node writes. */
+#define RDB_ORIGIN "\372\6origin\10mailraft"
+
 enum rdb_dialect { RDB_FOR_ANY, RDB_FOR_REDIS, RDB_FOR_VALKEY };
 
 /* Begins as zeros. Then each key becomes a payload of DUMP, unless rdb_writer_begin_file() is called. */
@@ -28,6 +31,7 @@ struct rdb_writer {
     struct mailraft_buffer out;
     enum rdb_dialect dialect; /* of a file; set it before the file begins */
     bool has_short_form;      /* likewise */
+    bool has_origin;          /* likewise: the file gets RDB_ORIGIN */
 
     /* Only rdb_writer.c uses the rest. */
     bool is_file, is_in_key;

@@ -7,6 +7,7 @@
 #include "redis/operating/client_commands.h"
 #include "redis/waiting/census.h"
 #include "redis/commands/local_commands.h"
+#include "redis/operating/saving.h"
 #include "redis/users/login.h"
 #include "redis/waiting/monitor.h"
 #include "redis/finding/outage.h"
@@ -256,6 +257,8 @@ void run_debug(struct session *session, const struct text *arguments, size_t cou
 
 /* ---- SHUTDOWN ---- */
 
+#define DUMP_POLL_US 10000
+
 static void never_due(struct session *session)
 {
     (void)session;
@@ -271,23 +274,60 @@ static void shut_down(struct session *session)
     session->current->silent = true;
 }
 
-/* The options say whether and how Redis saves its data. Here all acknowledged writes are on the disk in any case. */
+static void await_dump(struct session *session)
+{
+    const struct dump_state *dump = session->sessions->settings.dump;
+    bool is_refused = dump->stop == STOP_NEVER;
+    if (is_refused)
+        reply_put_error(session_reply(session), "ERR Errors trying to SHUTDOWN. Check logs.");
+    else
+        session_await_time(session, clock_now_us() + DUMP_POLL_US, await_dump);
+    session->current->silent = !is_refused || session->reply_mode != REPLY_ON;
+}
+
+static void save_first(struct session *session, enum stop_wish wish)
+{
+    const struct sessions *sessions = session->sessions;
+    if (sessions->settings.dump == NULL || sessions->status.stops || sessions->startup.lasts) {
+        shut_down(session);
+        return;
+    }
+    log_info(sessions->log, "Client %s has sent SHUTDOWN", session->peer);
+    sessions->settings.dump->stop = wish;
+    saving_ask_dumper(session);
+    await_dump(session);
+}
+
+static void shut_down_if_saved(struct session *session)
+{
+    save_first(session, STOP_IF_SAVED);
+}
+
+static void save_and_shut_down(struct session *session)
+{
+    save_first(session, STOP_ANYWAY);
+}
+
+/* All acknowledged writes are on the disk in any case. So only the option SAVE waits for a new dump. */
 void run_shutdown(struct session *session, const struct text *arguments, size_t count)
 {
-    enum { NOSAVE = 1, SAVE = 2, ABORT = 4, HURRY = 8, UNKNOWN = 16 };
+    enum { NOSAVE = 1, SAVE = 2, ABORT = 4, NOW = 8, FORCE = 16, UNKNOWN = 32 };
     unsigned options = 0;
     for (size_t i = 1; i < count; i++)
-        options |= text_is(arguments[i], "nosave")                                  ? NOSAVE
-                   : text_is(arguments[i], "save")                                  ? SAVE
-                   : text_is(arguments[i], "abort")                                 ? ABORT
-                   : text_is(arguments[i], "now") || text_is(arguments[i], "force") ? HURRY
-                                                                                    : UNKNOWN;
+        options |= text_is(arguments[i], "nosave")  ? NOSAVE
+                   : text_is(arguments[i], "save")  ? SAVE
+                   : text_is(arguments[i], "abort") ? ABORT
+                   : text_is(arguments[i], "now")   ? NOW
+                   : text_is(arguments[i], "force") ? FORCE
+                                                    : UNKNOWN;
     if (options == ABORT)
         reply_put_error(session_reply(session), "ERR No shutdown in progress.");
     else if ((options & (UNKNOWN | ABORT)) != 0 || (options & (NOSAVE | SAVE)) == (NOSAVE | SAVE))
         reply_put_error(session_reply(session), "ERR syntax error");
     else if (session->sessions->settings.shut_down == NULL)
         reply_put_error(session_reply(session), "ERR SHUTDOWN stops only a lone node. Stop this one with SIGTERM");
+    else if ((options & SAVE) != 0)
+        session_await_turn(session, (options & FORCE) != 0 ? save_and_shut_down : shut_down_if_saved);
     else
         session_await_turn(session, shut_down);
 }

@@ -71,6 +71,7 @@ static void *begin_file(void)
 {
     struct rdb_conversion *conversion = memory_new(sizeof *conversion);
     conversion->exporter = exporter_new(rdb_writer_sink(&conversion->writer));
+    conversion->writer.has_origin = true;
     rdb_writer_begin_file(&conversion->writer);
     return conversion;
 }

@@ -339,6 +339,17 @@ static void check_memory(struct checkup *checkup, int64_t id, const struct json_
              size_text((uint64_t)largest, text));
 }
 
+static void check_files(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    if (flag_at(setup, "dump_failed"))
+        find(checkup, id, "Mend the cause, which the node's log names, and send SAVE.",
+             "The dump cannot be renewed, so a backup that copies it gets old data.");
+    JSON_FOR_EACH (file, field_at(setup, "outdated"))
+        find(checkup, id,
+             "Make backups with mailraft backup. Move Redis's files away, unless another server uses them.",
+             "%s is not renewed, so a backup that copies it gets old data.", text_at(file, "path"));
+}
+
 /* One member's history is enough to undo a mistake. */
 static void check_any_history(struct checkup *checkup)
 {
@@ -411,6 +422,7 @@ const struct check_rule CHECK_RULES[] = {
     {"settings", "The members agree in the settings that must be the same.", NULL, check_settings},
     {"memory", "The data fits into its limit, and the limit into each node's memory.", check_data_size, check_memory},
     {"history", "A history is kept, and lacks no space.", check_any_history, check_history},
+    {"files", "No outdated file of Redis could be taken for a backup.", NULL, check_files},
     {"versions", "All nodes run one version, and allow all its features.", check_versions, NULL},
     {.name = NULL},
 };

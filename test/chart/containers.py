@@ -232,7 +232,27 @@ def the_files_of_a_redis_that_ran_as_root_are_served_or_the_cure_is_named() -> N
         do(f"docker run -d --name raft -p 6379:6379 -v ./redis:/data {image} sh -c 'umask 077; {server}'", WORK)
         expect('GET color', 'blue', 'sesame')
         assert users_of_servers() == {'999'}
-        assert 'warning' not in do('docker logs raft; docker rm -f raft')
+        warning, = (line for line in do('docker logs raft; docker rm -f raft').splitlines() if 'warning' in line)
+        assert 'appendonly.aof.manifest is not renewed' in warning
+
+
+@test(quick=True, needs='image')
+def a_backup_job_gets_current_data_from_the_volume() -> None:
+    cases = [('mailraft:drop-in', '0:0', '600', '999'), ('mailraft', '0:0', '644', '999'),
+             ('--user 999:34 mailraft', '0:34', '640', '34'), ('--user 0 mailraft', '999:34', '640', '34')]
+    for image, owner, mode, group in cases:
+        do('rm -rf redis copy; mkdir redis copy', WORK)
+        (WORK / 'redis/dump.rdb').write_bytes(DUMP)
+        do(f"""chown 999 redis; chown {owner} redis/dump.rdb; chmod {mode} redis/dump.rdb
+               docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data {image}""", WORK)
+        expect('SET orders 1000', 'OK')
+        expect('SAVE', 'OK')
+        assert do('stat -c %a:%g redis/dump.rdb', WORK).strip() == f'{mode}:{group}'
+        assert (WORK / 'redis/dump.rdb.kept-1').read_bytes() == DUMP
+        do(f"""docker rm -f raft; cp redis/dump.rdb copy
+               docker run -d --name raft -p 6379:6379 {OPEN} -v ./copy:/data mailraft:drop-in""", WORK)
+        expect('GET orders', '1000')
+        do('docker rm -f raft')
 
 
 @test(quick=True, needs='image')

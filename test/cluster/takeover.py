@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from lib.daemon import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, SOURCE, client, listens, main, meaning, refused, run, start,
+from lib.daemon import (CLIENTS, MAILRAFTD, REDIS_7, SOURCE, client, listens, main, meaning, refused, run, start,
                         start_redis, stop, stop_redis)
 from processes import WAIT_S, end, spawn, wait_for
 
@@ -136,7 +136,8 @@ def take_over_append_only_data(program: str, *names: str) -> None:
     refused(3, "add --appendonly yes", *flags[:2])
     for _ in range(2):
         node = start(*flags, "--appendonly", "yes", TMPDIR="/missing")
-        assert client().get("in") == "the base" and 0 < client(db=2).ttl("owner") <= 100000 and "warning" not in said()
+        assert client().get("in") == "the base" and 0 < client(db=2).ttl("owner") <= 100000
+        assert said().count("warning") == said().count("manifest is not renewed") == 1
         stop(node)
     assert all(path.read_bytes() == content for path, content in before.items())
 
@@ -341,7 +342,7 @@ def a_restart_says_pong_only_when_it_serves() -> None:
 
 # ---- The way back ----
 
-def go_back_to(program: str, dialect: str) -> None:
+def go_back_to(program: str) -> None:
     page = (SOURCE / "conf/manual/redis-server.md").read_text().partition("## Back to Redis")[2]
     export, swap = re.findall(r"(?:^    .*\n)+", page, re.MULTILINE)
     for setting in "yes", "no":
@@ -350,11 +351,9 @@ def go_back_to(program: str, dialect: str) -> None:
         assert client().set("owner", "Redis") and client().set("deleted", 1)
         stop_redis(server)
         node = start(*flags)
-        assert client().set("owner", "mailraft") and client().delete("deleted") and "Back to Redis" in said()
-        subprocess.run(export.replace("mailraft-move --for redis", f"{MOVER} --for {dialect}"), shell=True, check=True,
-                       cwd=flags[1])
-        stop(node)
-        subprocess.run(["sh", "-ec", swap], check=True, cwd=flags[1])
+        assert client().set("owner", "mailraft") and client().delete("deleted")
+        subprocess.run(["sh", "-ec", export + swap * (setting == "yes")], check=True, cwd=flags[1])
+        assert node.wait(WAIT_S) == 0
         for _ in range(2):
             server = start_redis(*flags, program=program)
             assert client().mget("owner", "deleted") == ["mailraft", None]
@@ -362,12 +361,12 @@ def go_back_to(program: str, dialect: str) -> None:
 
 
 def the_manuals_way_back_gives_redis_the_latest_data() -> None:
-    go_back_to(REDIS_7, "redis")
+    go_back_to(REDIS_7)
 
 
 def the_way_back_works_with_newer_servers() -> None:
-    for program, dialect in zip(NEWER_SERVERS, ("redis", "valkey")):
-        go_back_to(program, dialect)
+    for program in NEWER_SERVERS:
+        go_back_to(program)
 
 
 main(globals())

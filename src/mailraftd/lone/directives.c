@@ -89,7 +89,7 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("appendfilename", TEXT, "appendonly.aof", "take_over.appendfilename"),
     TRANSLATED("appenddirname", TEXT, "appendonlydir", "take_over.appenddirname"),
     TRANSLATED("appendonly", YES_NO, "no", NULL),
-    HARMLESS(NUMBERS, "save"),
+    TRANSLATED("save", NUMBERS, "3600 1", NULL),
     HARMLESS(TEXT, "aof-disable-auto-gc aof-load-corrupt-tail-max-size aof-load-truncated "
                    "aof-rewrite-incremental-fsync aof-timestamp-enabled aof-use-rdb-preamble appendfsync "
                    "auto-aof-rewrite-min-size auto-aof-rewrite-percentage no-appendfsync-on-rewrite rdb-del-sync-files "

@@ -559,7 +559,8 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
         json_object_put(work.object);
         return NULL;
     }
-    config->node.is_lone = true;
+    config->node.is_lone = config->writes_dump = true;
+    config->renews_dump = strpbrk(redis_conf_value(conf, "save"), "0123456789") != NULL;
     config->node.history_bytes = 1024 * CONFIG_MIB; /* modest, because the user has not asked for these files */
     config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
     print_warnings(conf);

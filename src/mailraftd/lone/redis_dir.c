@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "mailraftd/lone/directives.h"
+#include "mailraftd/lone/dump_file.h"
 
 #define MANIFEST  ".manifest"
 #define OWNER     ".owner"
@@ -128,31 +129,50 @@ static struct timespec changed_of(const char *path)
     return stat(path, &status) == 0 ? status.st_ctim : (struct timespec){0};
 }
 
+static struct timespec modified_of(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 ? status.st_mtim : (struct timespec){0};
+}
+
 struct file_group {
     const char *beginning; /* of the paths */
-    struct timespec *changed;
+    struct timespec (*time_of)(const char *path);
+    struct timespec *latest;
 };
 
 static bool note_change(const void *context, const char *name, char *path)
 {
     const struct file_group *group = context;
     (void)name;
-    if (begins_with(path, group->beginning) && is_later(changed_of(path), *group->changed))
-        *group->changed = changed_of(path);
+    if (begins_with(path, group->beginning) && is_later(group->time_of(path), *group->latest))
+        *group->latest = group->time_of(path);
     return false;
 }
 
-struct timespec redis_dir_changed(const char *source)
+static struct timespec latest_of(const char *source, struct timespec (*time_of)(const char *path))
 {
     char folder[DISK_PATH_MAX], beginning[DISK_PATH_MAX], path[DISK_PATH_MAX];
-    struct timespec changed = changed_of(source);
+    struct timespec latest = time_of(source);
     snprintf(folder, sizeof folder, "%s", source);
     snprintf(beginning, sizeof beginning, "%s", source);
     if (ends_with(source, MANIFEST))
         strrchr(beginning, '.')[1] = '\0';
     find_in(ends_with(source, MANIFEST) ? dirname(folder) : folder, note_change,
-            &(struct file_group){beginning, &changed}, path);
-    return changed;
+            &(struct file_group){beginning, time_of, &latest}, path);
+    return latest;
+}
+
+struct timespec redis_dir_changed(const char *source)
+{
+    return latest_of(source, changed_of);
+}
+
+bool redis_dir_is_newer(const char *source, const char *data_dir)
+{
+    char identity[DISK_PATH_MAX];
+    return is_later(redis_dir_changed(source), changed_of(path_in(identity, data_dir, "identity"))) &&
+           !dump_file_is_own(source, data_dir);
 }
 
 /* ---- Owners ---- */
@@ -314,8 +334,7 @@ void redis_dir_choose(const struct redis_dir *dir, char data_dir[DISK_PATH_MAX])
 /* Warns if a Redis has run in the folder since the node's data was made, or if a user has put a dump there. */
 static void warn_if_newer(const char *source, const char *data_dir)
 {
-    char identity[DISK_PATH_MAX];
-    if (is_later(redis_dir_changed(source), changed_of(path_in(identity, data_dir, "identity"))))
+    if (redis_dir_is_newer(source, data_dir))
         fprintf(stderr,
                 "mailraftd: warning: %s is not read, although it has changed since %s was made. To take it over in "
                 "place of the node's data, stop the node and move that folder away\n",
@@ -339,7 +358,54 @@ static bool check_beside_node(const struct redis_dir *dir, const char *data_dir,
     return true;
 }
 
+/* Describes the folder above a data folder with the usual name. Returns false if it has another name. */
+static bool guess_dir(const char *data_dir, struct redis_dir *dir)
+{
+    char path[DISK_PATH_MAX];
+    snprintf(path, sizeof path, "%s", data_dir);
+    snprintf(dir->path, sizeof dir->path, "%s", dirname(path));
+    redis_dir_complete(dir);
+    return ends_with(data_dir, "/" REDIS_DIR_FOLDER);
+}
+
+void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, bool writes_dump,
+                             struct outdated_files *files)
+{
+    char *append_data = files->paths[0], *dump = files->paths[1], owner[DISK_PATH_MAX];
+    struct redis_dir guessed = {.is_append_only = false};
+    if (dir->path[0] == '\0')
+        dir = guess_dir(data_dir, &guessed) ? &guessed : NULL;
+    if (dir == NULL || !find_append_data(dir, append_data) ||
+        find_in(dir->path, is_owner_of_our_append_files, dir, owner))
+        append_data[0] = '\0';
+    bool is_recorded = dump_file_recorded_path(data_dir, dump) && dump_file_is_own(dump, data_dir);
+    if (writes_dump || (!is_recorded && (dir == NULL || !may_exist(path_in(dump, dir->path, "%s", dir->dump)))))
+        dump[0] = '\0';
+}
+
+void redis_dir_warn_of_outdated(const struct outdated_files *files)
+{
+    for (int i = 0; i < OUTDATED_COUNT; i++)
+        if (files->paths[i][0] != '\0')
+            fprintf(stderr,
+                    "mailraftd: warning: %s is not renewed, so a backup or a Redis would get old data from it. See "
+                    "\"Backups\" and \"Back to Redis\" in the manual's page on redis-server\n",
+                    files->paths[i]);
+}
+
 /* ---- A node without data ---- */
+
+/* Refuses append-only data that an earlier node has left behind, while it renewed only the dump. */
+static bool check_append_data(const struct redis_dir *dir, const char *append_data, struct mailraft_error *err)
+{
+    char dump[DISK_PATH_MAX];
+    path_in(dump, dir->path, "%s", dir->dump);
+    return !dump_file_is_from_mailraft(dump) || !is_later(modified_of(dump), latest_of(append_data, modified_of)) ||
+           error_raise(err, &LOCKED_ERROR,
+                       "%s is older than %s, which mailraft has written. To take over the dump, move the append-only "
+                       "files away. To take over those, move the dump away",
+                       append_data, dump);
+}
 
 static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mailraft_error *err)
 {
@@ -381,6 +447,8 @@ bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, ch
                            "%s is itself the data_dir of a node. Start that node with its config, or with the folder "
                            "above as --dir if it is a lone node",
                            dir->path);
+    if (has_append_data && !check_append_data(dir, path, err))
+        return false;
     if (has_append_data && !dir->is_append_only)
         return error_raise(
             err, &LOCKED_ERROR,
@@ -404,11 +472,8 @@ bool redis_dir_check_config(const char *data_dir, struct mailraft_error *err)
 {
     char source[DISK_PATH_MAX], owner[OWNER_MAX];
     struct redis_dir dir = {.is_append_only = true};
-    if (!ends_with(data_dir, "/" REDIS_DIR_FOLDER))
+    if (!guess_dir(data_dir, &dir))
         return true;
-    snprintf(source, sizeof source, "%s", data_dir);
-    snprintf(dir.path, sizeof dir.path, "%s", dirname(source));
-    redis_dir_complete(&dir);
     dir.has_given_names = true; /* strays get only a warning */
     if (read_owner(data_dir, owner)[0] != '\0' && !names_our_dump(owner, &dir))
         fprintf(stderr, "mailraftd: warning: %s belongs to the server with dbfilename %.*s\n", data_dir,

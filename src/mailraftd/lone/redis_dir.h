@@ -1,5 +1,5 @@
 /* redis_dir.h - the folder that Redis calls `dir`: which data folder in it is a lone node's, and which data of a Redis
- * the node takes over (takeover.h). The files of Redis are never changed.
+ * the node takes over (takeover.h). Only dump_file.h changes a file of Redis.
  *
  * Sharing:   several servers may share a dir, and differ in dbfilename. The first one gets the folder mailraft-data.
  *            Each other one gets mailraft-data-NAME. So does a first one with an unusual dbfilename, if other dumps
@@ -19,7 +19,7 @@
 
 #include <time.h>
 
-#include "base/disk.h"
+#include "admin/space.h"
 
 #define REDIS_DIR_FOLDER "mailraft-data"
 
@@ -53,6 +53,15 @@ bool redis_dir_settle(const struct redis_dir *dir, bool chooses, char data_dir[D
 bool redis_dir_check_config(const char *data_dir, struct mailraft_error *err);
 
 bool redis_dir_has_node(const char *data_dir); /* whether a data folder has been made */
+
+/* Finds the files of Redis that the node does not renew. If `dir` is empty, they are looked for beside the usual folder
+ * of a lone node, and where the node has written a dump before. */
+void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, bool writes_dump,
+                             struct outdated_files *files);
+void redis_dir_warn_of_outdated(const struct outdated_files *files);
+
+/* Returns whether another program has changed a source since the data folder was made, or there is no such folder. */
+bool redis_dir_is_newer(const char *source, const char *data_dir);
 
 /* Returns when a source was last changed, or zeros if it is missing. A manifest counts together with its files. */
 struct timespec redis_dir_changed(const char *source);

@@ -143,6 +143,8 @@ static int run_node(const struct takeover *takeover, const struct address *clien
     strcpy(config->node.data_dir, takeover->folder);
     config->source[0] = config->disabled_commands[0] = clients->listen_unix[0] = '\0';
     config->listen_admin.port = clients->listen_operator.port = clients->listen_sentinel.port = 0;
+    config->writes_dump = false;
+    config->take_over.path[0] = '\0';
     clients->listen = *client;
     clients->listen_also.count = 0;
     clients->connections_max = MOVER_CLIENTS_MAX;
@@ -388,7 +390,7 @@ bool takeover_run(struct takeover *takeover, struct log *log, struct mailraft_er
     char shown[LINE_MAX_BYTES / 2];
     struct child_output output = {.progress = "Reading"};
     int64_t began_us = clock_now_us();
-    fprintf(stderr, "mailraftd: taking over %s, which stays as it is\n", source);
+    fprintf(stderr, "mailraftd: taking over %s\n", source);
     log_info(log, "Taking over source=\"%s\"", line_escape(source, shown, sizeof shown));
     if (write(takeover->near_end, "", 1) == 1)
         await_children(takeover, &output, log, began_us);
@@ -399,9 +401,5 @@ bool takeover_run(struct takeover *takeover, struct log *log, struct mailraft_er
     if (output.evicted > 0)
         log_warn(log, "Evicted keys of the source that do not fit keys=%" PRIu64, output.evicted);
     log_info(log, "Took over source=\"%s\" took_ms=%" PRId64, shown, (clock_now_us() - began_us) / 1000);
-    fprintf(stderr,
-            "mailraftd: %s is outdated from now on, and a Redis would still load it. See \"Back to Redis\" in the "
-            "manual\n",
-            source);
     return true;
 }

@@ -35,7 +35,7 @@ struct growth_stop {
     int64_t headroom; /* the lowest headroom that was measured at that size */
 };
 
-/* What this node remembers of its own shortage, in any role. The latest stop is in force. */
+/* The stops of growth during this node's own shortage, kept in any role. The latest one is in force. */
 struct regrowth {
     struct growth_stop first, latest;
 };

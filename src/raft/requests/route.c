@@ -167,11 +167,15 @@ void route_tell(struct server *server)
 {
     server->routing.members_changed = false;
     server->publishing.due_us = 0;
-    if (server->settings.watcher == NULL)
-        return;
+    if (server->settings.watcher != NULL)
+        route_send_status(server, server->settings.watcher);
+}
+
+void route_send_status(const struct server *server, struct pile *pile)
+{
     struct letter *letter = letter_new(LETTER_STATUS);
     letter->status = route_status(server);
-    pile_put(server->settings.watcher, LANE_INNER, letter);
+    pile_put(pile, LANE_INNER, letter);
 }
 
 void route_tell_progress(const struct server *server)

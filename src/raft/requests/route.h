@@ -40,6 +40,7 @@ struct status *route_status(const struct server *server);
 
 /* Sends the watcher a LETTER_STATUS. */
 void route_tell(struct server *server);
+void route_send_status(const struct server *server, struct pile *pile); /* sends one to any pile */
 
 /* Sends the watcher a LETTER_FLOWING, so that its clients go on waiting. */
 void route_tell_progress(const struct server *server);

@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "base/disk.h"
 #include "base/memory.h"
 #include "config/config_keys.h"
 #include "redis/configuring/evictor.h"
@@ -24,7 +25,7 @@
 #include "store/waiting/channels.h"
 #include "store/feature.h"
 
-#define VALUE_BYTES_MAX       320 /* the final zero included */
+#define VALUE_BYTES_MAX       DISK_PATH_MAX /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)
 
 /* The settings of the whole cluster. The store has them, and their `set` only checks a value. */
@@ -53,6 +54,8 @@ struct setting {
 
     /* For a setting that only Redis can change: returns NULL, or why Redis would call the value invalid. */
     const char *(*check)(struct text value);
+
+    enum { AT_ANY_NODE, AT_LONE_NODE, AT_MEMBER } scope; /* other nodes do not know this row */
 };
 
 /* ---- Settings ---- */
@@ -183,6 +186,28 @@ static const char *check_save(struct text value)
     return is_valid && count % 2 == 0 ? NULL : "Invalid save parameters";
 }
 
+static void get_save(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.dump->renews ? "3600 1" : "");
+}
+
+static const char *set_save(struct sessions *sessions, struct text value)
+{
+    if (sessions != NULL)
+        sessions->settings.dump->renews = value.size > 0;
+    return check_save(value);
+}
+
+static void get_dir(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.dump->dir);
+}
+
+static void get_dump_name(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.dump->name);
+}
+
 static void get_list_all(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
 {
     snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.list_all_clients ? "yes" : "no");
@@ -279,6 +304,8 @@ static const struct setting SETTINGS[] = {
      .number = {set_client_timeout, .min = 1, .max = CLIENT_TIMEOUT_MS_MAX}},
     {"cluster-enabled", .get = get_cluster},
     {"databases", .fixed = "16"},
+    {"dbfilename", .get = get_dump_name, .scope = AT_LONE_NODE}, /* never set, or a client could write any file */
+    {"dir", .get = get_dir, .scope = AT_LONE_NODE},              /* likewise */
     {"enable-debug-command", .get = get_debug},
     {"latency-monitor-threshold", .get = get_threshold_ms, .number = {set_threshold_ms, .max = INT64_MAX}},
     {"list-all-clients", .get = get_list_all, .set = set_list_all},
@@ -294,7 +321,8 @@ static const struct setting SETTINGS[] = {
      .number = {.min = 1024 * 1024, .max = INT64_MAX, .is_size = true}},
     {PATTERNS, .fixed = "", .set = check_patterns},
     {"requirepass", .get = get_password},
-    {"save", .fixed = "", .check = check_save},
+    {"save", .fixed = "", .check = check_save, .scope = AT_MEMBER},
+    {"save", .get = get_save, .set = set_save, .scope = AT_LONE_NODE},
     {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, .min = -1, .max = INT64_MAX}},
     {"slowlog-max-len", .get = get_slow_count_max,
      .number = {set_slow_count_max, .max = INT64_MAX, .own_max = SLOW_COUNT_MAX}},
@@ -321,10 +349,15 @@ static const char *value_of(const struct setting *setting, const struct sessions
     return text;
 }
 
-static const struct setting *setting_of(struct text name)
+static bool is_known(const struct setting *setting, const struct sessions *sessions)
+{
+    return setting->scope != (sessions->settings.dump != NULL ? AT_MEMBER : AT_LONE_NODE);
+}
+
+static const struct setting *setting_of(const struct sessions *sessions, struct text name)
 {
     for (size_t i = 0; i < SETTING_COUNT; i++)
-        if (text_is(name, SETTINGS[i].name))
+        if (text_is(name, SETTINGS[i].name) && is_known(&SETTINGS[i], sessions))
             return &SETTINGS[i];
     return NULL;
 }
@@ -389,13 +422,13 @@ void run_config_get(struct session *session, const struct text *arguments, size_
     bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false, needs_memory = false;
     size_t wanted_count = 0;
     for (size_t i = 0; i < SETTING_COUNT; i++) {
-        is_wanted[i] = matches_one(&SETTINGS[i], arguments + 2, count - 2);
+        is_wanted[i] = is_known(&SETTINGS[i], session->sessions) && matches_one(&SETTINGS[i], arguments + 2, count - 2);
         wanted_count += is_wanted[i];
         needs_store |= is_wanted[i] && is_stored(&SETTINGS[i], session->sessions);
         needs_memory |= is_wanted[i] && (SETTINGS[i].set == check_maxmemory || SETTINGS[i].set == check_policy ||
                                          SETTINGS[i].set == check_caches);
     }
-    const struct setting *patterns = setting_of(text_from(PATTERNS));
+    const struct setting *patterns = setting_of(session->sessions, text_from(PATTERNS));
     bool needs_patterns = is_wanted[patterns - SETTINGS] && is_stored(patterns, session->sessions);
     enum store_op op = needs_patterns ? STORE_GET_SETTINGS : STORE_GET_EVENTS;
     if (needs_memory && session->sessions->status.feature_level >= FEATURE_EVICTION && queue_may_ask(session)) {
@@ -448,7 +481,7 @@ static bool check_pairs(struct session *session, const struct text *pairs, size_
     struct mailraft_buffer *reply = session_reply(session);
     bool is_named[SETTING_COUNT] = {false};
     for (size_t i = 0; i < count; i += 2) {
-        const struct setting *setting = setting_of(pairs[i]);
+        const struct setting *setting = setting_of(session->sessions, pairs[i]);
         if (setting == NULL) {
             reply_put_error(reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
                             (int)pairs[i].size, (const char *)pairs[i].bytes);
@@ -532,7 +565,7 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
 void config_set_locally(struct session *session, const struct text *words, size_t count)
 {
     for (size_t i = 2; i < count; i += 2) {
-        const struct setting *setting = setting_of(words[i]);
+        const struct setting *setting = setting_of(session->sessions, words[i]);
         int64_t number;
         if (setting->set != NULL)
             setting->set(session->sessions, words[i + 1]);

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "redis/finding/roles.h"
 #include "redis/finding/sentinel.h"
+#include "redis/operating/saving.h"
 #include "redis/queue/queue.h"
 #include "redis/queue/throttle.h"
 #include "redis/statistics/statistics.h"
@@ -287,18 +288,19 @@ static void put_persistence(struct info_report *report)
 {
     const struct status *status = &report->sessions->status;
     const struct snapshot_status *snapshot = &status->snapshot;
+    struct last_save last = saving_last(report->sessions);
     int64_t present_s = snapshot->saving ? (clock_now_us() - snapshot->began_us) / 1000000 : -1;
     put(report, "loading:%d", snapshot->loading || report->sessions->startup.lasts);
     put(report, "async_loading:0");
     put(report, "rdb_changes_since_last_save:%" PRIu64,
-        status->commit_index > snapshot->index ? status->commit_index - snapshot->index : 0);
-    put(report, "rdb_bgsave_in_progress:%d", snapshot->saving || snapshot->asked);
-    put(report, "rdb_last_save_time:%" PRId64, snapshot->saved_us / 1000000);
-    put(report, "rdb_last_bgsave_status:%s", snapshot->failed ? "err" : "ok");
+        status->commit_index > last.index ? status->commit_index - last.index : 0);
+    put(report, "rdb_bgsave_in_progress:%d", last.is_under_way);
+    put(report, "rdb_last_save_time:%" PRId64, last.saved_us / 1000000);
+    put(report, "rdb_last_bgsave_status:%s", last.has_failed ? "err" : "ok");
     put(report, "rdb_last_bgsave_time_sec:%" PRId64, snapshot->ended > 0 ? snapshot->took_us / 1000000 : -1);
     put(report, "rdb_current_bgsave_time_sec:%" PRId64, present_s);
     put(report, "rdb_saves:%" PRIu64, snapshot->ended);
-    put(report, "raft_snapshot_portions:%" PRIu64, snapshot->portions);
+    put(report, "raft_snapshot_portions:%" PRIu64, last.portions);
     put(report, "aof_enabled:1");
     put_zeros(report,
               "aof_rewrite_in_progress aof_rewrite_scheduled aof_pending_rewrite aof_rewrites aof_delayed_fsync "

@@ -1,5 +1,5 @@
 /* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in snapshot/ of
- * its data folder.
+ * its data folder. At a lone node, BGSAVE and SAVE go through the dumper, which also writes the dump.
  *
  * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
  * else has to wait.
@@ -39,6 +39,26 @@ static bool needs_leader(const struct session *session)
 
 static void begin_rdb(struct session *session);
 
+struct last_save saving_last(const struct sessions *sessions)
+{
+    const struct snapshot_status *snapshot = &sessions->status.snapshot;
+    const struct dump_state *dump = sessions->settings.dump;
+    struct last_save last = {snapshot->saving || snapshot->asked, snapshot->failed, snapshot->saved_us, snapshot->index,
+                             snapshot->portions};
+    if (dump == NULL)
+        return last;
+    bool is_busy = dump_is_busy(dump); /* first, so that the end of a dump never shows without its result */
+    int64_t dumped_us = dump->saved_us;
+    last.is_under_way |= is_busy;
+    last.has_failed |= dump->has_failed;
+    last.portions += dump->parts;
+    if (dumped_us != 0 || is_busy || dump->has_failed) {
+        last.saved_us = dumped_us != 0 ? dumped_us : dump->held_us;
+        last.index = dump->index;
+    }
+    return last;
+}
+
 /* ---- Waiting for the snapshot ---- */
 
 static void answer(struct session *session)
@@ -46,6 +66,8 @@ static void answer(struct session *session)
     struct mailraft_buffer *reply = session_reply(session);
     if (newest(session)->failed)
         reply_put_error(reply, "ERR the snapshot failed, and this node's log says why");
+    else if (session->saving.dump_request != 0 && session->sessions->settings.dump->has_failed)
+        reply_put_error(reply, "ERR the dump could not be written, and this node's log says why");
     else if (newest(session)->index < session->saving.index &&
              (needs_leader(session) || session->sessions->status.open))
         reply_put_error(reply, "CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old");
@@ -72,7 +94,9 @@ static bool is_sign_due(struct session *session)
 static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (newest(session)->ended != session->saving.saves_before && !newest(session)->asked) {
+    uint64_t request = session->saving.dump_request;
+    bool awaits_dump = request != 0 && session->sessions->settings.dump->answers < request;
+    if (!awaits_dump && newest(session)->ended != session->saving.saves_before && !newest(session)->asked) {
         answer(session);
         return;
     }
@@ -90,17 +114,33 @@ static void look_again(struct session *session)
 
 /* ---- Asking for the snapshot ---- */
 
+uint64_t saving_ask_dumper(struct session *session)
+{
+    struct dump_state *dump = session->sessions->settings.dump;
+    dump->held_us = saving_last(session->sessions).saved_us;
+    if (session->saving.index > dump->wanted_index)
+        dump->wanted_index = session->saving.index;
+    uint64_t request = ++dump->requests;
+    pile_put(dump->pile, LANE_INNER, letter_new(LETTER_SAVE_WANTED));
+    return request;
+}
+
+/* A lone node accepts a BGSAVE during a snapshot. Otherwise a job would wait for that one, and copy an old dump. */
 static void begin(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
     bool is_background = session->saving.kind == SAVE_BACKGROUND;
-    if (is_background && (newest(session)->saving || newest(session)->asked)) {
+    struct dump_state *dump = needs_leader(session) ? NULL : session->sessions->settings.dump;
+    if (is_background && (dump != NULL ? dump_is_busy(dump) : saving_last(session->sessions).is_under_way)) {
         reply_put_error(session_reply(session), "ERR Background save already in progress");
         return;
     }
-    struct letter *letter = letter_new(LETTER_SAVE_WANTED);
-    letter->index = session->saving.index;
-    letter_list_add(&session->sessions->letters, letter);
+    session->saving.dump_request = dump != NULL ? saving_ask_dumper(session) : 0;
+    if (dump == NULL) {
+        struct letter *letter = letter_new(LETTER_SAVE_WANTED);
+        letter->index = session->saving.index;
+        letter_list_add(&session->sessions->letters, letter);
+    }
     session->saving.saves_before = newest(session)->ended;
     if (is_background)
         reply_put_simple(session_reply(session), "Background saving started");
@@ -391,7 +431,7 @@ void run_replconf(struct session *session, const struct text *arguments, size_t 
 static void put_last_save(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    reply_put_integer(session_reply(session), newest(session)->saved_us / 1000000);
+    reply_put_integer(session_reply(session), saving_last(session->sessions).saved_us / 1000000);
 }
 
 void run_lastsave(struct session *session, const struct text *arguments, size_t count)

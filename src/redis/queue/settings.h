@@ -45,6 +45,33 @@ struct first_settings {
     bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */
 };
 
+/* The state of a lone node's dump, which the clients' thread shares with the dumper (mailraftd/lone/dumper.h). */
+struct dump_state {
+    const char *dir, *name;
+    struct pile *pile;         /* any letter wakes the dumper */
+    _Atomic uint64_t requests; /* both threads add to it */
+
+    /* SHUTDOWN SAVE sets this. The dumper stops the node, because the client may have left by then. */
+    _Atomic enum stop_wish { STOP_NEVER, STOP_IF_SAVED, STOP_ANYWAY } stop;
+
+    /* The clients' thread writes these. */
+    atomic_bool renews;              /* `save` is not empty */
+    _Atomic raft_index wanted_index; /* the next dump should hold this entry */
+    int64_t held_us;                 /* LASTSAVE at the last request. It holds until a first dump has succeeded */
+
+    /* The dumper writes these, and `answers` after the others. */
+    _Atomic uint64_t answers; /* how many of the requests have ended */
+    _Atomic uint64_t parts;   /* grows while a dump advances */
+    _Atomic raft_index index; /* the last entry in the dump. After a start, that in the snapshot stands in for it */
+    _Atomic int64_t saved_us; /* when the dump was written, by the wall clock; 0: there is none */
+    atomic_bool has_failed;   /* there is a dump, and it could not be renewed */
+};
+
+static inline bool dump_is_busy(const struct dump_state *dump)
+{
+    return dump != NULL && dump->answers != dump->requests;
+}
+
 struct sessions_settings {
     raft_id id; /* of this node */
     char cluster_name[CLUSTER_NAME_MAX];
@@ -91,6 +118,7 @@ struct sessions_settings {
     void (*shut_down)(void);                             /* stops the process; NULL: clients may not */
     const struct headroom *headroom;                     /* borrowed; NULL: none */
     struct client_stats *stats;                          /* borrowed; NULL: none */
+    struct dump_state *dump;                             /* borrowed; NULL: this is no lone node */
     struct shortcut *shortcut;                           /* borrowed; NULL: none */
     struct store *store;                                 /* borrowed, only for calls from any thread; NULL: none */
     struct secret *password;                             /* borrowed; NULL or not set: clients need none */

@@ -1,4 +1,4 @@
-/* Tests of mailraftd in place of redis-server. lone.py and takeover.py in test/cluster have a function for each test.
+/* Tests of mailraftd in place of redis-server. lone.py, takeover.py and dumps.py have a function for each test.
  * Each runs with a network and processes of its own, because it uses port 6379 and leaves nodes in the background. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,12 +12,14 @@ TestSuite(redis_server, .timeout = 300);
 #define IN_SCRIPT(Script, Name, Needs) TEST_DOES(redis_server, Name, Needs; isolated_run(Script, #Name))
 #define SCRIPTED(Name, Needs)          IN_SCRIPT("test/cluster/lone.py", Name, Needs)
 #define TAKEOVER(Name, Needs)          IN_SCRIPT("test/cluster/takeover.py", Name, Needs)
+#define DUMPS(Name)                    IN_SCRIPT("test/cluster/dumps.py", Name, )
 
 SCRIPTED(a_node_starts_with_one_word_and_keeps_its_data_with_other_flags, )
 SCRIPTED(a_node_in_the_background_is_ready_when_the_command_returns, )
 TAKEOVER(a_dump_is_taken_over_whole_or_not_at_all, )
 TAKEOVER(servers_that_share_a_folder_get_their_own_keys, )
 TAKEOVER(a_takeover_answers_loading_and_can_be_stopped, )
+DUMPS(a_backup_job_gets_current_data)
 
 /* The others run once, without a sanitizer. */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
@@ -61,5 +63,13 @@ TAKEOVER(data_that_changes_while_it_is_read_is_refused, )
 TAKEOVER(a_restart_says_pong_only_when_it_serves, )
 TAKEOVER(the_manuals_way_back_gives_redis_the_latest_data, )
 TAKEOVER(the_way_back_works_with_newer_servers, need_newer_servers())
+DUMPS(save_says_whether_a_missing_dump_is_made)
+DUMPS(a_dump_is_renewed_after_an_hour)
+DUMPS(no_dump_of_the_user_is_lost)
+DUMPS(only_a_regular_file_in_dir_is_written)
+DUMPS(a_kill_within_a_dump_leaves_the_one_before)
+DUMPS(a_dump_leaves_the_disk_to_the_log)
+DUMPS(a_full_node_writes_its_dump_unless_one_key_is_too_large)
+DUMPS(files_that_nobody_renews_are_named)
 
 #endif

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/lib/isolated.h"
 #include "cluster/lib/damage.h"
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
@@ -630,4 +631,9 @@ Test(release, v0_4_has_stored_users_that_survive_the_upgrade_the_way_back_and_th
 Test(release, v1_0_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V1_0);
+}
+
+Test(release, v1_0_has_left_an_outdated_dump_which_is_renewed_at_once)
+{
+    isolated_run("test/cluster/dumps.py", "v1_0_has_left_an_outdated_dump_which_is_renewed_at_once");
 }

@@ -146,7 +146,7 @@ Test(checkup, the_last_figures_of_a_silent_member_prove_nothing)
     checkup.round_trip_us = -1;
     cr_assert_str_eq(report(), "?machines [ 2 ]\n?timeouts [ 2 ]\n?ports [ 2 ]\n?certificates [ 2 ]\n?credentials [ 2 "
                                "]\n?settings [ 2 ]\n?memory [ 2 ]\n"
-                               "?history [ 2 ]\n?versions [ 2 ]\n");
+                               "?history [ 2 ]\n?files [ 2 ]\n?versions [ 2 ]\n");
 }
 
 Test(checkup, the_size_of_the_data_is_unseen_without_a_leader)

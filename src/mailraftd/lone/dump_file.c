@@ -1,0 +1,216 @@
+#include "mailraftd/lone/dump_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/line.h"
+#include "rdb/rdb_writer.h"
+
+/* These are appended to the path of the data folder. */
+#define RECORD     "/dump"
+#define NEW_RECORD "/dump.new"
+#define TEMPORARY  ".dump.tmp"
+
+#define RECORD_MAX (DUMP_FINGERPRINT_MAX + DISK_PATH_MAX)
+
+static char *join(char path[DISK_PATH_MAX], const char *beginning, const char *end)
+{
+    if (snprintf(path, DISK_PATH_MAX, "%s%s", beginning, end) >= DISK_PATH_MAX)
+        path[0] = '\0'; /* no file has such a path */
+    return path;
+}
+
+/* ---- Whose a dump is ---- */
+
+/* Reads what it can. After an error, or at the end of the file, the rest of the buffer is unchanged. */
+static void read_at(const char *path, uint64_t offset, void *bytes, size_t size)
+{
+    struct mailraft_error ignored;
+    struct disk_file *file = disk_open(path, DISK_READ, &ignored);
+    if (file != NULL)
+        disk_read(file, offset, bytes, size, &size, &ignored);
+    disk_close(file);
+}
+
+/* Writes a file's fingerprint as a line, or an empty text if it is no regular file. Returns it. */
+static char *fingerprint_of(const char *path, char text[DUMP_FINGERPRINT_MAX])
+{
+    struct stat status;
+    uint8_t checksum[8] = {0};
+    text[0] = '\0';
+    if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode))
+        return text;
+    if ((uint64_t)status.st_size >= sizeof checksum)
+        read_at(path, (uint64_t)status.st_size - sizeof checksum, checksum, sizeof checksum);
+    snprintf(text, DUMP_FINGERPRINT_MAX, "%ju %jd %jd %016" PRIx64 "\n", (uintmax_t)status.st_ino,
+             (intmax_t)status.st_size, (intmax_t)status.st_mtime, bytes_get_u64(checksum));
+    return text;
+}
+
+static bool is_recorded(const char *fingerprint, const char *data_dir, const char *record)
+{
+    char path[DISK_PATH_MAX], line[DUMP_FINGERPRINT_MAX] = "";
+    read_at(join(path, data_dir, record), 0, line, strlen(fingerprint));
+    return line[0] != '\0' && strcmp(line, fingerprint) == 0;
+}
+
+bool dump_file_is_own(const char *path, const char *data_dir)
+{
+    char fingerprint[DUMP_FINGERPRINT_MAX];
+    fingerprint_of(path, fingerprint);
+    return is_recorded(fingerprint, data_dir, RECORD) || is_recorded(fingerprint, data_dir, NEW_RECORD);
+}
+
+bool dump_file_recorded_path(const char *data_dir, char path[DISK_PATH_MAX])
+{
+    char text[RECORD_MAX] = "";
+    read_at(join(path, data_dir, RECORD), 0, text, sizeof text - 1);
+    const char *line_end = strchr(text, '\n');
+    return join(path, line_end != NULL ? line_end + 1 : "", "")[0] != '\0';
+}
+
+int64_t dump_file_modified_us(const char *path)
+{
+    struct stat status;
+    if (stat(path, &status) != 0 || !S_ISREG(status.st_mode))
+        return 0;
+    return status.st_mtime > 0 ? (int64_t)status.st_mtime * 1000000 + status.st_mtim.tv_nsec / 1000 : 1;
+}
+
+bool dump_file_is_from_mailraft(const char *path)
+{
+    char field[sizeof RDB_ORIGIN] = "";
+    if (dump_file_modified_us(path) != 0)
+        read_at(path, strlen("REDIS0010"), field, strlen(RDB_ORIGIN));
+    return strcmp(field, RDB_ORIGIN) == 0;
+}
+
+void dump_file_init(struct dump_file *file, const char *dir, const char *name, const char *data_dir)
+{
+    char folder[DISK_PATH_MAX];
+    *file = (struct dump_file){.dir = dir, .name = name, .data_dir = data_dir, .fd = -1};
+    fingerprint_of(join(file->path, name[0] == '/' ? "" : join(folder, dir, "/"), name), file->found);
+}
+
+bool dump_file_check(const struct dump_file *file, struct mailraft_error *err)
+{
+    struct stat status;
+    char fingerprint[DUMP_FINGERPRINT_MAX];
+    bool exists = lstat(file->path, &status) == 0;
+    if (!exists && errno != ENOENT)
+        return error_raise_os(err, &STORAGE_ERROR, "Couldn't look at %s", file->path);
+    if (strchr(file->name, '/') != NULL || (exists && !S_ISREG(status.st_mode)))
+        return error_raise(err, &STORAGE_ERROR, "%s is not a regular file directly in dir", file->path);
+    return !exists || strcmp(fingerprint_of(file->path, fingerprint), file->found) == 0 ||
+           dump_file_is_own(file->path, file->data_dir) ||
+           error_raise(err, &STORAGE_ERROR, "another program has changed %s. Move it away, or restart the node",
+                       file->path);
+}
+
+/* ---- Writing ---- */
+
+void dump_file_end(struct dump_file *file)
+{
+    char temporary[DISK_PATH_MAX];
+    if (file->fd >= 0)
+        close(file->fd);
+    file->fd = -1;
+    unlink(join(temporary, file->data_dir, TEMPORARY));
+}
+
+bool dump_file_begin(struct dump_file *file, struct mailraft_error *err)
+{
+    char temporary[DISK_PATH_MAX];
+    if (!dump_file_check(file, err))
+        return false;
+    file->fd = open(join(temporary, file->data_dir, TEMPORARY), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return file->fd >= 0 || error_raise_os(err, &STORAGE_ERROR, "Couldn't make %s", temporary);
+}
+
+/* Each part is synced, because one large sync at the end would delay those of the log. */
+bool dump_file_append(struct dump_file *file, const void *bytes, size_t size, struct mailraft_error *err)
+{
+    ssize_t written = 0;
+    for (size_t done = 0; done < size && written >= 0; done += (size_t)written)
+        written = TEMP_FAILURE_RETRY(write(file->fd, (const char *)bytes + done, size - done));
+    return (written >= 0 && fdatasync(file->fd) == 0) ||
+           error_raise_os(err, &STORAGE_ERROR, "Couldn't write %s" TEMPORARY, file->data_dir);
+}
+
+static bool copy_acl(const struct dump_file *file)
+{
+    static const char NAME[] = "system.posix_acl_access";
+    char acl[4096];
+    ssize_t size = lgetxattr(file->path, NAME, acl, sizeof acl);
+    return size <= 0 || fsetxattr(file->fd, NAME, acl, (size_t)size, 0) == 0;
+}
+
+/* Only root can keep the owner, and only a member the group. With a mode such as 600 or 644, the group is no loss. */
+static bool copy_rights(struct dump_file *file, struct mailraft_error *err)
+{
+    struct stat status, *old = &file->rights;
+    if (lstat(file->path, &status) == 0 && S_ISREG(status.st_mode))
+        *old = status;
+    if (old->st_mode == 0)
+        return true;
+    bool needs_group = (old->st_mode & S_IRWXG) >> 3 != (old->st_mode & S_IRWXO);
+    bool is_known = fstat(file->fd, &status) == 0; /* some file systems refuse even a change to the same value */
+    bool has_group = fchown(file->fd, old->st_uid, old->st_gid) == 0 || fchown(file->fd, (uid_t)-1, old->st_gid) == 0 ||
+                     (is_known && status.st_gid == old->st_gid);
+    bool has_mode = is_known && status.st_mode == old->st_mode;
+    return ((has_group || !needs_group) && copy_acl(file) && (has_mode || fchmod(file->fd, old->st_mode & 0777) == 0) &&
+            fsync(file->fd) == 0) ||
+           error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the group and mode of %s", file->path);
+}
+
+static bool write_record(const struct dump_file *file, const char *temporary, const char *path,
+                         struct mailraft_error *err)
+{
+    char text[RECORD_MAX];
+    strcat(fingerprint_of(temporary, text), file->path);
+    struct disk_file *record = disk_open(path, DISK_REPLACE, err);
+    bool good = record != NULL && disk_write(record, 0, text, strlen(text), err) && disk_sync(record, err);
+    disk_close(record);
+    return good && disk_sync_folder(file->data_dir, err);
+}
+
+/* Gives a dump of the user a second name. Some file systems have no links, and Linux allows none to another user's
+ * file. Then the file is renamed, so there is no dump for a moment. */
+static bool keep_users_dump(const struct dump_file *file, struct log *log, struct mailraft_error *err)
+{
+    char suffix[32], kept[DISK_PATH_MAX], shown[LINE_MAX_BYTES / 2];
+    if (access(file->path, F_OK) != 0 ? errno == ENOENT : dump_file_is_own(file->path, file->data_dir))
+        return true;
+    for (unsigned number = 1;; number++) {
+        snprintf(suffix, sizeof suffix, ".kept-%u", number);
+        if (link(file->path, join(kept, file->path, suffix)) == 0 ||
+            (errno != EEXIST && renameat2(AT_FDCWD, file->path, AT_FDCWD, kept, RENAME_NOREPLACE) == 0))
+            break;
+        if (errno != EEXIST)
+            return error_raise_os(err, &STORAGE_ERROR, "Couldn't give %s a second name", file->path);
+    }
+    log_warn(log, "Kept a dump that this node has not written path=\"%s\"", line_escape(kept, shown, sizeof shown));
+    return disk_sync_folder(file->dir, err);
+}
+
+bool dump_file_publish(struct dump_file *file, struct log *log, struct mailraft_error *err)
+{
+    char temporary[DISK_PATH_MAX], new_record[DISK_PATH_MAX], record[DISK_PATH_MAX], present[DUMP_FINGERPRINT_MAX];
+    join(temporary, file->data_dir, TEMPORARY);
+    join(new_record, file->data_dir, NEW_RECORD);
+    join(record, file->data_dir, RECORD);
+    bool was_interrupted = is_recorded(fingerprint_of(file->path, present), file->data_dir, NEW_RECORD);
+    if (was_interrupted && !disk_rename(new_record, record, err)) /* a crash has prevented this rename */
+        return false;
+    if (!copy_rights(file, err) || !write_record(file, temporary, new_record, err) || !dump_file_check(file, err) ||
+        !keep_users_dump(file, log, err) || !disk_rename(temporary, file->path, err))
+        return false;
+    file->found[0] = '\0';
+    return disk_sync_folder(file->dir, err) && disk_rename(new_record, record, err);
+}

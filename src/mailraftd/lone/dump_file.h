@@ -1,0 +1,48 @@
+/* dump_file.h - replaces the file that `dbfilename` names, without losing a file that the node has not written.
+ *
+ * Record:    the file `dump` in the data folder describes the dump that the node wrote last. Its first line is that
+ *            dump's fingerprint: the inode, the size, the second of its last change, and its last 8 bytes, which are
+ *            the checksum of RDB. The dump's path follows. Any other dump is the user's, even a copy of the node's own.
+ * Order:     1. The new dump becomes durable as DATA_DIR.dump.tmp, and its record as `dump.new`.
+ *            2. If the present dump is the user's, it gets a second name, which becomes durable.
+ *            3. The new dump is renamed, and then its record.
+ *            Both records count, so the node recognizes its dump after a crash at any point. A torn record costs only
+ *            a needless second name.
+ * Errors:    STORAGE_ERROR. The present dump then stays as it is.
+ * Threads:   one at a time. */
+#ifndef MAILRAFTD_DUMP_FILE_H
+#define MAILRAFTD_DUMP_FILE_H
+
+#include <sys/stat.h>
+
+#include "base/disk.h"
+#include "base/log.h"
+
+#define DUMP_FINGERPRINT_MAX 96
+
+struct dump_file {
+    const char *dir, *name, *data_dir; /* borrowed */
+    char path[DISK_PATH_MAX];
+    char found[DUMP_FINGERPRINT_MAX]; /* the fingerprint of the dump at the node's start; empty: there was none */
+    struct stat rights; /* of the last dump that was replaced, since a job may move each away; zeros: none */
+    int fd;             /* of the new dump; -1: none is being written */
+};
+
+void dump_file_init(struct dump_file *file, const char *dir, const char *name, const char *data_dir);
+
+/* Refuses a dump that is no regular file directly in `dir`, or that another program has written since the start. */
+bool dump_file_check(const struct dump_file *file, struct mailraft_error *err);
+
+bool dump_file_begin(struct dump_file *file, struct mailraft_error *err);
+bool dump_file_append(struct dump_file *file, const void *bytes, size_t size, struct mailraft_error *err);
+bool dump_file_publish(struct dump_file *file, struct log *log, struct mailraft_error *err);
+void dump_file_end(struct dump_file *file); /* removes a new dump that was not published, also that of a crash */
+
+int64_t dump_file_modified_us(const char *path);               /* by the wall clock; 0: there is no such file */
+bool dump_file_is_own(const char *path, const char *data_dir); /* whether the folder's record describes it */
+bool dump_file_is_from_mailraft(const char *path);             /* whether any node has written it, by its head */
+
+/* Writes the path that a folder's record names. Returns false if there is no record. */
+bool dump_file_recorded_path(const char *data_dir, char path[DISK_PATH_MAX]);
+
+#endif

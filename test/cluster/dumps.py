@@ -1,0 +1,267 @@
+"""dumps.py TEST - a lone node keeps its dump current, for others/redis_server_test.c. It is run as lone.py is."""
+import json
+import os
+import shutil
+import signal
+import struct
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from lib.daemon import (MAILRAFTD, REDIS_7, SOURCE, client, error_of, main, refused, run, start, start_redis, stop,
+                        stop_redis)
+from lib.memory import MIB, bytes_of
+from lib.tool import tool
+from processes import WAIT_S, end, spawn, wait_for
+
+DUMP, TEMPORARY, RECORD = Path("dump.rdb"), Path("mailraft-data.dump.tmp"), Path("mailraft-data/dump")
+USERS = b"REDIS0010\0\6orders\0011\xff" + bytes(8)
+
+
+def said():
+    return Path("out").read_text()
+
+
+def info(name):
+    return client().info("persistence")["rdb_" + name]
+
+
+def restored(program=REDIS_7):
+    """Returns the orders that a new server finds in a copy of the dump."""
+    folder = tempfile.mkdtemp(dir=".")
+    shutil.copy(DUMP, folder)
+    server = spawn(program, "--port", "7000", "--dir", folder, log="restored")
+    wait_for("the copy", client(7000).ping)
+    orders = int(client(7000).get("orders"))
+    end(server)
+    return orders
+
+
+def kept():
+    return [path.read_bytes() for path in sorted(Path().glob("dump.rdb.kept-*"))]
+
+
+def fill(megabytes, prefix="key"):
+    for number in range(megabytes * 10):
+        client().setrange(f"{prefix}:{number}", 100_000, "x")
+
+
+def age(seconds):
+    """Dates the dump of a stopped node back, and its record with it."""
+    then = int(time.time()) - seconds
+    RECORD.write_text(RECORD.read_text().replace(f" {int(DUMP.stat().st_mtime)} ", f" {then} "))
+    os.utime(DUMP, (then, then))
+
+
+def findings():
+    return json.dumps(tool("doctor", status=None))
+
+
+def assert_save_fails(words):
+    before = client().lastsave()
+    assert "the dump could not be written" in error_of(client(), "SAVE")
+    assert info("last_bgsave_status") == "err" and not info("bgsave_in_progress") and client().lastsave() == before
+    assert "Errors trying to SHUTDOWN" in error_of(client(), "SHUTDOWN", "SAVE")
+    wait_for("the warning", lambda: words in said())
+    assert client().incr("orders") and not TEMPORARY.exists()
+
+
+def a_backup_job_gets_current_data():
+    DUMP.write_bytes(USERS)
+    DUMP.chmod(0o640)
+    os.utime(DUMP, (1e9, 1e9))
+    node = start()
+    fill(20)
+    assert client().config_get("dir", "dbfilename") == {"dir": str(Path.cwd()), "dbfilename": "dump.rdb"}
+    assert client().incrby("orders", 999) and client().execute_command("RAFT BACKUP")
+    assert info("last_save_time") == 1e9 and info("changes_since_last_save") and DUMP.read_bytes() == USERS
+    assert client().bgsave()
+    wait_for("LASTSAVE", lambda: client().lastsave().timestamp() != 1e9)
+    assert restored() == restored(MAILRAFTD) == 1000
+    assert client().incr("orders") and client().bgsave()
+    wait_for("the end", lambda: not info("bgsave_in_progress"))
+    assert restored() == 1001 and info("last_bgsave_status") == "ok"
+    assert client().incr("orders") and client().save() and restored() == 1002
+    client().incr("orders")
+    stop_redis(node)  # with SHUTDOWN SAVE
+    assert restored() == 1003 and DUMP.stat().st_mode & 0o777 == 0o640 and "/dump.rdb.kept-1" in said()
+    node = start()
+    assert client().save() and kept() == [USERS] and "warning" not in said()
+    DUMP.rename("backup")
+    assert client().save() and DUMP.stat().st_mode & 0o777 == 0o640
+    stop(node)
+
+
+def save_says_whether_a_missing_dump_is_made():
+    start("--save", "60", "1", "--save", "")
+    assert client().set("orders", 1) and client().save() and not DUMP.exists() and info("last_save_time")
+    assert client().config_get("save") == {"save": ""} and client().config_set("save", "900 1")
+    assert client().config_get("save") == {"save": "3600 1"} and client().save() and restored() == 1
+    assert DUMP.stat().st_mode & 0o777 == 0o600 and not kept()
+    entries = (1, 6, -1), (2, 4, 0), (4, 0, -1), (16, 4, -1), (32, 0, -1)  # one named user may read, but not the group
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    os.setxattr(DUMP, "system.posix_acl_access", acl)
+    assert client().save() and os.getxattr(DUMP, "system.posix_acl_access") == acl
+    assert client().config_set("save", "") and client().incr("orders") and client().save() and restored() == 2
+    for name, value in ("dir", "/tmp"), ("dbfilename", "other.rdb"):
+        assert "immutable" in error_of(client(), "CONFIG", "SET", name, value)
+
+
+def a_dump_is_renewed_after_an_hour():
+    node = start()
+    assert client().set("orders", 1) and client().save() and client().incr("orders")
+    stop(node)
+    age(3597)
+    due = DUMP.stat().st_mtime + 3600
+    node = start()
+    wait_for("the renewal", lambda: "Wrote the dump" in said())
+    assert time.time() >= due and restored() == 2 and not kept()
+    stop(node)
+    age(7200)
+    node = start("--save", "")
+    DUMP.write_bytes(USERS)  # the warning shows that the node has looked at the dump
+    wait_for("the warning", lambda: "another program has changed" in said())
+    assert info("saves") == 0
+
+
+def v1_0_has_left_an_outdated_dump_which_is_renewed_at_once():
+    DUMP.write_bytes(USERS)
+    os.utime(DUMP, (1e9, 1e9))
+    node = spawn(SOURCE / os.environ["MAILRAFTD_5f9a9dd1"], log="out")
+    wait_for("the node", client().ping)
+    assert client().incr("orders") == 2 and client().save()
+    stop(node)
+    start()
+    wait_for("the renewal", lambda: "Wrote the dump" in said())
+    assert restored() == 2 and kept() == [USERS]
+
+
+def no_dump_of_the_user_is_lost():
+    node = start()
+    assert client().set("orders", 1) and client().save()
+    shutil.copy2(DUMP, "backup")
+    backup = DUMP.read_bytes()
+    assert client().incr("orders")
+    Path("dump.rdb.kept-1").write_bytes(b"taken")
+    os.rename("backup", DUMP)
+    wait_for("the status", lambda: info("last_bgsave_status") == "err")
+    assert_save_fails("another program has changed")
+    assert "The dump cannot be renewed" in findings() and tool("backup", "file.backup")
+    client().shutdown(save=True, force=True)
+    assert node.wait(WAIT_S) == 0
+    start()
+    assert "dump.rdb is not read" in said() and DUMP.read_bytes() == backup
+    assert client().save() and kept() == [b"taken", backup] and restored() == 3
+
+
+def only_a_regular_file_in_dir_is_written():
+    Path("other").mkdir()
+    Path("other/a.rdb").write_bytes(USERS)
+    Path("link.rdb").symlink_to("other/a.rdb")
+    Path("mounted.rdb").touch()
+    subprocess.run(["mount", "--bind", "other/a.rdb", "mounted.rdb"], check=True)
+    for name, words in ("link.rdb", "not a regular"), ("other/a.rdb", "not a regular"), ("mounted.rdb", "second name"):
+        node = start("--dbfilename", name)
+        assert_save_fails(words)
+        stop(node)
+    subprocess.run(["umount", "mounted.rdb"], check=True)
+    for name in "missing/a.rdb", "other/missing.rdb", "own.rdb":
+        node = start("--dbfilename", name)
+        assert client().save() and info("last_bgsave_status") == "ok" and info("last_save_time")
+        stop(node)
+    assert Path("link.rdb").is_symlink() and Path("link.rdb").read_bytes() == USERS
+    assert os.listdir("other") == ["a.rdb"] and Path("own.rdb").exists() and not DUMP.exists()
+
+
+def pause_within_a_dump(node):
+    assert client().incr("orders") and client().bgsave()
+    while not TEMPORARY.exists() and info("bgsave_in_progress"):
+        pass
+    node.send_signal(signal.SIGSTOP)
+    os.waitpid(node.pid, os.WUNTRACED)
+    return TEMPORARY.exists() or node.send_signal(signal.SIGCONT)
+
+
+def a_kill_within_a_dump_leaves_the_one_before():
+    node = start()
+    fill(40)
+    assert client().set("orders", 1) and client().save()
+    wait_for("a pause within the dump", lambda: pause_within_a_dump(node))
+    end(node)
+    node = start()
+    assert restored() == int(client().get("orders")) - 1
+    wait_for("the removal", lambda: not TEMPORARY.exists())
+    end(node)
+    RECORD.rename("mailraft-data/dump.new")  # as after a crash between the two renames
+    node = start()
+    assert client().save() and not kept() and "warning" not in said() and client().bgsave()
+    stop(node)
+    assert not TEMPORARY.exists()
+
+
+def a_dump_leaves_the_disk_to_the_log():
+    Path("small").mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "none", "small"], check=True)
+    os.chdir("small")
+    node = start()
+    fill(10)
+    assert client().save() and client().incr("orders")
+    before = DUMP.read_bytes()
+    Path("ballast").write_bytes(bytes(shutil.disk_usage(".").free - 60 * MIB))
+    assert_save_fails("must stay free for the log")
+    assert DUMP.read_bytes() == before
+    os.remove("ballast")
+    assert client().save() and info("last_bgsave_status") == "ok" and DUMP.read_bytes() != before
+    stop(node)
+    os.chdir("..")
+    subprocess.run(["umount", "small"], check=True)
+
+
+def a_full_node_writes_its_dump_unless_one_key_is_too_large():
+    Path("group").mkdir()
+    Path("group/memory").symlink_to(".")
+    Path("group/memory.max").write_text(str(160 * MIB))
+    subprocess.run(["mount", "--bind", "group", "/sys/fs/cgroup"], check=True)
+    node, user = start("--maxmemory", "90mb"), client()
+    user.set("orders", 1)
+    assert any("no error" not in error_of(user, "SETRANGE", str(key), "50000", "x") for key in range(3000))
+    assert user.save() and restored() == 1 and user.flushall()
+    for _ in range(600):
+        wait_for("free memory", lambda: user.rpush("queue", *["x" * 1000] * 100))
+    assert_save_fails("too little free memory")
+    assert bytes_of(node.pid, "VmHWM") < 160 * MIB
+
+
+def files_that_nobody_renews_are_named():
+    flags = "--appendonly", "yes"
+    server = start_redis(*flags)
+    client().set("orders", 1)
+    stop_redis(server)
+    for _ in range(2):
+        node = start(*flags)
+        assert client().incr("orders") and client().save() and "dump.rdb is not" not in said()
+        assert "manifest is not renewed" in said() and "manifest is not renewed" in findings()
+        stop(node)
+    shutil.rmtree("mailraft-data")
+    refused(3, "which mailraft has written", *flags)
+    shutil.rmtree("appendonlydir")
+    node = start(*flags)
+    assert client().get("orders") == "3" and client().save() and "is not renewed" not in said() + findings()
+    stop(node)
+
+    config = json.loads(run("--print-config").stdout)
+    for folder in "mailraft-data", "moved":
+        os.rename("mailraft-data", folder)
+        Path("1.json").write_text(json.dumps(config | {"data_dir": os.path.abspath(folder)}))
+        node = spawn(MAILRAFTD, "1.json", log="out")
+        wait_for("the node", client().dbsize)
+        assert "dump.rdb is not renewed" in said() and "dump.rdb is not renewed" in findings()
+        assert client().config_get("dir", "save") == {"save": ""}
+        DUMP.rename("away")
+        wait_for("a content doctor", lambda: "is not renewed" not in findings())
+        os.rename("away", DUMP)
+        stop(node)
+
+
+main(globals())
