@@ -14,6 +14,7 @@ enum lap {
 
 struct laps {
     uint32_t us[LAP_COUNT]; /* enough for an hour */
+    uint32_t run_us;        /* how long the state machine took for this request alone; 0: not measured */
 };
 
 struct stopwatch {
@@ -28,6 +29,13 @@ static inline void stopwatch_lap(struct stopwatch *stopwatch, enum lap lap, int6
     stopwatch->since_us = now_us;
 }
 
+/* Notes how long a request has run. If it runs several times, the last one counts. */
+static inline void stopwatch_note_run(struct stopwatch *stopwatch, int64_t took_us)
+{
+    stopwatch->laps.run_us = took_us > 0 ? (uint32_t)took_us : 1;
+}
+
+/* Does not add run_us. Otherwise each command of a trial would get the time of the trial's whole entry. */
 static inline void laps_add(struct laps *sum, const struct laps *more)
 {
     for (int lap = 0; lap < LAP_COUNT; lap++)

@@ -11,6 +11,7 @@
 #include "base/memory.h"
 #include "resp/number.h"
 #include "resp/reply.h"
+#include "resp/resp.h"
 
 #define READ_BYTES     (256 * 1024)
 #define LINE_BYTES_MAX 65536
@@ -349,6 +350,16 @@ static void log_in(struct remote *remote, const struct client_settings *settings
         remote->err->os_errno = EACCES;
 }
 
+/* Unlike CLIENT SETNAME, HELLO needs no right. */
+void remote_allow_idling(struct remote *remote)
+{
+    remote_say(remote, "HELLO 2 SETNAME " RESP_TOOL_NAME);
+    for (uint64_t left = 1; left > 0 && !remote->failed; left--) {
+        struct answer answer = remote_take(remote);
+        left += answer.type == '*' && answer.number > 0 ? (uint64_t)answer.number : 0;
+    }
+}
+
 void remote_init(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
 {
     *remote = (struct remote){.transport = transport_new(settings, err), .err = err};
@@ -356,13 +367,35 @@ void remote_init(struct remote *remote, const struct client_settings *settings, 
     remote->failed = remote->transport == NULL;
 }
 
+static void enter(struct remote *remote, const struct client_settings *settings, bool skips_first)
+{
+    remote->failed = remote->failed || !transport_open(remote->transport, skips_first, remote->err);
+    if (settings->passwords[0] != NULL || settings->greets || settings->second_port != 0)
+        log_in(remote, settings);
+}
+
+/* A node with too many clients still has places at its second port. Its refusal has no TLS, so it may look like any
+ * failure but a wrong password or silence. */
+static void try_second_port(struct remote *remote, const struct client_settings *settings)
+{
+    const struct mailraft_error first = *remote->err;
+    if (transport_is_at_second_port(remote->transport) || first.os_errno == EACCES || first.os_errno == EAGAIN)
+        return;
+    remote_disconnect(remote);
+    enter(remote, settings, true);
+    *remote->err = first;
+}
+
 void remote_connect(struct remote *remote, const struct client_settings *settings)
 {
-    remote->failed = remote->failed || !transport_open(remote->transport, remote->err);
-    if (settings->passwords[0] != NULL || settings->greets)
-        log_in(remote, settings);
+    bool has_second_port = !remote->failed && settings->second_port != 0;
+    enter(remote, settings, false);
+    if (remote->failed && has_second_port)
+        try_second_port(remote, settings);
     if (!remote->failed)
         transport_be_patient(remote->transport);
+    if (settings->may_idle)
+        remote_allow_idling(remote);
     remote->taken = 0;
 }
 

@@ -49,6 +49,9 @@ void remote_init(struct remote *remote, const struct client_settings *settings, 
 void remote_connect(struct remote *remote, const struct client_settings *settings); /* and logs in */
 void remote_disconnect(struct remote *remote); /* forgets the error, and all bytes that are not sent or used */
 
+/* Gives the connection the name that exempts it from a node's `timeout`. A refusal is no error. */
+void remote_allow_idling(struct remote *remote);
+
 /* These add a request to `out`. The format of the last yields words with single spaces between them. */
 void remote_put(struct remote *remote, const struct text *words, size_t count);
 void remote_put_words(struct remote *remote, const char *const *words); /* NULL ends them */

@@ -139,7 +139,7 @@ static bool call(struct transport *transport, const struct address *address, int
 
 /* If both ports fail, the error is that of the first. A machine that was silent at one port gets little time at the
  * other. */
-static bool call_either(struct transport *transport, int64_t wait_us, struct mailraft_error *err)
+static bool call_either(struct transport *transport, bool skips_first, int64_t wait_us, struct mailraft_error *err)
 {
     struct address second = transport->settings.address;
     struct mailraft_error ignored;
@@ -147,18 +147,18 @@ static bool call_either(struct transport *transport, int64_t wait_us, struct mai
         return (transport->stream = stream_connect_unix(second.host, err)) != NULL;
     second.port = transport->settings.second_port;
     int64_t began_us = clock_now_us();
-    transport->is_at_second_port = !call(transport, &transport->settings.address, wait_us, err);
+    transport->is_at_second_port = skips_first || !call(transport, &transport->settings.address, wait_us, err);
     if (!transport->is_at_second_port)
         return true;
     bool was_silent = clock_now_us() - began_us >= wait_us;
     return second.port != 0 && call(transport, &second, was_silent ? wait_us / 10 : wait_us, &ignored);
 }
 
-bool transport_open(struct transport *transport, struct mailraft_error *err)
+bool transport_open(struct transport *transport, bool skips_first, struct mailraft_error *err)
 {
     int connect_s = transport->settings.connect_s != 0 ? transport->settings.connect_s : CONNECT_S;
     int wait_s = transport->settings.timeout_s < connect_s ? transport->settings.timeout_s : connect_s;
-    if (!call_either(transport, (int64_t)wait_s * 1000000, err))
+    if (!call_either(transport, skips_first, (int64_t)wait_s * 1000000, err))
         return false;
     limit_silence(transport, wait_s);
     transport->io = BIO_new_socket(stream_fd(transport->stream), BIO_NOCLOSE);
@@ -177,7 +177,8 @@ void transport_be_patient(struct transport *transport)
 static int trust_system(SSL_CTX *tls)
 {
     static const char *const BUNDLES[] = {"/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt",
-                                          "/etc/ssl/ca-bundle.pem"};
+                                          "/etc/ssl/ca-bundle.pem",
+                                          "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"};
     bool is_found = access(X509_get_default_cert_dir(), F_OK) == 0 ||
                     getenv(X509_get_default_cert_file_env()) != NULL || getenv(X509_get_default_cert_dir_env()) != NULL;
     for (size_t i = 0; i < sizeof BUNDLES / sizeof *BUNDLES && !is_found; i++)

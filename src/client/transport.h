@@ -22,6 +22,7 @@ struct client_settings {    /* the texts are borrowed */
     int32_t timeout_s;                            /* how long the node may stay silent */
     int32_t connect_s;                            /* the limit until the login is done; 0: ten seconds */
     bool greets;                                  /* without a password, ECHO takes the place of the login */
+    bool may_idle;                                /* remote_connect() calls remote_allow_idling() */
 };
 
 /* Writes the address of the settings for messages, and returns the text. */
@@ -34,8 +35,9 @@ struct transport *transport_new(const struct client_settings *settings, struct m
 void transport_free(struct transport *transport); /* NULL is fine */
 
 /* Opens a transport that is new or closed. The server may stay silent only for some seconds, until the caller has
- * logged in and calls transport_be_patient(). From then on, the limit is timeout_s. */
-bool transport_open(struct transport *transport, struct mailraft_error *err);
+ * logged in and calls transport_be_patient(). From then on, the limit is timeout_s.
+ * skips_first: only second_port is tried. If that is not reached, *err stays as it is. */
+bool transport_open(struct transport *transport, bool skips_first, struct mailraft_error *err);
 void transport_be_patient(struct transport *transport);
 void transport_close(struct transport *transport); /* harmless if it is closed */
 

@@ -76,6 +76,7 @@ static const struct config_key TOP[] = {
     {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
     {"client_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
     {"client_stall_ms", KEY_MILLISECONDS, TO(service.clients.client_stall_us), 1, CONFIG_CLIENT_MS_MAX, 30000},
+    {"timeout", KEY_WHOLE, TO(service.sessions.idle_timeout_s), 0, INT64_MAX},
     {"client_output_bytes", KEY_SIZE, TO(service.clients.output_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX,
      64 * CONFIG_MIB},
     {"tracking_bytes", KEY_SIZE, TO(service.sessions.tracking_bytes_max), 4096, CONFIG_CACHE_BYTES_MAX,

@@ -156,6 +156,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
 {
     config->service.clients.interrupted = signals_told_to_stop;
     config->service.admin_files = config->listen_admin.port != 0 ? HTTP_FILES_MAX : 0;
+    config->service.admin_files += config->service.clients.listen_operator.port != 0 ? CLIENTS_RESERVED : 0;
     config->service.data_dir = config->node.data_dir;
     set_board(config);
     static struct outdated_files outdated; /* static, because a thread that was left behind may still use it */

@@ -18,7 +18,7 @@ struct service_settings {
     struct sessions_settings sessions;
     struct clients_settings clients; /* without an address, it serves no clients */
     const char *data_dir;     /* borrowed; the users are kept there (store/users/known_users.h); NULL: they are not */
-    size_t admin_files;       /* descriptors that clients must leave to the admin port */
+    size_t admin_files;       /* descriptors that clients must leave to the admin port, and to operators */
     uint32_t feature_highest; /* the highest feature level that this program knows (store/feature.h) */
 };
 

@@ -540,6 +540,7 @@ static bool fetch_shard(struct fetching *fetching, size_t shard, struct spool *s
         good = spool_rdb(fetching, &remote, spool);
     } else if (!remote.failed) {
         fetching->has_scanned = true;
+        remote_allow_idling(&remote);
         good = fetch_by_scan(plan, &remote, fetching->streams, spool, fetching->shards->side->name);
     }
     remote_close(&remote);

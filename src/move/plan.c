@@ -157,6 +157,7 @@ static bool read_side(struct side *side, char *text, const char *const *files, b
     if (has_tls)
         side->server.authorities = files[TLS_CA] != NULL ? files[TLS_CA] : CLIENT_SYSTEM_AUTHORITIES;
     side->server.address = side->url.address;
+    side->server.may_idle = !is_source;
     side->server.user = side->url.user[0] != '\0' ? side->url.user : NULL;
     strcpy(password.text, side->url.password);
     address_format(&side->url.address, side->name, sizeof side->name);

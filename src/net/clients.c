@@ -258,7 +258,7 @@ static bool concerns_one_client(int error)
 
 static void accept_some(struct clients *clients, const struct door *door)
 {
-    bool is_main = door == &clients->doors[DOOR_MAIN];
+    bool is_main = door == &clients->doors[DOOR_MAIN], is_operator = door == &clients->doors[DOOR_OPERATOR];
     if (is_main && clients->refuses)
         return;
     for (int i = 0; i < ACCEPTS_MAX && clients->accept_us == 0; i++) {
@@ -269,7 +269,7 @@ static void accept_some(struct clients *clients, const struct door *door)
         int socket = accept4(stream_fd(knocked), &peer.any, &peer.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (socket < 0 && !concerns_one_client(errno))
             pause_accepting(clients);
-        void *session = socket >= 0 ? connections_add(&clients->connections, socket, &peer) : NULL;
+        void *session = socket >= 0 ? connections_add(&clients->connections, socket, &peer, is_operator) : NULL;
         if (session != NULL && door == &clients->doors[DOOR_SENTINEL])
             clients->connections.calls.mark_sentinel(session);
         else if (session != NULL && !is_main)

@@ -39,6 +39,7 @@
  * Denial:    if the settings have one, a client that does not come from a loopback address or the Unix socket gets it,
  *            and is closed. Nothing of that client is read, and it takes no room.
  * Sockets:   at most connections_max stay open, because the node needs the other descriptors for its files.
+ *            Clients of listen_operator have CLIENTS_RESERVED more places, from which no other client displaces them.
  * Refusing:  after each round, the thread asks `refuses`. While that holds, the kernel refuses new connections. This
  *            begins before the round's connections are closed, so their clients cannot come straight back.
  * Trouble:   every client that is closed for its behaviour is logged. If descriptors run out, new clients wait until
@@ -53,6 +54,7 @@
 #include "net/door.h"
 
 #define CLIENTS_BOUND_MAX (DOOR_TEXT_MAX + UNIX_PATH_BYTES)
+#define CLIENTS_RESERVED  8
 
 struct clients;
 struct connection;
@@ -171,6 +173,7 @@ struct connection_load {
     size_t room;                            /* how much more output would make the connection full */
     size_t input_bytes;                     /* of the buffer for this client's unused requests */
     size_t output_bytes;                    /* that wait for this client */
+    uint64_t received_bytes;                /* all input so far */
     uint64_t given_bytes;                   /* all output that the session has given, even if it was thrown away */
     size_t total_bytes;                     /* of the input and output of all clients */
     bool lacks_memory;                      /* connection_admit() would refuse now, because memory is short */

@@ -35,8 +35,10 @@ struct connection {
     int64_t heard_us; /* when its last bytes came, or it became the first of the partial list */
 
     struct output output;
-    uint64_t given_bytes;   /* all that the session has given ... */
-    uint64_t written_bytes; /* ... and how many of them the socket has taken */
+    uint64_t received_bytes; /* all input so far */
+    bool is_reserved;        /* it has one of the CLIENTS_RESERVED places */
+    uint64_t given_bytes;    /* all that the session has given ... */
+    uint64_t written_bytes;  /* ... and how many of them the socket has taken */
     size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
     size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
     size_t sent_bytes;    /* since the output was last empty */

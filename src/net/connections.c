@@ -249,6 +249,7 @@ static void end_session(struct connection *connection)
     if (connection->session == NULL)
         return;
     connection->set->count--;
+    connection->set->reserved_count -= connection->is_reserved;
     connection->set->calls.closed(connection->session);
     connection->session = NULL;
 }
@@ -568,20 +569,35 @@ static void deny(struct connections *set, int socket, const struct endpoint *pee
     turn_away(set, socket, set->settings.denial);
 }
 
+static bool has_room(const struct connections *set, bool is_reserved)
+{
+    return is_reserved ? set->reserved_count < CLIENTS_RESERVED
+                       : set->count - set->reserved_count < set->settings.connections_max;
+}
+
+static struct connection *oldest_stranger(const struct connections *set, bool is_reserved)
+{
+    struct connection *stranger = TAILQ_FIRST(&set->strangers);
+    while (stranger != NULL && stranger->is_reserved != is_reserved)
+        stranger = TAILQ_NEXT(stranger, in_strangers);
+    return stranger;
+}
+
 /* Closes connections if there is no room for another client: first those that are leaving, then the oldest
- * strangers. */
-static void make_room(struct connections *set)
+ * strangers. Returns whether there is room now. */
+static bool make_room(struct connections *set, bool is_reserved)
 {
     while (set->leaving_count > 0 && set->count + set->leaving_count >= set->settings.connections_max)
         break_off(TAILQ_FIRST(&set->leaving));
     struct connection *oldest;
-    while ((oldest = TAILQ_FIRST(&set->strangers)) != NULL && set->count >= set->settings.connections_max) {
+    while (!has_room(set, is_reserved) && (oldest = oldest_stranger(set, is_reserved)) != NULL) {
         set_stranger(oldest, false);
         if (oldest->session != NULL && !connection_has_to_prove(oldest))
             continue; /* it has logged in during this round */
         end_session(oldest);
         connection_throw_out_stranger(oldest);
     }
+    return has_room(set, is_reserved);
 }
 
 /* Bounds the kernel's buffers for a new client (see Kernel in clients.h). For output, only unsent bytes are bounded, so
@@ -596,14 +612,14 @@ static void limit_socket(const struct connections *set, int socket)
     (void)setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &received, sizeof received);
 }
 
-void *connections_add(struct connections *connections, int socket, const struct endpoint *peer)
+void *connections_add(struct connections *connections, int socket, const struct endpoint *peer, bool is_operator)
 {
     if (connections->settings.denial != NULL && !is_unix(peer) && !endpoint_is_local(peer)) {
         deny(connections, socket, peer);
         return NULL;
     }
-    make_room(connections);
-    if (connections->count >= connections->settings.connections_max) {
+    bool is_reserved = is_operator && !has_room(connections, false) && make_room(connections, true);
+    if (!is_reserved && !make_room(connections, false)) {
         refuse(connections, socket, peer);
         return NULL;
     }
@@ -615,6 +631,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
                                       .peer = *peer,
                                       .watched = EPOLLIN | EPOLLRDHUP,
                                       .undecided = connections->settings.port.tls != NULL && !is_plain,
+                                      .is_reserved = is_reserved,
                                       .is_plain = is_plain};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];
     name_of(connection, name);
@@ -629,6 +646,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
     }
     TAILQ_INSERT_TAIL(&connections->all, connection, in_all);
     connections->count++;
+    connections->reserved_count += is_reserved;
     limit_socket(connections, socket);
     log_debug(connections->log, "Client %s has connected", name);
     connection->session =

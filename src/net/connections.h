@@ -38,10 +38,11 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
-    int64_t now_us;     /* when the round began */
-    bool reading_ended; /* by connections_stop_reading() */
-    int handshakes;     /* how many TLS handshakes were ready for a step in this round */
-    size_t count;       /* connections with a session: all but those that are leaving */
+    int64_t now_us;        /* when the round began */
+    bool reading_ended;    /* by connections_stop_reading() */
+    int handshakes;        /* how many TLS handshakes were ready for a step in this round */
+    size_t count;          /* connections with a session: all but those that are leaving */
+    size_t reserved_count; /* how many of those have a reserved place */
     size_t midway_count, leaving_count;
     struct connection_totals totals;
     size_t input_bytes;          /* size of all connections' own input buffers */
@@ -71,7 +72,7 @@ void connections_fini(struct connections *connections); /* after connections_clo
 
 /* Takes the socket of a client that has connected, and opens a session. Returns that, or NULL if the client is refused,
  * because there are too many. */
-void *connections_add(struct connections *connections, int socket, const struct endpoint *peer);
+void *connections_add(struct connections *connections, int socket, const struct endpoint *peer, bool is_operator);
 
 /* Closes the connections that are leaving, because the process needs their descriptors. */
 void connections_end_leaving(struct connections *connections);

@@ -179,6 +179,7 @@ void reading_read(struct connection *connection)
     uint8_t *bytes = choose_buffer(connection, &room);
     ssize_t got = receive(connection, bytes + held, room - held);
     connection->set->totals.reads++;
+    connection->received_bytes += got > 0 ? (size_t)got : 0;
     connection->heard_us = connection->set->now_us;
     connection_mark_changed(connection);
     if (got > 0)

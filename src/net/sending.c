@@ -228,6 +228,7 @@ struct connection_load connection_load(const struct connection *connection)
     return (struct connection_load){.room = waiting < full ? full - waiting : 0,
                                     .input_bytes = connection->input_room,
                                     .output_bytes = waiting,
+                                    .received_bytes = connection->received_bytes,
                                     .given_bytes = connection->given_bytes,
                                     .total_bytes = connection->set->input_bytes + connection->set->output_bytes,
                                     .lacks_memory = lacks_memory(connection->set),

@@ -215,6 +215,7 @@ static bool take_request(struct session *session, const struct text *arguments, 
         return false;
     }
     carry_out(session, command, arguments, count);
+    session->client.commands++;
     session->inquiry = INQUIRY_NONE;
     precedence_remove_applicant(session);
     queue_end_step(session);

@@ -11,6 +11,7 @@
 #include "redis/configuring/evictor.h"
 #include "redis/configuring/tidier.h"
 #include "redis/operating/client_commands.h"
+#include "redis/queue/idle.h"
 #include "redis/operating/raft_commands.h"
 #include "redis/operating/saving.h"
 #include "redis/queue/hooks.h"
@@ -98,6 +99,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->statistics = memory_new(sizeof *sessions->statistics);
     complaints_init(&sessions->complaints, log);
     sessions->started_us = clock_now_us();
+    sessions->started_wall_us = clock_wall_us() - 1000000;
     sessions->outage.answered_us = sessions->started_us;
     sessions->outage.refuses = settings->refuse_without_leader;
     sessions->status.leader_id = NO_ONE;
@@ -545,6 +547,7 @@ static int64_t deadline_us(void *context)
     until_us = clock_earlier(clock_earlier(until_us, sessions->announcer.due_us), tracking_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, local_reads_due_us(sessions)), drain_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, receipts_due_us(sessions)), tracking_send_due_us(sessions));
+    until_us = clock_earlier(until_us, idle_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -579,6 +582,8 @@ static void due(void *context, int64_t now_us)
         tracking_time_out(sessions);
     if (sessions->announcer.due_us <= now_us)
         announcer_repeat(sessions, now_us);
+    if (idle_due_us(sessions) <= now_us)
+        idle_sweep(sessions, now_us);
     check_gathering(sessions, now_us);
     let_go_on(sessions);
 }

@@ -448,7 +448,10 @@ static bool call(void *context, struct mailraft_error *err)
             error_raise(err, &SERVER_ERROR, "%s needs a password; use --config, --password-file or $REDISCLI_AUTH",
                         remote->name);
     }
-    return !remote->failed && check_server(contact);
+    if (remote->failed || !check_server(contact))
+        return false;
+    remote_allow_idling(remote);
+    return !remote->failed;
 }
 
 /* A node of ours that is only down, or still starting, shows in the cluster's own report. */

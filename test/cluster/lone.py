@@ -192,7 +192,7 @@ def files_and_flags_mean_the_same_in_each_spelling() -> None:
     expected["max_memory_policy"] = "noeviction"
     assert meaning("my.conf", *flags, "--maxmemory-policy", "NOEVICTION", "--save", "60", "1") == expected
     assert meaning("--maxmemory-policy", "noeviction", *flags, "my.conf") == expected
-    assert "--timeout is ignored" in run("--check", "--timeout", "300").stderr
+    assert "--syslog-enabled is ignored" in run("--check", "--syslog-enabled", "yes").stderr
 
 
 def a_config_may_come_from_a_pipe() -> None:

@@ -75,3 +75,21 @@ Test(backups, a_leader_that_is_cut_off_saves_what_it_has_but_makes_no_backup, .t
     caller_close(backer);
     sim_free(sim);
 }
+
+Test(backups, a_node_with_few_changes_saves_within_a_day, .timeout = 120)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim);
+    struct compaction *compaction = &sim_server(sim, leader)->compaction;
+    struct caller *writer = caller_open(sim, leader);
+    cr_assert_str_eq(caller_ask(writer, "SET color blue"), "OK");
+    compaction->taken_us -= INT64_C(11) * 3600 * SECOND;
+    cr_assert_not(sim_run_until(sim, SECOND, has_saved, &leader));
+    compaction->taken_us -= INT64_C(2) * 3600 * SECOND;
+    cr_assert(sim_run_until(sim, SECOND, has_saved, &leader));
+    compaction->status.ended = 0;
+    cr_assert_str_eq(caller_ask(writer, "SET color red"), "OK");
+    cr_assert_not(sim_run_until(sim, SECOND, has_saved, &leader));
+    caller_close(writer);
+    sim_free(sim);
+}

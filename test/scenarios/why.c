@@ -398,6 +398,22 @@ Test(why, an_older_program_gets_no_question_and_no_laps)
     sim_free(sim);
 }
 
+Test(why, a_member_of_1_0_gets_no_time_of_a_run)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim), other = leader % 3 + 1;
+    struct server *server = sim_server(sim, leader);
+    struct caller *caller = caller_open(sim, other);
+    caller_ask(caller, "CONFIG SET slowlog-log-slower-than 1");
+    for (uint32_t version = VERSION_CREDENTIALS; version <= VERSION_RUN_TIMES; version++) {
+        server->peers[server_find(server, other)].hello.version_highest = version;
+        cr_assert_str_eq(caller_ask(caller, "EVAL return(1) 0"), "1");
+        cr_assert(says(caller_ask(caller, "SLOWLOG GET 1"), "run=") == (version == VERSION_RUN_TIMES));
+    }
+    caller_close(caller);
+    sim_free(sim);
+}
+
 Test(why, each_node_counts_the_changes_that_it_sees)
 {
     static struct board boards[4];

@@ -55,6 +55,7 @@ static inline bool channels_have(channel_set channels, enum channel channel)
 #define VERSION_PROBES  3 /* this one adds LINK_PROBE */
 
 #define VERSION_CREDENTIALS 4 /* this one adds REQUEST_CREDENTIAL_CHECK and its response */
+#define VERSION_RUN_TIMES   5 /* this one adds run_us to the laps in replies */
 
 enum message_type {
 #define MESSAGE_TYPE(name, number, channels, cargo, version) name = (number),

@@ -6,9 +6,12 @@
 #include "base/error.h"
 
 #define LAPS_BYTES (4 * LAP_COUNT)
+#define RUN_BYTES  4
 
 static uint32_t laps_size(const struct laps *laps)
 {
+    if (laps->run_us != 0)
+        return LAPS_BYTES + RUN_BYTES;
     for (int lap = 0; lap < LAP_COUNT; lap++)
         if (laps->us[lap] != 0)
             return LAPS_BYTES;
@@ -32,7 +35,7 @@ void requests_put(struct mailraft_buffer *body, const struct request *request)
 void replies_put(struct mailraft_buffer *body, const struct reply *reply)
 {
     assert(reply->size <= UINT32_MAX);
-    uint8_t head[REPLY_HEAD_BYTES], laps[LAPS_BYTES];
+    uint8_t head[REPLY_HEAD_BYTES], laps[LAPS_BYTES + RUN_BYTES];
     bytes_put_u32(head, reply->outcome);
     bytes_put_u32(head + 4, (uint32_t)reply->size);
     bytes_put_u64(head + 8, reply->number);
@@ -41,6 +44,7 @@ void replies_put(struct mailraft_buffer *body, const struct reply *reply)
     bytes_put_u32(head + 28, laps_size(&reply->laps));
     for (int lap = 0; lap < LAP_COUNT; lap++)
         bytes_put_u32(laps + 4 * lap, reply->laps.us[lap]);
+    bytes_put_u32(laps + LAPS_BYTES, reply->laps.run_us);
     mailraft_buffer_put(body, head, sizeof head);
     mailraft_buffer_put(body, reply->bytes, reply->size);
     mailraft_buffer_put(body, laps, laps_size(&reply->laps));
@@ -103,7 +107,11 @@ bool replies_next(const struct mailraft_buffer *body, size_t *at, struct reply *
         .size = bytes_get_u32(head + 4),
     };
     size_t laps_at = *at + REPLY_HEAD_BYTES + reply->size, announced = bytes_get_u32(head + 28);
-    if (announced == LAPS_BYTES && announced <= body->size - laps_at)
+    if (announced > body->size - laps_at)
+        return false;
+    if (announced == LAPS_BYTES + RUN_BYTES)
+        reply->laps.run_us = bytes_get_u32(body->bytes + laps_at + LAPS_BYTES);
+    if (announced >= LAPS_BYTES)
         for (int lap = 0; lap < LAP_COUNT; lap++)
             reply->laps.us[lap] = bytes_get_u32(body->bytes + laps_at + 4 * lap);
     if (announced != laps_size(&reply->laps))

@@ -16,7 +16,8 @@
  *                 8  u64  number of the request
  *                16  u64  index       } as in the reply
  *                24  i32  leader_id   } of struct letter
- *                28  u32  size of the laps in bytes: 12, or 0 if all of them are 0. Always 0 before VERSION_DIARIES
+ *                28  u32  size of the laps in bytes: 12, or 0 if all of them are 0. Always 0 before VERSION_DIARIES.
+ *                         From VERSION_RUN_TIMES on, it is 16 if run_us is not 0, which then follows the laps
  *                32       the answer, and then the laps (stopwatch.h), each a u32
  *
  * Large:     a command, query or answer of REQUESTS_LARGE_BYTES or more is not in its record, whose size is 0. It

@@ -41,7 +41,7 @@ static const struct directive DIRECTIVES[] = {
     REFUSED("unixsocketgroup", TEXT, "", "give that group to the socket's folder, and set the folder's setgid bit"),
     REFUSED("socket-mark-id", NUMBER, "0", "sockets get no mark, so rules of a firewall would miss them"),
     REFUSED("rdma-port", NUMBER, "0", "there is no RDMA"),
-    WARNED("timeout", NUMBER, "0", "idle clients stay connected. TCP keepalive finds the dead ones"),
+    TRANSLATED("timeout", TEXT, NULL, "timeout"),
     TRANSLATED("acllog-max-len", TEXT, NULL, "acllog_max_len"),
     HARMLESS(SECRET, "tls-client-key-file-pass"),
     HARMLESS(WORDS, "rdma-bind"),

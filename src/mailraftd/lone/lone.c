@@ -548,6 +548,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     translate_forbidden(&work);
     translate_script_limit(&work);
     translate_count(&work, "acllog-max-len");
+    translate_count(&work, "timeout");
     translate_count(&work, "tracking-table-max-keys");
     bool good = check_refused(&work) && translate_dir(&work) && translate_process(&work) && translate_password(&work) &&
                 translate_protection(&work) && translate_tls(&work) && translate_addresses(&work) &&

@@ -156,15 +156,17 @@ static void pack_answer(struct applier *applier, const struct wait *wait)
                                                       .number = wait->proposer.number,
                                                       .index = wait->index,
                                                       .leader_id = NO_ONE,
+                                                      .laps.run_us = wait->proposer.stopwatch.laps.run_us,
                                                       .bytes = applier->answer.bytes,
                                                       .size = applier->answer.size});
 }
 
 /* Sends the answer that was written. Many small questions can have large answers. So after a full bundle the applier
  * waits until most large answers have been handled. Their receivers never wait for the applier, so this always ends. */
-static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome)
+static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome, int64_t began_us)
 {
     int64_t now_us = clock_now_us();
+    stopwatch_note_run(&wait->proposer.stopwatch, now_us - began_us);
     applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
     if (wait->is_own && applier->answer.size < LARGE_BYTES) {
         pack_answer(applier, wait);
@@ -357,7 +359,11 @@ static void apply(struct applier *applier, struct letter *letter)
             continue;
         if (awaited && applier->entries[i].command != NULL)
             applier->entries[i].reply = &applier->answer;
-        if (!run(applier, done, i + 1))
+        size_t first = awaited && applier->run_us == 0 ? i : done; /* the slow log needs the time of this entry alone */
+        if (!run(applier, done, first))
+            break;
+        int64_t began_us = awaited ? clock_now_us() : 0;
+        if (!run(applier, first, i + 1))
             break;
         done = i + 1;
         buffer_fini(&effects);
@@ -366,7 +372,7 @@ static void apply(struct applier *applier, struct letter *letter)
         if (awaited && wait->replies.first != NULL)
             send_tried(applier, wait++);
         else if (awaited)
-            send_reply(applier, wait++, OUTCOME_APPLIED);
+            send_reply(applier, wait++, OUTCOME_APPLIED, began_us);
     }
     buffer_fini(&effects);
     for (; wait < waits_end; wait++) /* the state machine has failed, or the node stops */
@@ -398,6 +404,7 @@ static bool try_query(struct applier *applier, struct letter *query)
 /* Takes over the letter, and uses it for the reply if it can. */
 static void answer(struct applier *applier, struct letter *query)
 {
+    int64_t began_us = clock_now_us();
     if (!try_query(applier, query)) {
         deferral_add(&applier->deferral, query);
         return;
@@ -405,7 +412,7 @@ static void answer(struct applier *applier, struct letter *query)
     raft_index seen = query->client > CLIENT_NONE ? applier->applied_index : 0;
     struct wait wait = {.index = seen, .proposer = query->proposer, .request = query};
     letter_give_credit(query);
-    send_reply(applier, &wait, OUTCOME_READ);
+    send_reply(applier, &wait, OUTCOME_READ, began_us);
     letter_free(wait.request);
 }
 

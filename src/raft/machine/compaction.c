@@ -13,6 +13,9 @@
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
 #define STALL_US 30000000 /* how long a client's snapshot waits for a node that catches up no further */
 
+#define AGE_US      (INT64_C(12) * 3600 * 1000000) /* see Age in compaction.h ... */
+#define AGE_STEP_US (INT64_C(600) * 1000000)       /* ... and this much more from member to member */
+
 /* A disk has much room if its surplus is three times the state plus this. A long log then raises no alert. */
 #define ROOMY_BYTES (512 * 1024 * 1024)
 
@@ -83,6 +86,12 @@ static bool outgrows_history(const struct server *server)
     return entry_bytes(server) >= MAX((limit - snapshot) / 2, MIN(settings->segment_bytes, SEGMENT_FIRST_BYTES));
 }
 
+static bool is_old(const struct server *server)
+{
+    int64_t over_us = server->now_us - server->compaction.taken_us - AGE_US;
+    return over_us > 0 && !server->settings.is_embedded && over_us > AGE_STEP_US * place(server);
+}
+
 /* See When in compaction.h. */
 static bool is_due(const struct server *server)
 {
@@ -113,6 +122,7 @@ void compaction_begin(struct server *server, const struct snapshot *newest)
     server->compaction = (struct compaction){
         .status = {.index = newest->index, .saved_us = newest->written_us, .file_bytes = newest->file_bytes},
         .state_bytes = newest->file_bytes,
+        .taken_us = clock_now_us(),
         .surplus_bytes = UINT64_MAX};
     if (catalog->count > 0)
         server->compaction.last_file = catalog->list[catalog->count - 1].file;
@@ -338,6 +348,7 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
     compaction->status.saved_us = snapshot->written_us;
     compaction->status.file_bytes = snapshot->file_bytes;
     compaction->state_bytes = state_bytes;
+    compaction->taken_us = server->now_us;
     count_log(server, snapshot->index);
     compaction->due_index = 0;
     server->healing.snapshot_index = 0; /* it has replaced all others */
@@ -363,7 +374,7 @@ void compaction_go_on(struct server *server)
     spare_room(server);
     if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)
         cut_log(server);
-    if (compaction->due_index == 0 && is_due(server))
+    if (compaction->due_index == 0 && (is_due(server) || is_old(server)))
         compaction->due_index = server->raft_log.durable_index;
     if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
         server->applied_index > compaction->status.index && compaction_may_retry(server))

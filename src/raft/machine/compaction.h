@@ -9,6 +9,8 @@
  *            The members' limits differ a little, so that they do not all write at once. The leader's is the highest.
  * History:   undoing a flush needs the snapshot and the log before it. If the user has set history_bytes, a snapshot is
  *            also due when the entries take half of what the last snapshot leaves of that limit.
+ * Age:       in mailraftd, a snapshot is also due after half a day with changes, because the usual alerts for Redis
+ *            expect a save each day.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
  *            stays within three times the size of the data, plus a constant.
@@ -41,6 +43,7 @@ struct compaction {
     raft_index advanced_index;     /* while a request waits: handed_index at the last look ... */
     int64_t advanced_us;           /* ... and when it last grew, or the leader's snapshot was being taken in */
     int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
+    int64_t taken_us;              /* when the newest snapshot was completed, or else the node started */
     int64_t failed_us;             /* when a snapshot was last given up; 0: never */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */

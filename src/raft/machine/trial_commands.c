@@ -41,8 +41,10 @@ static size_t try_command(const struct mailraft_machine *machine, struct letter 
 {
     struct letter *command = letter->trial.untried.first;
     enum mailraft_verdict verdict = MAILRAFT_ONLY_READ;
+    int64_t began_us = clock_now_us();
     if (!command->is_refused)
         verdict = machine->trial_run(machine->context, command->request.bytes, command->request.size, &command->answer);
+    stopwatch_note_run(&command->proposer.stopwatch, clock_now_us() - began_us);
     if (verdict == MAILRAFT_POSTPONED)
         return TRIAL_BYTES;
     letter_list_take(&letter->trial.untried);

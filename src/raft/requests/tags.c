@@ -63,18 +63,21 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
     return true;
 }
 
-/* Returns whether our own answer to a command is needed, and can be trusted. */
-static bool own_answer_counts(struct server *server, uint64_t number)
+/* Returns whether our own answer to a command is needed, and can be trusted. If so, notes how long it ran. */
+static bool accept_own_answer(struct server *server, uint64_t number, const struct laps *laps)
 {
     if (server->digests.parted)
         forward_distrust_log(server);
-    return !server->digests.parted && slots_find(&server->forwarding.requests, number) != NULL;
+    struct forwarded *forwarded = server->digests.parted ? NULL : slots_find(&server->forwarding.requests, number);
+    if (forwarded != NULL)
+        forwarded->proposer.stopwatch.laps.run_us = laps->run_us;
+    return forwarded != NULL;
 }
 
 void tags_answered(struct server *server)
 {
     struct letter *letter = server->letter;
-    if (own_answer_counts(server, letter->number))
+    if (accept_own_answer(server, letter->number, &letter->reply.stopwatch.laps))
         forward_settle(server, letter->number, letter->reply.outcome, letter->reply.index, NO_ONE,
                        &letter->reply.bytes);
     server_discard(server, &letter->reply.bytes);
@@ -85,7 +88,7 @@ void tags_answered_many(struct server *server)
 {
     struct reply reply;
     for (size_t at = 0; replies_next(&server->letter->body, &at, &reply);) {
-        if (!own_answer_counts(server, reply.number))
+        if (!accept_own_answer(server, reply.number, &reply.laps))
             continue;
         struct mailraft_buffer answer = {.bytes = NULL};
         mailraft_buffer_put(&answer, reply.bytes, reply.size);

@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "config/config_keys.h"
 #include "redis/configuring/evictor.h"
+#include "redis/queue/idle.h"
 #include "redis/users/acl_log.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
@@ -103,6 +104,11 @@ static void get_client_timeout(const struct sessions *sessions, char text[VALUE_
 static void set_client_timeout(struct sessions *sessions, int64_t number)
 {
     sessions->settings.client_timeout_us = number * 1000;
+}
+
+static void get_idle_timeout(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->settings.idle_timeout_s);
 }
 
 static void get_slow_us(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
@@ -326,7 +332,7 @@ static const struct setting SETTINGS[] = {
     {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, .min = -1, .max = INT64_MAX}},
     {"slowlog-max-len", .get = get_slow_count_max,
      .number = {set_slow_count_max, .max = INT64_MAX, .own_max = SLOW_COUNT_MAX}},
-    {"timeout", .fixed = "0", .number = {.max = INT32_MAX}},
+    {"timeout", .get = get_idle_timeout, .number = {idle_set_timeout, .max = INT32_MAX}},
     {"tracking-table-max-keys", .get = get_tracking_keys, .number = {tracking_limit_keys, .max = INT64_MAX}},
     {"unixsocket", .get = get_unix_path},
     {"unixsocketperm", .get = get_unix_mode},

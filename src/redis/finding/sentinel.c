@@ -231,10 +231,14 @@ static void finish_masters(struct session *session)
         put_master(session);
 }
 
+/* If this command succeeds, Redis Insight assumes a Sentinel, and leaves the address that its user has given. */
 void run_sentinel_masters(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    session_await_leader(session, finish_masters);
+    if (!session->is_sentinel && session->name != NULL && text_begins(text_from(session->name), "redisinsight"))
+        reply_put_error(session_reply(session), "ERR unknown command 'sentinel' for Redis Insight at this address");
+    else
+        session_await_leader(session, finish_masters);
 }
 
 static void finish_master(struct session *session)

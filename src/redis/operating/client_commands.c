@@ -19,7 +19,7 @@
 #include "resp/number.h"
 
 #define LIST_IDS_MAX   4096 /* in one CLIENT LIST */
-#define LINE_BYTES_MAX 2816 /* of a client in CLIENT LIST: three such texts, a user, two addresses and the rest */
+#define LINE_BYTES_MAX 2944 /* of a client in CLIENT LIST: three such texts, a user, two addresses and the rest */
 
 static void put_syntax_error(struct session *session)
 {
@@ -129,21 +129,22 @@ static const char *or_empty(const char *text)
 static void put_client(struct mailraft_buffer *out, const struct session *session, int64_t now_us)
 {
     char line[LINE_BYTES_MAX], flags[12];
-    size_t output = session->sessions->connection.load(session->connection).output_bytes;
-    int size =
-        snprintf(line, sizeof line,
-                 "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
-                 " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
-                 "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=%s redir=%" PRId64 " "
-                 "resp=%d lib-name=%s lib-ver=%s\n",
-                 session->id, session->peer, session->local, or_empty(session->name),
-                 (now_us - session->opened_us) / 1000000, (now_us - session->active_us) / 1000000,
-                 flags_of(session, flags), session->database, subscriptions_count(session, SUBSCRIPTION_CHANNEL),
-                 subscriptions_count(session, SUBSCRIPTION_PATTERN), subscriptions_count(session, SUBSCRIPTION_SHARD),
-                 transaction_queue_count(session), watches_count(session->watches), output,
-                 session->queue.counted + output, session->command != NULL ? session->command->name : "NULL",
-                 login_user(session)->name, tracking_redirect_of(session), session->protocol,
-                 or_empty(session->client.lib_name), or_empty(session->client.lib_version));
+    struct connection_load load = session->sessions->connection.load(session->connection);
+    size_t output = load.output_bytes;
+    int size = snprintf(
+        line, sizeof line,
+        "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
+        " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
+        "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=%s redir=%" PRId64 " "
+        "resp=%d lib-name=%s lib-ver=%s tot-net-in=%" PRIu64 " tot-net-out=%" PRIu64 " tot-cmds=%" PRIu64 "\n",
+        session->id, session->peer, session->local, or_empty(session->name), (now_us - session->opened_us) / 1000000,
+        (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
+        subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
+        subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
+        watches_count(session->watches), output, session->queue.counted + output,
+        session->command != NULL ? session->command->name : "NULL", login_user(session)->name,
+        tracking_redirect_of(session), session->protocol, or_empty(session->client.lib_name),
+        or_empty(session->client.lib_version), load.received_bytes, load.given_bytes, session->client.commands);
     mailraft_buffer_put(out, line, (size_t)size);
 }
 

@@ -45,6 +45,8 @@ struct last_save saving_last(const struct sessions *sessions)
     const struct dump_state *dump = sessions->settings.dump;
     struct last_save last = {snapshot->saving || snapshot->asked, snapshot->failed, snapshot->saved_us, snapshot->index,
                              snapshot->portions};
+    if (last.saved_us < sessions->started_wall_us) /* as in Redis; alerts look at the age of the last save */
+        last.saved_us = sessions->started_wall_us;
     if (dump == NULL)
         return last;
     bool is_busy = dump_is_busy(dump); /* first, so that the end of a dump never shows without its result */

@@ -212,6 +212,9 @@ struct wait_state {
 struct client_state {
     char *lib_name, *lib_version; /* owned; NULL: not set */
     bool no_evict;
+    uint64_t commands;    /* how many it has sent */
+    uint64_t swept_bytes; /* its input and output up to the last sweep (idle.h) ... */
+    int64_t idle_s;       /* ... and how many sweeps in a row have found it idle */
 
     /* CLIENT UNBLOCK, which blocks the session until the other client's command has ended. */
     const struct exchange *unblocks; /* that command; NULL: it has ended */
@@ -444,6 +447,7 @@ struct sessions {
     uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
     uint64_t output_bytes;  /* of answers and messages, without TLS; likewise */
     int64_t started_us;
+    int64_t started_wall_us; /* the first LASTSAVE. It is a second early, so that any save changes it */
 
     struct status status;    /* the newest from the server; view 0: none has come yet */
     int64_t status_asked_us; /* when the server was asked for the next one; 0: it was not */
@@ -518,6 +522,7 @@ struct sessions {
     size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
     struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
     int64_t checked_us;       /* when clients with transactions were last checked for silence */
+    int64_t swept_us;         /* when all clients were last checked for the idle timeout (idle.h) */
 
     /* An exchange that needs something is in one of these two, unless it needs only its turn. */
     struct exchange_list unanswered; /* by arrived_us; answered with an error after client_timeout_us */

@@ -90,6 +90,7 @@ struct sessions_settings {
     bool disconnect_without_leader; /* see Failures in queue.h */
     bool list_all_clients;          /* see roll_call.h */
     int64_t client_timeout_us;
+    int64_t idle_timeout_s;  /* see idle.h; 0: none */
     int64_t client_stall_us; /* as in struct clients_settings */
     struct script_timeouts script_timeouts;
     int64_t lua_limit_ms;          /* stops no script: in Redis, other clients get -BUSY after this time */

@@ -22,6 +22,8 @@ struct latency *latency_new(void)
     latency->slow_us = SLOW_US_USUAL;
     latency->slow_count_max = SLOW_COUNT_USUAL;
     TAILQ_INIT(&latency->slow_log);
+    for (int cause = 0; cause < SLOW_CAUSE_COUNT; cause++)
+        TAILQ_INIT(&latency->by_cause[cause]);
     return latency;
 }
 
@@ -31,10 +33,16 @@ void latency_free(struct latency *latency)
     memory_free(latency);
 }
 
+/* Takes the command that a full log can spare best (see enum slow_cause). */
 static struct slow_command *take_oldest(struct latency *latency)
 {
-    struct slow_command *oldest = TAILQ_FIRST(&latency->slow_log);
+    int cause = 0;
+    while (latency->cause_counts[cause] <= latency->slow_count / 4)
+        cause++;
+    struct slow_command *oldest = TAILQ_FIRST(&latency->by_cause[cause]);
+    TAILQ_REMOVE(&latency->by_cause[cause], oldest, in_cause);
     TAILQ_REMOVE(&latency->slow_log, oldest, in_log);
+    latency->cause_counts[cause]--;
     latency->slow_count--;
     return oldest;
 }
@@ -146,12 +154,23 @@ static void put_request(struct mailraft_buffer *out, const struct exchange *exch
         memory_free(words);
 }
 
-/* Adds a command to the slow log. A full log reuses its oldest record, because with a slow disk every write comes
- * here. */
-static struct slow_command *add_slow(struct latency *latency, const struct session *session)
+/* A leader of 1.0 measures no run_us, and nobody measures it for a command that needs no store. */
+static enum slow_cause cause_of(const struct latency *latency, const struct command *command, const struct laps *laps)
+{
+    if (latency->slow_us == 0) /* the user wants the latest commands, however fast */
+        return SLOW_WAITED;
+    if (laps->run_us >= latency->slow_us)
+        return SLOW_RAN;
+    return laps->run_us != 0 || (command->flags & CMD_FAST) != 0 ? SLOW_WAITED : SLOW_UNKNOWN;
+}
+
+/* Adds a command to the slow log. A full log reuses a record, because with a slow disk every write comes here. */
+static struct slow_command *add_slow(struct latency *latency, const struct session *session, enum slow_cause cause)
 {
     struct slow_command *slow =
         latency->slow_count < latency->slow_count_max ? memory_new(sizeof *slow) : take_oldest(latency);
+    latency->cause_counts[cause]++;
+    TAILQ_INSERT_TAIL(&latency->by_cause[cause], slow, in_cause);
     TAILQ_INSERT_TAIL(&latency->slow_log, slow, in_log);
     latency->slow_count++;
     slow->id = latency->next_id++;
@@ -194,7 +213,9 @@ static struct mailraft_buffer *record(const struct session *session, const struc
     if (!is_slow)
         return NULL;
 
-    struct slow_command *slow = add_slow(latency, session);
+    enum slow_cause cause = cause_of(latency, command, laps);
+    struct slow_command *slow = add_slow(latency, session, cause);
+    slow->run_us = cause == SLOW_RAN ? laps->run_us : 0;
     slow->date_s = date_s;
     memcpy(slow->us, us, sizeof us);
     return &slow->words;
@@ -205,7 +226,7 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
     struct exchange *exchange = session->current;
     if (exchange == NULL) {
         struct mailraft_buffer *out =
-            record(session, session->command, session->active_us, &(struct laps){{0}}, &session->reply);
+            record(session, session->command, session->active_us, &(struct laps){.run_us = 0}, &session->reply);
         if (out != NULL)
             put_words(out, words, count);
         return;

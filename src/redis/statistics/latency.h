@@ -25,8 +25,13 @@ struct latency_history {
     int64_t ms_max; /* includes samples that were dropped */
 };
 
+/* Why a command was slow. A full slow log drops the oldest command of the first cause that fills over a quarter of it.
+ * So commands that ran long can keep half of the log, and new stalls still show. */
+enum slow_cause { SLOW_WAITED, SLOW_UNKNOWN, SLOW_RAN, SLOW_CAUSE_COUNT };
+
 struct slow_command {
-    TAILQ_ENTRY(slow_command) in_log;
+    TAILQ_ENTRY(slow_command) in_log, in_cause;
+    uint32_t run_us; /* as in struct laps, if it ran long; otherwise 0 */
     int64_t id, date_s;
     int64_t us[LATENCY_EVENT_COUNT];           /* the parts are zeros if no leader has measured any */
     struct mailraft_buffer words;              /* as a reply */
@@ -39,7 +44,8 @@ struct latency {
     int64_t threshold_ms;   /* latency-monitor-threshold; 0: off */
 
     TAILQ_HEAD(slow_log, slow_command) slow_log; /* the oldest first */
-    int64_t slow_count, next_id;
+    struct slow_log by_cause[SLOW_CAUSE_COUNT];  /* the same commands, likewise */
+    int64_t slow_count, cause_counts[SLOW_CAUSE_COUNT], next_id;
     struct latency_history histories[LATENCY_EVENT_COUNT];
 };
 

@@ -18,6 +18,8 @@ static void put_slow(struct mailraft_buffer *reply, const struct slow_command *s
     if (memcmp(slow->us + LATENCY_LAPS, NO_LAPS, sizeof NO_LAPS) != 0)
         for (int event = LATENCY_QUEUE; event < LATENCY_EVENT_COUNT; event++)
             buffer_print(&name, "%s%s=%" PRId64, name.size > 0 ? " " : "", LATENCY_EVENT_NAMES[event], slow->us[event]);
+    if (slow->run_us != 0)
+        buffer_print(&name, "%srun=%" PRIu32, name.size > 0 ? " " : "", slow->run_us);
     reply_put_array(reply, 6);
     reply_put_integer(reply, slow->id);
     reply_put_integer(reply, slow->date_s);

@@ -228,12 +228,25 @@ Test(requests, laps_follow_the_answer)
 {
     struct reply reply, put = some_reply(OUTCOME_READ);
     size_t at = 0;
-    put.laps = (struct laps){{0, 2, UINT32_MAX}};
+    put.laps = (struct laps){.us = {0, 2, UINT32_MAX}};
     replies_put(&body, &put);
     replies_put(&body, &put);
     cr_assert(replies_next(&body, &at, &reply));
     cr_assert_eq(at, REPLY_HEAD_BYTES + put.size + 12);
     cr_assert_arr_eq(reply.bytes, put.bytes, put.size);
+    cr_assert_arr_eq(&reply.laps, &put.laps, sizeof put.laps);
+    assert_cuts_are_refused(at, true);
+}
+
+Test(requests, the_time_of_the_run_follows_the_laps)
+{
+    struct reply reply, put = some_reply(OUTCOME_READ);
+    size_t at = 0;
+    put.laps = (struct laps){.us = {0, 2, 0}, .run_us = 7};
+    replies_put(&body, &put);
+    replies_put(&body, &put);
+    cr_assert(replies_next(&body, &at, &reply));
+    cr_assert_eq(at, REPLY_HEAD_BYTES + put.size + 16);
     cr_assert_arr_eq(&reply.laps, &put.laps, sizeof put.laps);
     assert_cuts_are_refused(at, true);
 }

@@ -141,7 +141,7 @@ static struct session *come(void)
     int pair[2];
     cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair), 0);
     ends[opened] = pair[1];
-    connections_add(&connections, pair[0], &peer);
+    connections_add(&connections, pair[0], &peer, false);
     return sessions[opened - 1];
 }
 
@@ -804,7 +804,7 @@ Test(connections, a_client_beyond_the_maximum_is_refused_with_a_reason)
     int pair[2];
     cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
     plain_write(pair[1], "one\n", 4);
-    connections_add(&connections, pair[0], &peer);
+    connections_add(&connections, pair[0], &peer, false);
     cr_assert_eq(connections.count, (size_t)CLIENTS_MAX);
     cr_assert_eq(plain_read(pair[1], text, 36), 36u);
     cr_assert_eq(recv(pair[1], text + 36, 1, 0), 0); /* and no reset */

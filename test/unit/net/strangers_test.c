@@ -70,7 +70,7 @@ static void come_and_say(const char *bytes, size_t size)
     cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
     ends[count++] = pair[1];
     plain_write(pair[1], bytes, size);
-    connections_add(&set, pair[0], &peer);
+    connections_add(&set, pair[0], &peer, false);
 }
 
 static void run_round(void)

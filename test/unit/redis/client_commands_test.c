@@ -82,7 +82,7 @@ Test(client_commands, client_info_reports_the_connection)
     cr_assert_eq(answer[0], '=', "%s", answer);
     check_fact(answer, "txt:id=1 addr=127.0.0.1:50322 laddr=127.0.0.1:6401 fd=-1 name=me age=0 idle=0 flags=e db=0 ");
     check_fact(answer, " multi=-1 ");
-    check_fact(answer, " cmd=client|info user=default redir=-1 resp=3 lib-name=x lib-ver=\n");
+    check_fact(answer, " cmd=client|info user=default redir=-1 resp=3 lib-name=x lib-ver= tot-net-in=");
 }
 
 Test(client_commands, client_list_can_be_limited_to_some_clients)
@@ -259,8 +259,8 @@ Test(client_commands, client_info_has_the_fields_of_redis)
     field_names(desk_answers("CLIENT INFO\r\n"), ours, sizeof ours);
     /* Ours has some fields of later versions, too. */
     char *behind_multi = strstr(theirs, "multi ") + strlen("multi ");
-    snprintf(wanted, sizeof wanted, "%.*swatch %slib-name lib-ver ", (int)(behind_multi - theirs), theirs,
-             behind_multi);
+    snprintf(wanted, sizeof wanted, "%.*swatch %slib-name lib-ver tot-net-in tot-net-out tot-cmds ",
+             (int)(behind_multi - theirs), theirs, behind_multi);
     cr_assert_str_eq(ours, wanted);
 }
 

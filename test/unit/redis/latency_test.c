@@ -96,3 +96,20 @@ Test(latency, the_board_has_room_for_all_commands)
             count++;
     cr_assert_lt(count, (size_t)STATS_COMMANDS_MAX);
 }
+
+Test(latency, commands_that_ran_long_and_new_stalls_share_a_full_slow_log)
+{
+    struct client *client = client_open();
+    client_says(client, "CONFIG SET slowlog-max-len 8\r\n");
+    for (size_t i = 0; i < 30; i++) {
+        client_says(client, i < 10 ? "DEL large\r\n" : "DEL small\r\n");
+        struct exchange *exchange = STAILQ_FIRST(&client_session(client)->queue.exchanges);
+        exchange->began_us -= 50000;
+        exchange->laps.run_us = i < 10 ? 40000 : 3;
+        desk_applies(i, ":1\r\n");
+    }
+    cr_assert(strstr(desk_answers("SLOWLOG GET 1\r\n"), "small") != NULL);
+    const char *log = desk_answers("SLOWLOG GET -1\r\n");
+    for (int i = 0; i < 4; i++)
+        cr_assert((log = strstr(log + 1, "run=40000")) != NULL);
+}

@@ -38,7 +38,7 @@ Test(roll_call, ignores_stale_and_repeated_answers_and_the_diary_of_an_older_mem
     answer(3, 1, false, "diary\n");
     desk_status(1, true);
     const char *lines = client_hears(client);
-    cr_assert(strstr(lines, "\nid=1 ") && strstr(lines, "lib-ver=\nsecond\n\r\n+PONG\r\n"), "%s", lines);
+    cr_assert(strstr(lines, "\nid=1 ") && strstr(lines, "tot-cmds=0\nsecond\n\r\n+PONG\r\n"), "%s", lines);
 }
 
 Test(roll_call, a_client_may_leave_while_it_waits)

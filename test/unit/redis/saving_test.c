@@ -57,6 +57,7 @@ Test(saving, bgsave_begins_a_snapshot_and_lastsave_tells_when_the_newest_was_beg
     cr_assert_str_eq(client_hears(client), "+Background saving started\r\n");
     cr_assert_str_eq(desk_asked(), "SAVE 41");
     client_says(client, "LASTSAVE\r\n");
+    desk_sessions()->started_wall_us = 1700000000000000;
     status.snapshot.saved_us = 1800000000999999;
     tell(false, 1, false);
     cr_assert_str_eq(client_hears(client), ":1800000000\r\n");
