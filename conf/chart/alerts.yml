@@ -70,6 +70,19 @@ groups:
         annotations:
           summary: "Two clusters have the name of {{ $labels.job }}. Keep one of them."
 
+      - alert: MailraftMemberCloned
+        expr: max by (job, member, connected, refused) (mailraft_duplicate_member) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Both {{ $labels.connected }} and {{ $labels.refused }} run as node {{ $labels.member }}."
+
+      - alert: MailraftRolledBack
+        expr: mailraft_log_contradicted == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has writes that the cluster has lost in a rollback. Keep its data."
+
       # Each node counts the changes that it sees, so the counts of the nodes must not be added.
       - alert: MailraftLeaderChangesOften
         expr: >

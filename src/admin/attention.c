@@ -221,6 +221,27 @@ static void add_alarms(const struct review *review, struct json_object *member)
             "The data takes more than 90%% of the memory that it may use. At the limit, writes are refused.");
 }
 
+static void add_duplicate(const struct review *review, struct json_object *member)
+{
+    struct json_object *duplicate = field_at(figures_of(member), "duplicate");
+    if (duplicate != NULL)
+        say(review->troubles,
+            "Two processes run as node %" PRId64 ": %s is connected, and %s is refused. Stop the one that is a copy.",
+            number_at(duplicate, "id"), text_at(duplicate, "connected"), text_at(duplicate, "refused"));
+}
+
+/* Returns whether a member has the mark of a rollback. That explains its other troubles. */
+static bool add_rollback(const struct review *review, struct json_object *member)
+{
+    if (!flag_at(figures_of(member), "contradicted"))
+        return false;
+    say(review->troubles,
+        "Node %" PRId64 " has committed writes that the leader lacked, so machines were rolled back. It keeps its "
+        "data, and serves nobody. See \"A rolled-back machine\" in the manual.",
+        number_at(member, "id"));
+    return true;
+}
+
 /* Both ends report a stuck link, but only one of them may be heard. */
 static void add_stuck_links(const struct review *review, struct json_object *member)
 {
@@ -432,6 +453,9 @@ void attention_add(struct json_object *survey)
     review.has_leaders_view = figures_of(review.leader) != NULL;
     add_roles_and_views(&review);
     JSON_FOR_EACH (member, review.members) {
+        add_duplicate(&review, member);
+        if (add_rollback(&review, member))
+            continue;
         add_failures(&review, member);
         add_state(&review, member);
         add_alarms(&review, member);

@@ -62,7 +62,9 @@ static struct checks check(const struct facts *facts)
         {"drain", READY, !status->stops && clock_now_us() >= status->drain_deadline_us,
          "the node is about to stop or to be removed"},
         {"member", READY | HEALTHY, !status->excluded, "the node is not a member of the cluster"},
-        {"data", READY | HEALTHY, !status->parted, "the node's data is wrong, and is being replaced"},
+        {"data", READY | HEALTHY, !status->parted && !status->is_contradicted,
+         status->is_contradicted ? "the node has writes that a leader lacked after a rollback"
+                                 : "the node's data is wrong, and is being replaced"},
         {"leader", READY, health_has_leader(facts), "no leader answers this node"},
         {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a link with the leader is stuck"},
         {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},

@@ -104,6 +104,8 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
         "Lost data folders of members that this node has replaced as the leader.");
     put(out, "mailraft_digest_mismatches_total", status->vitals.digest_mismatches,
         "How often this node's data was wrong, or no majority held the same data.");
+    put(out, "mailraft_log_contradicted", status->is_contradicted,
+        "1 if this node serves nobody, because a leader lacked its committed writes after a rollback.");
     put_seconds(
         out, "mailraft_letter_wait_max_seconds", status->vitals.letter_wait_us,
         "The longest time that a message or request has waited for the server's loop, in the last minute or two.");
@@ -116,6 +118,11 @@ static void put_cluster(struct mailraft_buffer *out, const struct vitals *vitals
     char uuid[ID_TEXT_MAX];
     put(out, "mailraft_other_cluster_serves", vitals->namesake_serves,
         "1 if this node meets another cluster that has the same name, and serves clients.");
+    const struct duplicate *duplicate = &vitals->duplicate;
+    put_head(out, "mailraft_duplicate_member", "1 while two processes run with the id of another member.");
+    if (duplicate->id != 0)
+        buffer_print(out, "mailraft_duplicate_member{member=\"%d\",connected=\"%s\",refused=\"%s\"} 1\n", duplicate->id,
+                     duplicate->connected, duplicate->refused);
     if (cluster_uuid_is_none(&vitals->cluster_uuid))
         return;
     put_head(out, "mailraft_cluster_info", "The uuid of this node's cluster.");

@@ -201,6 +201,13 @@ static void add_setup(struct json_object *object, const struct facts *facts)
                                json_object_new_int64(*facts->certificate_expiry_s - clock_wall_us() / 1000000));
 }
 
+static void add_duplicate(struct json_object *object, const struct duplicate *duplicate)
+{
+    add_number(object, "id", (uint64_t)duplicate->id);
+    add_text(object, "connected", duplicate->connected);
+    add_text(object, "refused", duplicate->refused);
+}
+
 static void put_figures(const void *context, const struct status *status, struct mailraft_buffer *text)
 {
     struct facts facts = *(const struct facts *)context;
@@ -226,6 +233,9 @@ static void put_figures(const void *context, const struct status *status, struct
         add_number(figures, "surplus_bytes", space_surplus(facts.space, status, facts.setup.least_segment_bytes));
     }
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
+    add_flag(figures, "contradicted", status->is_contradicted);
+    if (status->vitals.duplicate.id != 0)
+        add_duplicate(add_object(figures, "duplicate"), &status->vitals.duplicate);
     add_flag(figures, "disk_hangs", status->vitals.disk_hangs);
     add_flag(figures, "lacks_memory", status->vitals.lacks_memory);
     add_flag(figures, "memory_critical", status->vitals.is_memory_critical);

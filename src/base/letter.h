@@ -93,6 +93,7 @@ enum letter_kind {
     LETTER_STANDING,     /* write this into the next frames, or into a witness [standing] */
     LETTER_SPARE,        /* leave this much of the disk to the next snapshot [spare_bytes] */
     LETTER_SAVE_OFFSET,  /* make the offset of our wall clock durable [clock_offset] */
+    LETTER_CONTRADICTED, /* mark the folder (raft/repair/rollback.h) */
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
     LETTER_NO_MORE,      /* the last letter: finish your work and end. Other threads get it in the control lane */

@@ -66,6 +66,12 @@ struct tolerance {
     uint32_t wanted; /* as the number of voters allows, with the nodes that should have been added */
 };
 
+/* Two processes that run with the id of one member (mail/arrivals.h), and their addresses for peers. */
+struct duplicate {
+    raft_id id; /* 0: there are none */
+    char connected[ADDRESS_TEXT_MAX], refused[ADDRESS_TEXT_MAX];
+};
+
 /* Facts about a server for health checks and metrics. */
 struct vitals {
     int64_t trusted_until_us; /* when the leader, or our own majority, counts as lost if it stays silent */
@@ -94,6 +100,7 @@ struct vitals {
     bool yields_to_namesake;          /* ... and whether such a cluster makes this node unready */
 
     struct tolerance tolerance;
+    struct duplicate duplicate;
 
     /* Only a leader knows these. */
     member_set broken_links[MEMBERS_MAX]; /* for each member, those with which it has no working link */
@@ -120,6 +127,7 @@ struct status {
     uint64_t memory_bytes_max;   /* ... and may take; UINT64_MAX: no limit */
     bool has_large_entries;      /* all members take entries of LARGE_ENTRY_BYTES */
     bool parted;            /* this node's data is wrong: its clients must be disconnected (raft/repair/digest.h) */
+    bool is_contradicted;   /* it serves nobody, because members were rolled back (raft/repair/rollback.h) */
     uint32_t feature_level; /* in force; 0: the cluster is not born */
     uint32_t lease_us;      /* the length of leases; 0: there are none */
     bool has_lease;         /* this node leads, and reads without a round trip */

@@ -9,6 +9,18 @@
 #include "base/credit.h"
 #include "base/memory.h"
 
+#define DUPLICATE_US        8000000  /* a process must be refused for this long before it is reported */
+#define DUPLICATE_MEMORY_US 12000000 /* is longer, so that the report has no gap if the two change places */
+
+/* An unbroken series of refusals because another process with the same id is connected. */
+struct refusals {
+    uint64_t incarnation; /* of the connected process */
+    int64_t first_us, last_us;
+    uint64_t bytes; /* that the connected process had sent at the last refusal */
+    struct duplicate report;
+    int64_t reported_until_us;
+};
+
 TAILQ_HEAD(arrival_list, arrival);
 
 struct arrivals {
@@ -22,6 +34,7 @@ struct arrivals {
     bool shut;
     raft_id ids[PEERS_MAX];                           /* the peer that had each position last */
     struct arrival *newest[PEERS_MAX][CHANNEL_COUNT]; /* the admitted one of each peer and channel; NULL: none */
+    struct refusals refusals[PEERS_MAX];
 };
 
 struct arrivals *arrivals_new(struct mailbox_shared *shared)
@@ -200,6 +213,50 @@ static bool check_newer(struct arrival *const open[CHANNEL_COUNT], const struct 
     return true;
 }
 
+/* A clone may have the config of its original. Then only the hosts that they call from tell them apart. */
+static void describe(const struct arrival *arrival, const struct arrival *other, char text[ADDRESS_TEXT_MAX])
+{
+    const char *from = stream_peer(arrival->stream);
+    if (address_equal(&arrival->said, &other->said))
+        snprintf(text, ADDRESS_TEXT_MAX, "%.*s", (int)(strrchr(from, ':') - from), from);
+    else
+        address_format(&arrival->said, text, ADDRESS_TEXT_MAX);
+}
+
+/* The mutex is held. */
+static void note_refusal(const struct arrival *refused, int position, const struct hello *hello)
+{
+    const struct arrival *connected = refused->arrivals->newest[position][CHANNEL_URGENT];
+    struct refusals *refusals = &refused->arrivals->refusals[position];
+    if (connected == NULL || connected->link.incarnation == hello->incarnation)
+        return;
+    int64_t now_us = clock_now_us();
+    uint64_t bytes = stream_bytes_read(connected->stream);
+    if (refusals->incarnation != connected->link.incarnation || now_us > refusals->last_us + DUPLICATE_US) {
+        refusals->incarnation = connected->link.incarnation;
+        refusals->first_us = now_us;
+    } else if (now_us >= refusals->first_us + DUPLICATE_US && bytes != refusals->bytes) {
+        refusals->reported_until_us = now_us + DUPLICATE_MEMORY_US;
+        refusals->report.id = hello->sender;
+        describe(connected, refused, refusals->report.connected);
+        describe(refused, connected, refusals->report.refused);
+    }
+    refusals->last_us = now_us;
+    refusals->bytes = bytes;
+}
+
+struct duplicate arrivals_duplicate(struct arrivals *arrivals)
+{
+    struct duplicate duplicate = {.id = 0};
+    int64_t now_us = clock_now_us();
+    mutex_lock(&arrivals->mutex);
+    for (int i = 0; i < PEERS_MAX; i++)
+        if (now_us < arrivals->refusals[i].reported_until_us)
+            duplicate = arrivals->refusals[i].report;
+    mutex_unlock(&arrivals->mutex);
+    return duplicate;
+}
+
 /* Returns the position of a peer, or else a free one. Returns -1 if there is neither. The mutex is held. */
 static int find_position(const struct arrivals *arrivals, raft_id id)
 {
@@ -219,10 +276,13 @@ bool arrivals_admit(struct arrival *arrival, const struct hello *hello, struct m
     struct arrivals *arrivals = arrival->arrivals;
     assert(hello->channel < CHANNEL_COUNT);
     mutex_lock(&arrivals->mutex);
+    arrival->said = hello->peer;
     int position = find_position(arrivals, hello->sender);
     bool good = position >= 0 && check_newer(arrivals->newest[position], hello, err);
     if (position < 0)
         error_raise(err, &PROTOCOL_ERROR, "%d other nodes are connected already", PEERS_MAX);
+    else if (!good)
+        note_refusal(arrival, position, hello);
     if (good) {
         arrivals->ids[position] = hello->sender;
         arrival->admitted = true;

@@ -4,8 +4,11 @@
  *            connection per channel, and a newer one of the same process replaces it. Refused are: a connection that is
  *            not newer than the present one, and a connection of another process with the same id, while any connection
  *            of the first process is open. So of two processes with one id, only one is heard.
+ * Duplicate: a node that has restarted or moved may be refused, too, until its old connections end. So two processes
+ *            are reported only if one has been refused for several seconds, and the other one still sends.
  * Threads:   the listener calls await_room, start and sweep. Each reader calls admit, replace and leave, for its own
- *            arrival. The server calls intake. The thread that stops the mailbox calls shut and free.
+ *            arrival. The server calls intake and duplicate. The thread that stops the mailbox calls shut and
+ *            free.
  * Ownership: a reader owns its arrival, and the stream in it, until it calls arrivals_leave(). The next sweep joins the
  *            reader's thread and frees the arrival. */
 #ifndef MAIL_ARRIVALS_H
@@ -29,8 +32,9 @@ struct arrival {
 
     /* Set by arrivals_admit(). */
     bool admitted;
-    struct link link; /* who is connected, and over which connection */
-    int position;     /* below PEERS_MAX; the same for all open connections of a peer */
+    struct link link;    /* who is connected, and over which connection */
+    int position;        /* below PEERS_MAX; the same for all open connections of a peer */
+    struct address said; /* its address for peers, as its config has it */
 };
 
 struct arrivals *arrivals_new(struct mailbox_shared *shared);
@@ -61,6 +65,7 @@ bool arrivals_admit(struct arrival *arrival, const struct hello *hello, struct m
 void arrivals_replace(struct arrival *arrival);
 
 struct intake arrivals_intake(struct arrivals *arrivals, raft_id id, enum channel channel); /* see mailbox.h */
+struct duplicate arrivals_duplicate(struct arrivals *arrivals);                             /* likewise */
 
 /* Closes the stream. The reader's thread must end after this call. */
 void arrivals_leave(struct arrival *arrival);

@@ -180,6 +180,11 @@ struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel
     return arrivals_intake(mailbox->arrivals, from, channel);
 }
 
+struct duplicate mailbox_duplicate(struct mailbox *mailbox)
+{
+    return arrivals_duplicate(mailbox->arrivals);
+}
+
 void mailbox_reconnect(struct mailbox *mailbox, raft_id to, enum channel channel)
 {
     const struct call *call = find_call(mailbox, to);

@@ -114,6 +114,7 @@ size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel c
 
 struct outflow mailbox_outflow(struct mailbox *mailbox, raft_id to, enum channel channel);
 struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel channel);
+struct duplicate mailbox_duplicate(struct mailbox *mailbox); /* if there are several, returns one of them */
 
 /* Ends this node's connection to a peer over one channel, if there is one. The next one is opened as usual. */
 void mailbox_reconnect(struct mailbox *mailbox, raft_id to, enum channel channel);

@@ -3,6 +3,7 @@
 #include "raft/append.h"
 #include "raft/inbox.h"
 #include "raft/repair/rescue.h"
+#include "raft/repair/rollback.h"
 #include "raft/roles.h"
 #include "raft/vote.h"
 
@@ -94,11 +95,12 @@ static void handle_message(struct server *server)
             timer_restart(server); /* only a granted vote delays our own candidacy */
         break;
     case REQUEST_APPEND_ENTRIES:
-        if (!membership_is_replaced(server))
+        if (!membership_is_replaced(server) && rollback_check(server))
             answer_append(server);
         break;
     case REQUEST_INSTALL_SNAPSHOT: /* heartbeats have said who leads */
-        if (server->message->server_id == server->leader_id && !membership_is_replaced(server))
+        if (server->message->server_id == server->leader_id && !membership_is_replaced(server) &&
+            rollback_check(server))
             install_take(server);
         break;
     case TIMEOUT_NOW:
@@ -131,6 +133,10 @@ static bool await_promise(struct server *server)
  * convert to candidate." */
 static void become_candidate(struct server *server)
 {
+    if (server->is_contradicted) {
+        timer_restart(server);
+        return;
+    }
     if (await_promise(server) || timer_give_way(server))
         return;
     if (!may_stand(server, false)) {

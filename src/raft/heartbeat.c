@@ -105,6 +105,8 @@ static void send_heartbeat(struct server *server, int position)
                               .commit_index = server->commit_index,
                               .round_trip_max_us = round_trip_max_us(server),
                               .time_epoch = server->downtime.epoch,
+                              .term_begin_index = server->term_begin_index,
+                              .term_begin_us = server->term_begin_us,
                               .time_us = cluster_time_now(&server->time, server->now_us),
                               .round = server->heartbeats.round,
                               .digest = server->digests.agreed};

@@ -178,6 +178,8 @@ static enum mail open_message(struct server *server)
         return MAIL_CHANGED;
     server->message = message;
     const struct handler *handler = &HANDLERS[message->type_of_message];
+    if (server->is_contradicted && handler->rule != WITHOUT_TERM && handler->take != reports_pass_on)
+        return MAIL_CHANGED; /* such a node only reports how it is */
     if (handler->rule != WITHOUT_TERM)
         evidence_message(server);
     if (handler->take == NULL)

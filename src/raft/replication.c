@@ -28,6 +28,8 @@ void replication_begin(struct server *server)
         joining_give_birth(server);
     else
         entries_append_time(server, ENTRY_NO_OP);
+    bool has_begun = raft_log_has(&server->raft_log, last + 1);
+    server->term_begin_us = has_begun ? raft_log_at(&server->raft_log, last + 1)->time_us : 0;
 }
 
 /* ---- Sending ---- */

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "raft/housekeeping.h"
+#include "raft/repair/rollback.h"
 #include "raft/roles.h"
 
 /* An older program could not apply all entries of the log, and its data would part from the others'. */
@@ -82,6 +83,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     lease_promise(server);         /* we may have promised a lease just before the restart */
     timer_begin(server, lease_promise_left_us(server));
     housekeeping_begin(server, &opened->snapshot);
+    rollback_begin(server, opened);
     return true;
 }
 

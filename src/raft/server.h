@@ -199,6 +199,7 @@ struct server {
     /* Leader. */
     struct heartbeats heartbeats;    /* heartbeat.h */
     raft_index term_begin_index;     /* first entry of our term */
+    int64_t term_begin_us;           /* the time of that entry */
     struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
     struct handover handover;        /* transfer.h */
 
@@ -233,6 +234,7 @@ struct server {
     struct cluster_uuid cluster_uuid; /* as on disk, where it is written when entry 1 is committed; zeros: not yet */
     struct membership membership;
     struct namesakes namesakes;
+    bool is_contradicted; /* the folder has the mark of raft/repair/rollback.h */
 
     /* ---- requests/: what clients ask ---- */
 

@@ -136,6 +136,8 @@ static bool may_pass_on(struct session *session)
 {
     if (session->sessions->removed)
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
+    else if (session->sessions->status.is_contradicted)
+        reply_put_error(session_reply(session), "CLUSTERDOWN other members were rolled back; not executed");
     else if (session->sessions->status.holds_back)
         reply_put_error(session_reply(session), "CLUSTERDOWN " OUTCOMES_NAMESAKE "; not executed");
     else

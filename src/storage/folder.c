@@ -358,6 +358,21 @@ bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_e
     return disk_sync_folder(folder->path, err);
 }
 
+bool folder_mark_contradicted(const struct folder *folder, struct mailraft_error *err)
+{
+    char path[PATH_MAX_BYTES];
+    struct disk_file *file = disk_open(path_of(folder, "contradicted", path), DISK_CREATE, err);
+    bool is_made = file != NULL && disk_sync(file, err);
+    disk_close(file);
+    return is_made && disk_sync_folder(folder->path, err);
+}
+
+bool folder_is_contradicted(const struct folder *folder, bool *is_marked, struct mailraft_error *err)
+{
+    char path[PATH_MAX_BYTES];
+    return disk_exists(path_of(folder, "contradicted", path), is_marked, err);
+}
+
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err)
 {
     struct identity identity = folder->identity;
@@ -404,6 +419,7 @@ bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment
     struct mailraft_error ignored;
     /* After a power cut in a rename, the temporary name may be a second name of the identity itself. */
     disk_unlink(path_of(folder, "identity.tmp", path), &ignored);
+    disk_unlink(path_of(folder, "contradicted", path), &ignored);
     folder->identity = folder->next_identity;
     archive_clear(folder->path); /* the new log uses the same names again */
     return make_subfolders(folder, err) && remove_log(folder, err) &&

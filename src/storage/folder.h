@@ -9,6 +9,7 @@
  *     history/    older snapshots and segments, if the settings ask for them (archive.h)
  *     memory      the bytes of memory that default sizes go by, as a line of text (mailraftd/sizing.h); may be missing
  *     founding    marks a folder in which a new cluster is being founded; contains the next identity
+ *     contradicted  an empty file: other members were rolled back (raft/repair/rollback.h)
  *     *.tmp       files that are being made
  * Making:    follows a fixed order: the subfolders; the first segment and the ballot; a sync of the folder; the
  *            identity; another sync of the folder. Each file is written under a temporary name, synced, and then
@@ -66,6 +67,10 @@ uint64_t folder_read_memory(const char *data_dir);
 
 /* Saves that number. Does nothing if it is 0, or if the disk is full. */
 bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err);
+
+/* These make the file `contradicted` durable, and look for it. */
+bool folder_mark_contradicted(const struct folder *folder, struct mailraft_error *err);
+bool folder_is_contradicted(const struct folder *folder, bool *is_marked, struct mailraft_error *err);
 
 /* Makes the cluster's uuid durable, by replacing the identity file. */
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err);

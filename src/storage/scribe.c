@@ -314,7 +314,7 @@ static bool open_folder(struct scribe *scribe, struct storage_opened *opened, st
                                       .damaged = folder->ballot.damaged,
                                       .standing.has_others = folder->ballot.has_others,
                                       .standing.format = folder->identity.format};
-    return true;
+    return folder_is_contradicted(folder, &opened->is_contradicted, err);
 }
 
 /* Turns an error of recovery_run() into DAMAGED_ERROR if the system refused to open or remove a file of the log. Then
@@ -551,6 +551,8 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
         return save_uuid(scribe, request, err);
     case LETTER_SAVE_OFFSET:
         return ballot_save_offset(&scribe->folder.ballot, request->clock_offset, err);
+    case LETTER_CONTRADICTED:
+        return folder_mark_contradicted(&scribe->folder, err);
     case LETTER_SPARE:
         scribe->spare_bytes = request->spare_bytes;
         return true;
@@ -688,6 +690,11 @@ void scribe_save_offset(struct scribe *scribe, struct clock_offset offset)
     struct letter *letter = letter_new(LETTER_SAVE_OFFSET);
     letter->clock_offset = offset;
     pile_put(scribe->pile, LANE_INNER, letter);
+}
+
+void scribe_mark_contradicted(struct scribe *scribe)
+{
+    pile_put(scribe->pile, LANE_INNER, letter_new(LETTER_CONTRADICTED));
 }
 
 void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries, raft_index commit_index)

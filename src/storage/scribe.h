@@ -66,6 +66,9 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
 /* Asks for the offset to be made durable, before the entries of later requests. There is no answer. */
 void scribe_save_offset(struct scribe *scribe, struct clock_offset offset);
 
+/* Asks for the mark `contradicted` (folder.h). There is no answer. */
+void scribe_mark_contradicted(struct scribe *scribe);
+
 /* Asks for entries to be made durable. Takes over the batch, which is not empty. If N is the last index asked for so
  * far, the batch begins with N+1. A smaller index means that it replaces the entry with that index and all after it.
  * number: larger than that of any earlier batch. commit_index: of the log with these entries. */

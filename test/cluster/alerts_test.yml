@@ -433,6 +433,25 @@ tests:
             exp_annotations: {summary: "Two clusters have the name of apart. Keep one of them."}
       - {alertname: MailraftTwoClusters, eval_time: 5m, exp_alerts: []}
 
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_duplicate_member{job="j",instance="a",member="3",connected="x",refused="y"}', values: 1x3}
+      - {series: 'mailraft_duplicate_member{job="j",instance="b",member="3",connected="x",refused="y"}', values: 1x3}
+      - {series: 'mailraft_log_contradicted{job="j",instance="a"}', values: 0 1x2}
+    alert_rule_test:
+      - {alertname: MailraftMemberCloned, eval_time: 0m, exp_alerts: []}
+      - {alertname: MailraftRolledBack, eval_time: 0m, exp_alerts: []}
+      - alertname: MailraftMemberCloned
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: j, member: "3", connected: "x", refused: "y", severity: critical}
+            exp_annotations: {summary: "Both x and y run as node 3."}
+      - alertname: MailraftRolledBack
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: j, instance: a, severity: critical}
+            exp_annotations: {summary: "a has writes that the cluster has lost in a rollback. Keep its data."}
+
   # The series begin a day after the events, because promtool evaluates every minute up to eval_time.
   - interval: 1m
     input_series:

@@ -221,3 +221,10 @@ void mailbox_free(struct mailbox *mailbox)
 {
     memory_free(mailbox);
 }
+
+/* Each id has one machine, which runs one process at a time. */
+struct duplicate mailbox_duplicate(struct mailbox *mailbox)
+{
+    (void)mailbox;
+    return (struct duplicate){.id = 0};
+}

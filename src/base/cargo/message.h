@@ -158,9 +158,11 @@ struct message {
     raft_term prev_term;
     raft_index commit_index;
     uint32_t entry_count;
-    uint32_t round_trip_max_us; /* in a heartbeat: the longest recent round trip between the leader and a follower */
-    int64_t time_us;            /* the cluster's time when the message was sent (raft/requests/cluster_time.h) */
-    raft_term time_epoch;       /* of that time (raft/requests/downtime.h); 0: the sender names none */
+    uint32_t round_trip_max_us;  /* in a heartbeat: the longest recent round trip between the leader and a follower */
+    int64_t time_us;             /* the cluster's time when the message was sent (raft/requests/cluster_time.h) */
+    raft_term time_epoch;        /* of that time (raft/requests/downtime.h); 0: the sender names none */
+    raft_index term_begin_index; /* in a heartbeat: the first entry of this term; 0: the sender names none */
+    int64_t term_begin_us;       /* the time of that entry */
 
     /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary
      * (redis/operating/roll_call.h). An older member ignores this, and answers with its diary. */

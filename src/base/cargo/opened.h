@@ -54,6 +54,8 @@ struct storage_opened {
 
     struct log_standing standing;
 
+    bool is_contradicted; /* the folder has the mark of raft/repair/rollback.h */
+
     /* Damage that the node can heal. */
     struct mailraft_error damage;      /* the first that was found; class NULL: none */
     struct remnant remnant;            /* only with a debt */

@@ -72,6 +72,7 @@ static void print_report(const struct node_settings *node, const char *backup, b
     if (only_plans)
         printf(
             "Of several survivors, use only one: that with the highest last_term, and then the highest last_index.\n"
+            "After a rollback of machines, use the one whose writes you want to keep instead.\n"
             "Nothing was changed. To make node %d the only member of a new cluster, repeat the command with --yes.\n",
             node->id);
     else

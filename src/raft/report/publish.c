@@ -48,6 +48,7 @@ static struct vitals vitals_of(const struct server *server)
                            .is_counted = quorum_is_listed(server, server->self) && !healing_has_debt(server),
                            .caught_up_until_us = server->catchup.until_us,
                            .cluster_uuid = server->cluster_uuid,
+                           .duplicate = mailbox_duplicate(server->mailbox),
                            .namesake_serves = server->namesakes.is_alarmed,
                            .yields_to_namesake = namesakes_forbid_readiness(server)};
 }

@@ -138,6 +138,7 @@ struct status *route_status(const struct server *server)
         .memory_bytes_max = configuration_memory(&server->configuration),
         .has_large_entries = server->configuration.has_large_entries,
         .parted = server->digests.parted,
+        .is_contradicted = server->is_contradicted,
         .feature_level = server->configuration.feature_level,
         .lease_us = server->configuration.lease_us,
         .has_lease = lease_holds(server),

@@ -52,6 +52,8 @@ static const char *hindrance_of(const struct sessions *sessions)
 {
     if (sessions->status.parted)
         return "this node's data is wrong";
+    if (sessions->status.is_contradicted)
+        return "other members were rolled back";
     if (sessions->status.excluded)
         return "this node is not a member";
     if (sessions->status.holds_back)

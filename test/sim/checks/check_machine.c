@@ -199,6 +199,8 @@ void check_digests(const struct machine *machine, const struct server *server)
         return; /* the test plays the other nodes, and may report any digest */
     if ((server->digests.parted && !machine->ghost.spoiled) || server->digests.disagreed_index != 0)
         sim_fail("node %d finds that the nodes hold different data, but they do not", machine->id);
+    if (server->is_contradicted)
+        sim_fail("node %d finds that members were rolled back, but none was", machine->id);
 }
 
 static bool is_part(const struct chosen *chosen)

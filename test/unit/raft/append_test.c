@@ -248,9 +248,43 @@ Test(append, refuses_to_replace_a_committed_entry)
     cr_assert(
         sim_log_has(sim, 1, "Refused REQUEST_APPEND_ENTRIES of 2: it contradicts the committed entry 4 of term 2"));
     stage_expect_silence(sim);
+    sim_run_us(sim, 100000);
+    sim_power_cut(sim, 1);
+    sim_restart(sim, 1);
+    sim_run_us(sim, 2000000);
     append(sim, 4, 2, "5", 4);
-    cr_assert_str_eq(stage_log(sim), "11225", "an entry that is not committed can be replaced");
+    cr_assert_str_eq(stage_log(sim), LOG, "the mark of the rollback is durable");
+    cr_assert_eq(stage_server(sim)->applied_index, sizeof LOG - 1);
+    stage_expect_silence(sim);
     stage_close(sim);
+}
+
+/* The committed entries have the terms 1, 1, 2 and 2. */
+Test(append, only_a_contradiction_of_a_committed_entry_shows_a_rollback)
+{
+    static const struct {
+        raft_index term_begin_index, prev_index;
+        raft_term prev_term;
+        const char *terms;
+        int64_t fourth_us; /* entry 4 follows with this time; 0: it does not */
+        bool contradicts;
+    } CASES[] = {{5, 4, 2, "5", 0, false}, {0, 5, 3, "5", 0, false}, {0, 2, 1, "2", 4, false},  {4, 0, 0, "1", 0, true},
+                 {0, 4, 3, "5", 0, true},  {0, 9, 1, "5", 0, true},  {0, 2, 1, "2", 1000, true}};
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        struct sim *sim = open_with_log();
+        heartbeat(sim, 4, 2, 4);
+        struct message message = stage_message(REQUEST_APPEND_ENTRIES, 2, 5);
+        struct batch *entries = stage_terms(CASES[i].prev_index + 1, CASES[i].terms);
+        if (CASES[i].fourth_us != 0)
+            batch_add(entries, entry_new(ENTRY_COMMAND, 2, 4, CASES[i].fourth_us, NULL, 0));
+        message.term_begin_index = CASES[i].term_begin_index;
+        message.prev_index = CASES[i].prev_index;
+        message.prev_term = CASES[i].prev_term;
+        stage_append(sim, message, entries);
+        cr_assert_eq(stage_server(sim)->is_contradicted, CASES[i].contradicts, "case %zu", i);
+        cr_assert_str_eq(stage_log(sim), i == 0 ? "11225" : LOG);
+        stage_close(sim);
+    }
 }
 
 /* "A leader never overwrites or deletes entries in its log; it only appends new entries" (Figure 3). */

@@ -89,7 +89,6 @@ Test(server, warns_a_follower_at_most_once_a_second)
     message.commit_index = 1;
     stage_append(sim, message, stage_terms(1, "1"));
     expect_a_line_a_second(sim, stage_message(REQUEST_APPEND_ENTRIES, 3, 2), NULL, "Two leaders in term 2: 2 and 3");
-    expect_a_line_a_second(sim, message, stage_terms(1, "2"), "it contradicts the committed entry 1");
     expect_a_line_a_second(sim, message, stage_terms(1, "3"), "its entry 1 is not valid");
     stage_close(sim);
 }

@@ -1,0 +1,87 @@
+#include "raft/repair/rollback.h"
+
+#include <sys/param.h>
+
+#include "raft/append.h"
+
+/* Returns the committed entry of ours that is nearest to an index, among those whose term we know. */
+static struct entry_id nearest_committed(const struct server *server, raft_index index)
+{
+    index = MAX(MIN(index, server_known_commit(server)), raft_log_base_index(&server->raft_log));
+    return (struct entry_id){index, raft_log_term_at(&server->raft_log, index)};
+}
+
+/* Returns whether a log with this entry can have all our committed ones. Terms never fall within a log. */
+static bool fits(const struct server *server, raft_index index, raft_term term)
+{
+    struct entry_id ours = nearest_committed(server, index);
+    return ours.term == 0 || ((index > ours.index || term <= ours.term) && (index < ours.index || term >= ours.term));
+}
+
+/* Returns whether a committed entry can have this time. Times never fall within a log either. They tell two entries
+ * apart if a rollback has made the cluster use a term twice. */
+static bool has_fitting_time(const struct server *server, raft_index index, int64_t time_us)
+{
+    const struct raft_log *log = &server->raft_log;
+    int64_t latest_us = raft_log_has(log, index) ? raft_log_at(log, index)->time_us : server->time.entry_time_us;
+    return index > server_known_commit(server) || latest_us == 0 || time_us <= latest_us;
+}
+
+static bool has_fitting_term(const struct server *server, const struct message *heartbeat)
+{
+    raft_index begin = heartbeat->term_begin_index;
+    struct entry_id before = nearest_committed(server, begin - 1);
+    return fits(server, begin, heartbeat->curr_term) && (before.index >= begin || before.term < heartbeat->curr_term) &&
+           has_fitting_time(server, begin, heartbeat->term_begin_us);
+}
+
+/* Returns an index at which the leader's log contradicts what is committed, or 0. */
+static raft_index find_contradiction(struct server *server)
+{
+    const struct message *request = server->message;
+    const struct batch *entries = server->letter->entries;
+    raft_index committed = server_known_commit(server);
+    if (request->term_begin_index > 0 && !has_fitting_term(server, request))
+        return request->term_begin_index;
+    if (request->prev_term > 0 && !fits(server, request->prev_index, request->prev_term))
+        return request->prev_index;
+    if (entries == NULL || request->prev_index >= committed || !append_are_valid(server, entries))
+        return 0;
+    for (size_t i = 0; i < entries->count && entries->list[i]->index <= committed; i++) {
+        const struct entry *entry = entries->list[i];
+        if (!fits(server, entry->index, entry->term) || !has_fitting_time(server, entry->index, entry->time_us))
+            return entry->index;
+    }
+    return 0;
+}
+
+/* Gives up the waiting commands first, because the last entries may never have been committed. */
+static void withdraw(struct server *server)
+{
+    server->is_contradicted = server->routing.members_changed = true;
+    server->leader_id = NO_ONE;
+    proposals_abandon(server);
+    tags_skip(server);
+    commit_advance(server, raft_log_last_index(&server->raft_log));
+    log_error(server->log, "Members were rolled back, so this node keeps its data and serves no clients index=%" PRIu64,
+              server->commit_index);
+}
+
+void rollback_begin(struct server *server, const struct storage_opened *opened)
+{
+    if (opened->is_contradicted)
+        withdraw(server);
+}
+
+bool rollback_check(struct server *server)
+{
+    raft_index index = find_contradiction(server);
+    if (index == 0)
+        return true;
+    struct entry_id ours = nearest_committed(server, index);
+    log_error(server->log, "Refused %s of %d: it contradicts the committed entry %" PRIu64 " of term %" PRIu64,
+              message_type_name(server->message->type_of_message), server->message->server_id, ours.index, ours.term);
+    scribe_mark_contradicted(server->scribe);
+    withdraw(server);
+    return false;
+}
