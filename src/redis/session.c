@@ -91,7 +91,7 @@ void session_free(struct session *session)
     monitor_end(session);
     saving_end(session);
     login_end(session);
-    queue_set_choked(session, false);
+    usage_set_choked(session, false);
     resp_reader_free(session->reader);
     memory_free(session->name);
     memory_free(session->client.lib_name);
@@ -300,7 +300,7 @@ static bool may_fill_cache(struct session *session, struct text input)
     bool grows = command != NULL && (may_grow(command) || is_exec);
     bool has_turn = session->fills_cache || is_exec || session->has_turn || TAILQ_EMPTY(line);
     if (!grows || sessions->foremost == session ||
-        (has_turn && sessions->cache_bytes < throttle_cache_share(sessions))) {
+        (has_turn && sessions->usage.cache < throttle_cache_share(sessions))) {
         session->fills_cache = grows;
         return true;
     }
@@ -330,7 +330,7 @@ static bool may_read(struct session *session, struct text input)
     if (!may_fill_cache(session, input))
         return false;
     bool has_turn = session->has_turn || TAILQ_EMPTY(&sessions->waiting);
-    bool has_room = has_turn && throttle_counted(sessions) < sessions->settings.flight_bytes_max;
+    bool has_room = has_turn && usage_limited(sessions) < sessions->settings.flight_bytes_max;
     if ((!has_room && !is_urgent(session, input)) || sessions->startup.holds_requests) {
         pause(session);
         session->has_turn = false;

@@ -138,12 +138,12 @@ static void check_counted(const struct sessions *sessions)
     size_t bytes = 0;
     for (uint64_t number = 0; (flight = slots_next(&sessions->flights, &number)) != NULL;)
         bytes += flight->bytes;
-    assert(sessions->counted == bytes);
-    assert(sessions->cache_bytes <= bytes);
-    assert(sessions->message_bytes == 0);
-    assert(sessions->sleeping_bytes == 0);
-    assert(sessions->choked_bytes == 0);
-    assert(sessions->gathered == 0 && sessions->foremost == NULL);
+    assert(usage_total(sessions) == bytes);
+    assert(sessions->usage.cache <= bytes);
+    assert(sessions->usage.messages == 0);
+    assert(sessions->usage.asleep == 0);
+    assert(sessions->usage.choked == 0);
+    assert(sessions->usage.gathered == 0 && sessions->foremost == NULL);
     assert(sessions->status_awaited == 0);
     assert(sessions->count == 0);
 }
@@ -201,7 +201,7 @@ static void give_turns(struct session_list *line, size_t taken, size_t room)
 /* Lets sessions go on that wait for room for their transactions. */
 static void let_gather(struct sessions *sessions)
 {
-    size_t room = sessions->settings.flight_bytes_max, taken = sessions->gathered;
+    size_t room = sessions->settings.flight_bytes_max, taken = sessions->usage.gathered;
     if (sessions->foremost == NULL && taken >= room)
         taken = room - 1; /* the first in line can become the foremost */
     give_turns(&sessions->gathering, taken, room);
@@ -210,7 +210,7 @@ static void let_gather(struct sessions *sessions)
 /* Lets sessions go on that wait for room for their requests. */
 static void let_go_on(struct sessions *sessions)
 {
-    give_turns(&sessions->waiting, throttle_counted(sessions), sessions->settings.flight_bytes_max);
+    give_turns(&sessions->waiting, usage_limited(sessions), sessions->settings.flight_bytes_max);
 }
 
 /* ---- Clients ---- */
@@ -248,7 +248,7 @@ static void hung_up(void *context)
 static void drained(void *context)
 {
     struct session *session = context;
-    queue_set_choked(session, false);
+    usage_set_choked(session, false);
     session->outcomes.answered_us = clock_now_us(); /* the time of the requests that leave now counts from here */
     queue_send(session);
 }
@@ -487,10 +487,10 @@ static void gathered(void *context)
         send_held(sessions);
     throttle_go_on(sessions);
     /* Each reply moves the line. But none may be coming if those ahead in it had only a part of a request. */
-    bool has_much_room = throttle_counted(sessions) < sessions->settings.flight_bytes_max / 2;
-    if (sessions->throttled_bytes > 0 || (has_much_room && !sessions->startup.holds_requests))
+    bool has_much_room = usage_limited(sessions) < sessions->settings.flight_bytes_max / 2;
+    if (sessions->usage.throttled > 0 || (has_much_room && !sessions->startup.holds_requests))
         let_go_on(sessions);
-    give_turns(&sessions->cache_writers, sessions->cache_bytes, throttle_cache_share(sessions));
+    give_turns(&sessions->cache_writers, sessions->usage.cache, throttle_cache_share(sessions));
     evictor_check(sessions);
     tidier_check(sessions);
     errands_send(sessions);

@@ -129,4 +129,21 @@ def the_usual_alerts_are_quiet_until_a_follower_dies():
     wait_for("a lost replica", lambda: sum(scrape("connected_slaves")) == 1 and sum(scrape("up")) == 2)
 
 
+def info_counts_the_requests_by_their_path():
+    def paths_of(user, *words):
+        before = user.info("stats")
+        user.execute_command(*words)
+        return {name[len("raft_path_"):] for name, count in user.info("stats").items()
+                if name.startswith("raft_path_") and count > before[name]} - {"leader"}  # INFO may ask the leader
+
+    configure(3, reads="lease")
+    run_nodes(1, 2, 3)
+    user = member(follower())
+    assert paths_of(user, "SET", "a", 1) == {"command"} and paths_of(user, "EVAL", "return 1", 0) == {"trial"}
+    wait_for("a local read", lambda: paths_of(user, "GET", "a") == {"local"})
+    wait_for("a read by the applier", lambda: paths_of(user, "KEYS", "*") == {"applier"})
+    wait_for("a read with the lease", lambda: paths_of(member(leader()), "GET", "a") == {"lease"})
+    assert user.config_resetstat() and user.info("stats")["raft_path_command"] == 0
+
+
 main(globals())

@@ -438,7 +438,7 @@ static long count_owed(const struct session *session)
     long count = 0;
 
     STAILQ_FOREACH (exchange, &session->queue.exchanges, in_queue)
-        count += !exchange->is_message && !(exchange->is_inquiry && exchange->silent);
+        count += exchange->kind != USAGE_MESSAGE && !(exchange->is_inquiry && exchange->silent);
     return count;
 }
 
@@ -554,8 +554,8 @@ static void check_nothing_left(void)
     const struct sessions *sessions = desk.sessions;
 
     assert(sessions->count == 0 && TAILQ_EMPTY(&sessions->all));
-    assert(desk.stopped || sessions->counted == 0); /* a request without an answer stays on its way */
-    assert(sessions->gathered == 0 && sessions->foremost == NULL && TAILQ_EMPTY(&sessions->gathering));
+    assert(desk.stopped || usage_total(sessions) == 0); /* a request without an answer stays on its way */
+    assert(sessions->usage.gathered == 0 && sessions->foremost == NULL && TAILQ_EMPTY(&sessions->gathering));
     assert(TAILQ_EMPTY(&sessions->unanswered) && TAILQ_EMPTY(&sessions->timers) && sessions->status_awaited == 0);
     assert(tracking_count(sessions).clients + tracking_count(sessions).keys + tracking_count(sessions).prefixes == 0);
     assert(TAILQ_EMPTY(&sessions->holding) && TAILQ_EMPTY(&sessions->waiting));

@@ -57,6 +57,8 @@ void connection_hear(struct connection *connection, const uint8_t *bytes, size_t
 void connection_end(struct connection *connection);  /* the client closed the cable */
 void connection_shut(struct connection *connection); /* the client sends no more */
 
+void clients_print_holds(const struct sim *sim); /* of all nodes, after a failure */
+
 /* Returns whether the sessions of a node hold back all requests, because their users may be old (redis/users/acl.h). */
 bool clients_await_users(const struct clients *clients);
 /* Returns the last entry that was committed before a query came, which the clients' thread now answers itself. */

@@ -9,11 +9,13 @@
 #include "base/memory.h"
 #include "redis/queue/session_state.h"
 #include "sim/cable.h"
+#include "sim/checks/check_sessions.h"
 
 #define FULL_BYTES 64                /* a connection that gets more in a round counts as full */
 #define ROOM_BYTES (8 * 1024 * 1024) /* of a connection without output */
 
-#define ARRIVALS_MAX 128 /* a query is not checked if this many exchanges have come after it */
+#define ARRIVALS_MAX  128 /* a query is not checked if this many exchanges have come after it */
+#define CHECKED_ITEMS 256 /* with more sessions and exchanges, rounds are skipped in proportion, to save time */
 
 struct connection {
     struct connection *next;
@@ -33,6 +35,7 @@ struct clients {
     struct life *life;
     struct pile *pile;
     struct clients_calls calls;
+    size_t unchecked_rounds; /* until the next check_sessions() */
     struct thread thread;
     struct mutex mutex; /* guards the fields below */
     struct wake wake;
@@ -138,6 +141,16 @@ static void note_arrivals(struct clients *clients, raft_index committed)
 
     while (clients->noted_arrival < sessions->last_arrival)
         clients->committed[++clients->noted_arrival % ARRIVALS_MAX] = committed;
+}
+
+void clients_print_holds(const struct sim *sim)
+{
+    for (int i = 0; i < sim->machine_count; i++) {
+        const struct life *life = sim->machines[i]->life;
+
+        if (life != NULL && life->clients != NULL)
+            check_sessions_print(life->clients->calls.context);
+    }
 }
 
 /* ---- Functions for sessions ---- */
@@ -300,6 +313,8 @@ static void end_round(struct clients *clients, bool all)
     struct connection **at = &clients->first;
 
     clients->calls.gathered(clients->calls.context);
+    if (clients->unchecked_rounds-- == 0)
+        clients->unchecked_rounds = check_sessions(clients->calls.context) / CHECKED_ITEMS;
     if (((const struct sessions *)clients->calls.context)->outage.lasts)
         the_sim->life->machine->ghost.outage_us = the_sim->now_us;
     while (*at != NULL) {

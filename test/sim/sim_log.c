@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "sim/cable.h"
 #include "sim/world.h"
 
 struct log {
@@ -183,6 +184,7 @@ void sim_fail(const char *format, ...)
             fflush(the_sim->trace);
         fprintf(stderr, "sim: seed %llu, at %lld us: %s\n", (unsigned long long)the_sim->seed,
                 (long long)the_sim->now_us, text);
+        clients_print_holds(the_sim);
     }
     abort();
 }

@@ -141,7 +141,7 @@ static void put_client(struct mailraft_buffer *out, const struct session *sessio
         (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
         subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
         subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
-        watches_count(session->watches), output, session->queue.counted + output,
+        watches_count(session->watches), output, session->usage.total + output,
         session->command != NULL ? session->command->name : "NULL", login_user(session)->name,
         tracking_redirect_of(session), session->protocol, or_empty(session->client.lib_name),
         or_empty(session->client.lib_version), load.received_bytes, load.given_bytes, session->client.commands);

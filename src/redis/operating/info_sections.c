@@ -141,7 +141,7 @@ struct memory_figures memory_figures_of(const struct session *session)
                                    .peak = peak > used ? peak : used,
                                    .keys = keys < used ? keys : used,
                                    .startup = databases_empty_bytes(),
-                                   .clients = sessions->counted + sessions->gathered +
+                                   .clients = usage_total(sessions) + sessions->usage.gathered +
                                               sessions->connection.load(session->connection).total_bytes,
                                    .resident = settings->resident_bytes != NULL ? settings->resident_bytes() : 0};
 }
@@ -352,6 +352,8 @@ static void put_stats(struct info_report *report)
     put(report, "total_reads_processed:%" PRIu64, outer.reads);
     put(report, "total_writes_processed:%" PRIu64, outer.writes);
     put(report, "total_error_replies:%" PRIu64, statistics->errors);
+    for (int path = 0; path < PATH_COUNT; path++)
+        put(report, "raft_path_%s:%" PRIu64, PATH_NAMES[path], report->sessions->requests_by_path[path]);
     put(report, "client_query_buffer_limit_disconnections:%" PRIu64, outer.input_excesses);
     put(report, "client_output_buffer_limit_disconnections:%" PRIu64, outer.output_excesses);
     put_zeros(report,

@@ -17,14 +17,12 @@ struct roll_call {
     raft_id missing[MEMBERS_MAX]; /* the members that have not answered */
     int missing_count;
     struct mailraft_buffer lines;
-    size_t counted; /* their share of session->queue.counted and sessions->counted */
 };
 
 static void recount(struct roll_call *call, size_t bytes)
 {
-    call->session->queue.counted += bytes - call->counted;
-    call->session->sessions->counted += bytes - call->counted;
-    call->counted = bytes;
+    call->exchange->context_bytes = (uint32_t)bytes;
+    usage_recount(call->exchange);
 }
 
 static void send_alone(struct sessions *sessions, struct letter *letter)
@@ -44,7 +42,8 @@ static void put_lines(struct session *session, void *context, const uint8_t *byt
 static void drop(void *context)
 {
     struct roll_call *call = context;
-    recount(call, 0);
+    if (call->exchange != NULL)
+        recount(call, 0);
     LIST_REMOVE(call, in_all);
     buffer_fini(&call->lines);
     memory_free(call);
@@ -58,7 +57,6 @@ void roll_call_begin(struct session *session)
     LIST_INSERT_HEAD(&sessions->roll_calls, call, in_all);
     call->session = session;
     client_put_all(&call->lines, sessions);
-    recount(call, call->lines.size);
     for (int i = 0; i < members->count; i++)
         if (members->list[i].id != sessions->settings.id)
             call->missing[call->missing_count++] = members->list[i].id;
@@ -70,6 +68,7 @@ void roll_call_begin(struct session *session)
     struct letter *letter = letter_new(LETTER_CLIENTS_WANTED);
     letter->number = call->round = ++sessions->last_roll_call;
     call->exchange = queue_current(session);
+    recount(call, call->lines.size);
     call->exchange->then = (struct continuation){.finish = put_lines, .drop = drop, .context = call};
     queue_await(call->exchange, NEEDS_TIME);
     queue_wake_at(call->exchange, clock_now_us() + ANSWER_WAIT_US);

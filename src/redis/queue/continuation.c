@@ -59,6 +59,7 @@ bool session_read_now(struct session *session, enum store_op op, const struct te
         sessions->hooks->stamp(sessions, session->login->account, &sessions->query);
     if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &session->reply))
         return false;
+    sessions->requests_by_path[PATH_LEASE]++;
     if (session->reply.size > ANSWER_SMALL)
         session->outcomes.answer_bytes = session->reply.size;
     if (!stale_answer_take(&(struct text){session->reply.bytes, session->reply.size}) &&

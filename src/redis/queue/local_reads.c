@@ -117,7 +117,7 @@ static void watch_applier(struct sessions *sessions)
 
 /* ---- Behind the barrier ---- */
 
-static const struct exchange *exchange_of(const struct sessions *sessions, const struct letter *query)
+static struct exchange *exchange_of(const struct sessions *sessions, const struct letter *query)
 {
     return ((const struct flight *)slots_find(&sessions->flights, query->proposer.number))->exchange;
 }
@@ -179,7 +179,7 @@ static struct letter_list answer_some(struct sessions *sessions, struct letter_l
 /* Hands a query to the applier, unless its client is gone. */
 static void pass_on(struct sessions *sessions, struct letter *query, struct read_point point, const struct laps *laps)
 {
-    const struct exchange *exchange = exchange_of(sessions, query);
+    struct exchange *exchange = exchange_of(sessions, query);
     if (exchange == NULL) {
         outcomes_recall(sessions, query);
         letter_free(query);
@@ -188,6 +188,7 @@ static void pass_on(struct sessions *sessions, struct letter *query, struct read
     query->index = point.index;
     query->time_us = point.time_us;
     query->proposer.stopwatch.laps = *laps;
+    exchange->path = PATH_APPLIER;
     hand_over(sessions, exchange->session, query);
 }
 

@@ -37,7 +37,7 @@ static void ask_again(struct exchange *exchange)
 static void retry(struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    if (session->pipeline.flight_view == session->sessions->status.view && !exchange->is_logged)
+    if (session->pipeline.flight_view == session->sessions->status.view && !path_is_logged_query(exchange->path))
         session->sessions->resume_us = clock_now_us() + RESUME_US;
     exchange->has_slept |= exchange->is_repeatable;
     ask_again(exchange);
@@ -69,7 +69,7 @@ static bool is_too_early(struct exchange *exchange, struct mailraft_buffer *answ
     struct session *session = exchange->session;
     const struct sessions *sessions = session->sessions;
     bool is_refused = text_equals(text_from_buffer(answer), text_from(STORE_LACKS_MEMORY));
-    if (exchange->is_logged || exchange->then.finish != NULL)
+    if (path_is_logged_query(exchange->path) || exchange->then.finish != NULL)
         return false;
     if (!is_refused && answer->size <= ANSWER_SMALL)
         return session->choked && headroom_is_below(sessions->settings.headroom, WATERMARK_TIGHT);
@@ -132,7 +132,7 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
                                                                 [OUTCOME_ADMIN] = NEEDS_ADMIN};
     enum outcome outcome = letter->reply.outcome;
     bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
-    if (exchange->is_logged)
+    if (path_is_logged_query(exchange->path))
         return answers_logged(letter) && !is_empty ? OUTCOME_READ : OUTCOME_NOT_EXECUTED;
     if (NEEDS[outcome] == NEEDS_NOTHING)
         return outcome; /* it fits any request */
@@ -264,7 +264,7 @@ static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
     int64_t since_us = now_us - sessions->settings.client_timeout_us, busy_us = applier_busy_us(exchange);
     if (busy_us != 0 && busy_us > since_us)
         return true;
-    if (session->pipeline.has_sent_script && session->pipeline.commands_in_flight > 0 && sessions->status.open &&
+    if (path_is_tried(session->pipeline.path) && session->pipeline.commands_in_flight > 0 && sessions->status.open &&
         session->queue.script_due_us > since_us)
         return true;
     if (exchange->state == EXCHANGE_IN_FLIGHT) /* it may have left only a moment ago */

@@ -1,13 +1,7 @@
 #include "redis/queue/pipeline.h"
 
 #include "redis/queue/identity.h"
-#include "redis/queue/local_reads.h"
 #include "store/feature.h"
-
-#define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
-#define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
-
-#define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
 
 #define ANSWER_LARGE ((size_t)1024 * 1024)
 
@@ -20,7 +14,7 @@ static bool has_room(const struct session *session, size_t in_flight)
     size_t expected = session->outcomes.answer_bytes > session->outcomes.unproven_bytes
                           ? session->outcomes.answer_bytes
                           : session->outcomes.unproven_bytes;
-    size_t needed = in_flight * expected + session->queue.kept_bytes;
+    size_t needed = in_flight * expected + session->usage.by_kind[USAGE_ANSWER];
     return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
 }
 
@@ -38,117 +32,65 @@ static bool has_large_answers(const struct session *session)
     return session->sessions->status.has_tags && session->outcomes.answer_bytes > ANSWER_LARGE;
 }
 
-bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
+static size_t count_in_flight(const struct session *session)
+{
+    return session->pipeline.commands_in_flight + session->pipeline.queries_in_flight;
+}
+
+/* Returns why the session can send nothing at all. */
+static enum hold hold_of_session(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
-    size_t in_flight = session->pipeline.commands_in_flight + session->pipeline.queries_in_flight;
-    if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
-        (sessions->awaits_users && !is_kill_next(session)))
-        return false;
-    if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
-        return session->queue.kept_bytes == 0 || STAILQ_FIRST(&session->queue.exchanges)->number == number ||
-               has_room(session, 0);
-    if (!has_room(session, in_flight) || is_tried != session->pipeline.has_sent_script)
-        return false;
-    if (session->pipeline.is_script_alone || (is_tried && has_large_answers(session)))
-        return false;
-    if (session->pipeline.flight_view != sessions->status.view || number < session->pipeline.sent_number)
-        return false;                                                          /* the two rules for routes */
-    return needs != NEEDS_COMMAND || session->pipeline.queries_in_flight == 0; /* a command must not overtake a query */
+    if (!sessions->status.open || sessions->ended)
+        return HOLD_NO_LEADER;
+    if (sessions->resume_us != 0)
+        return HOLD_BACKOFF;
+    if (session->choked)
+        return HOLD_CHOKED;
+    return sessions->awaits_users && !is_kill_next(session) ? HOLD_USERS : HOLD_NONE;
 }
 
-bool pipeline_fits_stamp(const struct exchange *exchange)
+/* Returns why a request cannot follow those in flight. */
+static enum hold hold_of_flights(const struct session *session, enum request_path path, uint64_t number)
+{
+    const struct pipeline_state *pipeline = &session->pipeline;
+    if (path_is_tried(path) != path_is_tried(pipeline->path))
+        return HOLD_TRIAL;
+    if (pipeline->is_script_alone || (path_is_tried(path) && has_large_answers(session)))
+        return HOLD_LONE_SCRIPT;
+    if (pipeline->flight_view != session->sessions->status.view)
+        return HOLD_OLD_ROUTE;
+    if (number < pipeline->sent_number)
+        return HOLD_RETRY;
+    return path_is_proposed(path) && pipeline->queries_in_flight > 0 ? HOLD_QUERY : HOLD_NONE;
+}
+
+/* The first request in the queue needs no room, because all kept answers wait for it. */
+enum hold pipeline_hold_of_path(const struct session *session, enum request_path path, uint64_t number)
+{
+    enum hold hold = hold_of_session(session);
+    size_t in_flight = count_in_flight(session);
+    if (hold != HOLD_NONE)
+        return hold;
+    bool needs_room = in_flight > 0 || (session->usage.by_kind[USAGE_ANSWER] > 0 &&
+                                        STAILQ_FIRST(&session->queue.exchanges)->number != number);
+    if (needs_room && !has_room(session, in_flight))
+        return HOLD_ANSWER_ROOM;
+    return in_flight > 0 ? hold_of_flights(session, path, number) : HOLD_NONE;
+}
+
+enum hold pipeline_hold(const struct exchange *exchange, enum request_path path)
 {
     const struct session *session = exchange->session;
-    return session->pipeline.commands_in_flight + session->pipeline.queries_in_flight == 0 ||
-           session->pipeline.flight_stamp == identity_stamp_id(exchange);
+    enum hold hold = pipeline_hold_of_path(session, path, exchange->number);
+    if (hold != HOLD_NONE || count_in_flight(session) == 0)
+        return hold;
+    if (session->pipeline.flight_stamp != identity_stamp_id(exchange))
+        return HOLD_STAMP;
+    return session->pipeline.path == PATH_LOCAL && path != PATH_LOCAL ? HOLD_LOCAL_READ : HOLD_NONE;
 }
 
-bool pipeline_fits_path(const struct exchange *exchange)
-{
-    const struct pipeline_state *pipeline = &exchange->session->pipeline;
-    return pipeline->queries_in_flight == 0 || !pipeline->is_local || local_reads_may_take(exchange);
-}
-
-/* ---- How it travels ---- */
-
-static bool has_request_at_leader(const struct session *session)
-{
-    return session->pipeline.commands_in_flight > 0 ||
-           (session->pipeline.queries_in_flight > 0 && !session->pipeline.is_local);
-}
-
-/* Returns whether the next query has to wait for the commands in flight. It also has to if an earlier query does.
- * Otherwise it could be answered first, from an older state. */
-static bool is_behind(const struct session *session)
-{
-    return session->pipeline.commands_in_flight > 0 ||
-           (session->pipeline.queries_in_flight > 0 && session->pipeline.is_query_behind);
-}
-
-static bool travels_as_command(const struct exchange *exchange)
-{
-    return exchange->needs == NEEDS_COMMAND || exchange->is_logged;
-}
-
-static bool command_follows(const struct exchange *exchange)
-{
-    for (int i = 0; i < LOGGED_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
-        if (exchange->needs == NEEDS_COMMAND)
-            return !exchange->has_script;
-    return false;
-}
-
-/* Returns whether a query may be logged. It is logged only when it is first sent, because a full disk refuses it. The
- * latest answers must have been small, because the answer to a logged query must be kept until the client reads it. */
-static bool may_log(const struct exchange *exchange)
-{
-    const struct session *session = exchange->session;
-    return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
-           session->pipeline.queries_in_flight == 0 && session->pipeline.commands_in_flight < LOGGED_MAX &&
-           session->outcomes.answer_bytes > 0 && session->outcomes.answer_bytes <= ANSWER_SMALL;
-}
-
-static bool script_follows(const struct exchange *exchange)
-{
-    for (int i = 0; i <= JOIN_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
-        if (exchange->has_script)
-            return true;
-    return false;
-}
-
-/* Returns whether a request without a script joins a trial. A trial logs its answer, so the request and the
- * latest answers must be small. */
-static bool joins_trial(const struct exchange *exchange)
-{
-    const struct session *session = exchange->session;
-    bool is_behind_trial = session->pipeline.commands_in_flight > 0 && session->pipeline.has_sent_script;
-    if (!exchange->may_join || exchange->was_dropped ||
-        (!is_behind_trial && session->pipeline.commands_in_flight + session->pipeline.queries_in_flight > 0))
-        return false;
-    if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
-        session->outcomes.answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
-        return false;
-    return (is_behind_trial && exchange->number <= session->pipeline.script_number + JOIN_REACH) ||
-           script_follows(exchange);
-}
-
-bool pipeline_is_tried(const struct exchange *exchange)
-{
-    return exchange->has_script || joins_trial(exchange);
-}
-
-/* Decides whether a query is logged. */
-static void choose_path(struct exchange *exchange, bool is_tried)
-{
-    struct session *session = exchange->session;
-    bool ends_mixture = session->pipeline.commands_in_flight > 0 && session->pipeline.logged_number > 0 &&
-                        exchange->number < session->pipeline.logged_number + LOGGED_REACH;
-    if (may_log(exchange) && command_follows(exchange))
-        session->pipeline.logged_number = exchange->number;
-    exchange->is_logged =
-        may_log(exchange) && (is_tried || ends_mixture || session->pipeline.logged_number == exchange->number);
-}
+/* ---- In flight ---- */
 
 /* Returns whether the trial's request that is sent next belongs to a pipeline of such requests. */
 static bool is_pipelined(const struct session *session)
@@ -158,36 +100,27 @@ static bool is_pipelined(const struct session *session)
            (next != NULL && (next->has_script || next->may_join) && !has_large_answers(session));
 }
 
-struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
+bool pipeline_depart(struct exchange *exchange, enum request_path path)
 {
     struct session *session = exchange->session;
     const struct status *status = &session->sessions->status;
-    choose_path(exchange, is_tried);
-    bool is_command = travels_as_command(exchange), needs_order = is_tried && status->has_tags;
-    struct departure departure = {.is_command = is_command,
-                                  .is_behind = !is_command && (is_behind(session) || exchange->is_begun),
-                                  .is_local =
-                                      !is_command && !has_request_at_leader(session) && local_reads_may_take(exchange),
-                                  .must_log = needs_order && is_pipelined(session)};
-    session->pipeline.is_script_alone = needs_order && !departure.must_log;
-    session->pipeline.is_query_behind = departure.is_behind;
-    session->pipeline.is_local = departure.is_local;
+    bool needs_order = path_is_tried(path) && status->has_tags, must_log = needs_order && is_pipelined(session);
+    path_take(exchange, path);
+    session->pipeline.is_script_alone = needs_order && !must_log;
     session->pipeline.flight_view = status->view;
     session->pipeline.flight_stamp = identity_stamp_id(exchange);
     session->pipeline.sent_number = exchange->number;
-    session->pipeline.has_sent_script = is_tried;
-    if (exchange->has_script)
-        session->pipeline.script_number = exchange->number;
-    if (is_command)
+    if (path_is_proposed(path))
         session->pipeline.commands_in_flight++;
     else
         session->pipeline.queries_in_flight++;
-    return departure;
+    return must_log;
 }
 
 void pipeline_land(const struct exchange *exchange)
 {
-    if (travels_as_command(exchange))
+    exchange->session->sessions->requests_by_path[exchange->path]++;
+    if (path_is_proposed(exchange->path))
         exchange->session->pipeline.commands_in_flight--;
     else
         exchange->session->pipeline.queries_in_flight--;

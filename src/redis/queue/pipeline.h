@@ -1,5 +1,5 @@
 /* pipeline.h - the rules that keep a session's requests in order while several of them are in flight. They say when the
- * next request may leave, how it travels, and whether a request that came back may be sent again. queue.h obeys them.
+ * next request may leave, and whether a request that came back may be sent again. path.h and queue.h obey them.
  *
  * Routes:    a view is the number of the present route from this node to the leader. It changes with the leader, the
  *            term and the connection (raft/requests/route.h). Requests that come back unexecuted are sent again in
@@ -35,30 +35,17 @@
 /* The answers that a session expects may take this many bytes together, or less if its connection has less room. */
 #define ANSWERS_MAX ((size_t)4 * 1024 * 1024)
 
-/* How a request travels. */
-struct departure {
-    bool is_command; /* it goes through the log, even if it is a query */
-    bool is_behind;  /* it is a query that must wait for the commands before it */
-    bool is_local;   /* it is a query for this node's own copy */
-    bool must_log;   /* its trial must leave an entry, even if it only reads */
-};
-
 /* ---- Sending ---- */
 
-/* Returns whether the session's next request would run in a trial if it left now. */
-bool pipeline_is_tried(const struct exchange *exchange);
+/* Returns why a request cannot leave on this path now, or HOLD_NONE. */
+enum hold pipeline_hold(const struct exchange *exchange, enum request_path path);
 
-/* Returns whether a request may be sent now. is_tried: it runs in a trial. number: that of its exchange. */
-bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number);
+/* Checks only the reasons before HOLD_STAMP, which need no exchange. number: UINT64_MAX for a future request. */
+enum hold pipeline_hold_of_path(const struct session *session, enum request_path path, uint64_t number);
 
-/* Returns whether the request's stamp is that of the requests in flight. */
-bool pipeline_fits_stamp(const struct exchange *exchange);
-
-/* Returns false if the request needs the leader, and local queries are in flight. */
-bool pipeline_fits_path(const struct exchange *exchange);
-
-/* Decides how a request travels, and counts it as in flight. session->queue.unsent must have moved past it. */
-struct departure pipeline_depart(struct exchange *exchange, bool is_tried);
+/* Counts a request as in flight. session->queue.unsent must have moved past it. Returns whether its trial must leave an
+ * entry, even if it only reads. */
+bool pipeline_depart(struct exchange *exchange, enum request_path path);
 
 /* Counts a request as no longer in flight. */
 void pipeline_land(const struct exchange *exchange);
@@ -68,7 +55,7 @@ void pipeline_land(const struct exchange *exchange);
 /* Notes that a request is placed. */
 void pipeline_place(const struct exchange *exchange);
 
-/* Returns whether a request has come back, and a later one is placed. Ask only when pipeline_may_send() allows the
+/* Returns whether a request has come back, and a later one is placed. Ask only when pipeline_hold() allows the
  * request, because only then have all later ones landed. */
 bool pipeline_is_overtaken(const struct exchange *exchange);
 

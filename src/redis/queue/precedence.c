@@ -197,10 +197,14 @@ static bool follows_straggler(const struct precedence *precedence, const struct 
     return precedence->stragglers.tally.count > 0 && tree_at(&precedence->stragglers, 0).order < exchange->arrival;
 }
 
-bool precedence_allows(const struct exchange *exchange)
+enum hold precedence_hold(const struct exchange *exchange)
 {
     const struct precedence *precedence = exchange->session->sessions->precedence;
     bool has_applicants = precedence->applicant_count > 0 || precedence->applied_for > precedence->settled;
-    return exchange->ticket <= precedence->settled && (!has_applicants || !dependence_of(exchange).on_applicants) &&
-           (!follows_straggler(precedence, exchange) || !dependence_of(exchange).on_stragglers);
+    if (exchange->ticket > precedence->settled)
+        return HOLD_SUBSCRIPTION;
+    if (has_applicants && dependence_of(exchange).on_applicants)
+        return HOLD_APPLICANT;
+    return follows_straggler(precedence, exchange) && dependence_of(exchange).on_stragglers ? HOLD_STRAGGLER
+                                                                                            : HOLD_NONE;
 }

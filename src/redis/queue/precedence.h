@@ -47,8 +47,8 @@ void precedence_note_answer(const struct session *session);
 /* Notes in a command or query which changes it must wait for. Call it when exchange->bytes holds the request. */
 void precedence_stamp(struct exchange *exchange);
 
-/* Returns whether the request of an exchange would overtake nothing if it were sent now. */
-bool precedence_allows(const struct exchange *exchange);
+/* Returns what the request of an exchange would overtake if it were sent now, or HOLD_NONE. */
+enum hold precedence_hold(const struct exchange *exchange);
 
 /* Returns whether a wait may have ended since the last call. */
 bool precedence_has_moved(struct sessions *sessions);

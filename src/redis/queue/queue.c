@@ -21,7 +21,8 @@
 #define COUNTED_RESUME   (2 * 1024 * 1024)
 
 /* The requests of choked sessions do not count against flight_bytes_max, because they would keep all other clients out.
- * Instead, a choked session may have only this much. So may all sessions, once choked_bytes reach flight_bytes_max. */
+ * Instead, a choked session may have only this much. So may all sessions, once the choked ones reach
+ * flight_bytes_max. */
 #define COUNTED_CROWDED (8 * 1024)
 
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
@@ -44,30 +45,6 @@ void identity_hold(struct session *session, struct login **held)
 }
 
 /* ---- Exchanges ---- */
-
-/* The requests of a choked session take nothing of the caches' share, because they would keep all other writers out. */
-static void count_for_caches(const struct exchange *exchange, size_t counted)
-{
-    struct session *session = exchange->session;
-    if (!exchange->fills_cache)
-        return;
-    session->queue.cache_bytes += counted - exchange->counted;
-    if (!session->choked)
-        session->sessions->cache_bytes += counted - exchange->counted;
-}
-
-void queue_recount(struct exchange *exchange)
-{
-    struct session *session = exchange->session;
-    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size + exchange->claims.size +
-                     exchange->tracked.reads.size + exchange->queued.size;
-    session->queue.counted += counted - exchange->counted;
-    session->sessions->counted += counted - exchange->counted;
-    count_for_caches(exchange, counted);
-    exchange->counted = counted;
-    if (session->choked)
-        queue_set_choked(session, true);
-}
 
 static struct exchange *new_exchange(struct sessions *sessions)
 {
@@ -134,7 +111,7 @@ struct exchange *queue_put(struct session *session)
                                   .wake_us = CLOCK_NEVER};
     STAILQ_INSERT_TAIL(&session->queue.exchanges, exchange, in_queue);
     session->queue.exchange_count++;
-    queue_recount(exchange);
+    usage_recount(exchange);
     return exchange;
 }
 
@@ -152,17 +129,7 @@ static void pop(struct session *session)
     if (session->blocking == exchange) /* it began to block when it was answered already */
         session->blocking = NULL;
     session->queue.exchange_count--;
-    count_for_caches(exchange, 0);
-    session->queue.counted -= exchange->counted;
-    if (session->choked)
-        queue_set_choked(session, true);
-    session->sessions->counted -= exchange->counted;
-    if (exchange->is_kept)
-        session->queue.kept_bytes -= exchange->counted;
-    if (exchange->is_message) {
-        session->queue.message_bytes -= exchange->counted;
-        session->sessions->message_bytes -= exchange->counted;
-    }
+    usage_remove(exchange);
     identity_release(exchange->login);
     free_exchange(session->sessions, exchange);
 }
@@ -193,7 +160,7 @@ static void release(const struct exchange *exchange)
     struct session *session = exchange->session;
     if (session->queue.unsent != exchange)
         return;
-    throttle_release(session);
+    usage_set_throttled(session, false);
     struct exchange *next = STAILQ_NEXT(exchange, in_queue);
     while (next != NULL && next->state != EXCHANGE_HELD)
         next = STAILQ_NEXT(next, in_queue);
@@ -232,7 +199,7 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs)
     }
     set_needs(exchange, needs);
     precedence_stamp(exchange);
-    queue_recount(exchange);
+    usage_recount(exchange);
     queue_wake_at(exchange, CLOCK_NEVER);
     exchange->state = EXCHANGE_WAITING;
     if ((is_timed || needs == NEEDS_TURN) && (blocking == NULL || blocking->number < exchange->number))
@@ -287,7 +254,7 @@ void queue_wake_timers(struct sessions *sessions, int64_t now_us)
 
 bool queue_may_ask(const struct session *session)
 {
-    return session->queue.unsent == NULL && pipeline_may_send(session, NEEDS_QUERY, false, UINT64_MAX);
+    return session->queue.unsent == NULL && pipeline_hold_of_path(session, PATH_LEADER, UINT64_MAX) == HOLD_NONE;
 }
 
 void queue_ask_alone(struct sessions *sessions, struct letter *letter)
@@ -297,7 +264,7 @@ void queue_ask_alone(struct sessions *sessions, struct letter *letter)
     sessions->ask(sessions->ask_context, &alone);
 }
 
-static struct letter *new_request(const struct exchange *exchange, struct departure departure)
+static struct letter *new_request(const struct exchange *exchange, enum request_path path)
 {
     struct session *session = exchange->session;
     if (exchange->needs == NEEDS_REPLICAS) {
@@ -313,15 +280,15 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
         return letter;
     }
     struct letter *letter =
-        letter_pool_take(&session->sessions->letter_pool, departure.is_command ? LETTER_PROPOSE : LETTER_READ);
+        letter_pool_take(&session->sessions->letter_pool, path_is_proposed(path) ? LETTER_PROPOSE : LETTER_READ);
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
     if (exchange->has_script || session->sessions->is_stamping)
         session->sessions->hooks->seal(exchange, &letter->request);
     const struct sessions *sessions = session->sessions;
-    if (!departure.is_command && !departure.is_local && exchange->is_plain && sessions->settings.headroom != NULL &&
+    if ((path == PATH_LEADER || path == PATH_BEHIND) && exchange->is_plain && sessions->settings.headroom != NULL &&
         sessions->status.feature_level >= FEATURE_QUERY_LIMIT)
         store_request_limit(&letter->request, headroom_answer_bytes(sessions->settings.headroom));
-    letter->behind = departure.is_behind;
+    letter->behind = path == PATH_BEHIND;
     letter->client = CLIENT_NONE + session->id;
     return letter;
 }
@@ -334,7 +301,7 @@ static void track(struct tracked *tracked, bool is_tried, uint32_t feature_level
         store_request_track(request);
 }
 
-static void send_request(struct exchange *exchange, bool is_tried)
+static void send_request(struct exchange *exchange, enum request_path path)
 {
     struct session *session = exchange->session;
     struct sessions *sessions = session->sessions;
@@ -343,22 +310,22 @@ static void send_request(struct exchange *exchange, bool is_tried)
         exchange->number > session->queue.written_number)
         session->queue.written_number = exchange->number;
     convoy_join(session, exchange->needs == NEEDS_COMMAND);
-    struct departure departure = pipeline_depart(exchange, is_tried);
-    struct letter *letter = new_request(exchange, departure);
+    bool is_tried = path_is_tried(path), must_log = pipeline_depart(exchange, path);
+    struct letter *letter = new_request(exchange, path);
     exchange->state = EXCHANGE_IN_FLIGHT;
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
     if (exchange->has_script)
         session->queue.script_due_us = clock_now_us() + sessions->settings.script_timeouts.older_us;
     else if (is_tried)
         store_request_join(&letter->request);
-    if (exchange->has_script && !TAILQ_EMPTY(&sessions->monitors))
+    if (is_tried && exchange->has_script && !TAILQ_EMPTY(&sessions->monitors))
         store_request_monitor(&letter->request);
     if (session->tracker != NULL && !exchange->has_effect)
         track(&exchange->tracked, is_tried, sessions->status.feature_level, &letter->request);
     letter->view = sessions->status.view;
     letter->proposer = (struct proposer){.pile = sessions->pile,
                                          .number = exchange->flight,
-                                         .must_log = departure.must_log,
+                                         .must_log = must_log,
                                          .awaits_entry = session->tracker != NULL};
     letter->is_once = exchange->is_once;
     letter->patience_us = sessions->settings.client_timeout_us;
@@ -366,7 +333,7 @@ static void send_request(struct exchange *exchange, bool is_tried)
     letter->overtakes = exchange->is_once && exchange == STAILQ_FIRST(&session->queue.exchanges);
     if (letter->overtakes)
         queue_ask_alone(sessions, letter);
-    else if (departure.is_local)
+    else if (path == PATH_LOCAL)
         local_reads_add(sessions, letter);
     else
         letter_list_add(&sessions->letters, letter);
@@ -408,28 +375,55 @@ bool queue_is_cut(const struct exchange *exchange)
            !session->is_sentinel;
 }
 
-/* No answer may leave during a step. The session sends again after it. */
+static enum hold hold_of_end(const struct exchange *exchange)
+{
+    return queue_is_cut(exchange) ? HOLD_DRAIN : exchange->session->is_aborted ? HOLD_ABORTED : HOLD_NONE;
+}
+
+static enum hold hold_of_order(const struct exchange *exchange, enum request_path path)
+{
+    enum hold hold = pipeline_hold(exchange, path);
+    return hold != HOLD_NONE ? hold : precedence_hold(exchange);
+}
+
+/* Sends or refuses a request, or else returns why it is held. A session sends again after each step. */
+static enum hold try_to_send(struct exchange *exchange)
+{
+    bool is_acting = exchange->session->is_acting;
+    enum hold hold = hold_of_end(exchange);
+    if (hold != HOLD_NONE)
+        return hold;
+    if (needs_new_check(exchange) && is_acting)
+        return HOLD_STEP;
+    if (needs_new_check(exchange) && !check_again(exchange))
+        return HOLD_NONE;
+    enum request_path path = path_choose(exchange);
+    if ((hold = hold_of_order(exchange, path)) != HOLD_NONE)
+        return hold;
+    if (pipeline_is_overtaken(exchange) && is_acting)
+        return HOLD_STEP;
+    if (pipeline_is_overtaken(exchange))
+        queue_give_up(exchange, false, why_overtaken(exchange));
+    else if ((hold = throttle_admit(exchange)) == HOLD_NONE)
+        send_request(exchange, path);
+    return hold;
+}
+
 void queue_send(struct session *session)
 {
-    struct exchange *exchange;
-    while ((exchange = session->queue.unsent) != NULL && !queue_is_cut(exchange) && !session->is_aborted) {
-        if (needs_new_check(exchange) && session->is_acting)
-            return;
-        if (needs_new_check(exchange) && !check_again(exchange))
-            continue;
-        bool is_tried = pipeline_is_tried(exchange);
-        if (!pipeline_may_send(session, exchange->needs, is_tried, exchange->number) ||
-            !pipeline_fits_stamp(exchange) || !pipeline_fits_path(exchange) || !precedence_allows(exchange))
-            return;
-        if (!pipeline_is_overtaken(exchange) && !throttle_admit(exchange))
-            return;
-        if (!pipeline_is_overtaken(exchange))
-            send_request(exchange, is_tried);
-        else if (!session->is_acting)
-            queue_give_up(exchange, false, why_overtaken(exchange));
-        else
-            return;
-    }
+    enum hold hold = HOLD_NONE;
+    while (session->queue.unsent != NULL && hold == HOLD_NONE)
+        hold = try_to_send(session->queue.unsent);
+    session->queue.hold = hold;
+}
+
+enum hold queue_find_hold(const struct session *session)
+{
+    const struct exchange *exchange = session->queue.unsent;
+    enum hold hold = hold_of_end(exchange);
+    if (hold == HOLD_NONE)
+        hold = hold_of_order(exchange, path_choose(exchange));
+    return hold != HOLD_NONE ? hold : throttle_hold(exchange);
 }
 
 /* ---- Flights ---- */
@@ -458,8 +452,7 @@ static void abandon_flight(struct exchange *exchange)
     struct sessions *sessions = exchange->session->sessions;
     struct flight *flight = slots_find(&sessions->flights, exchange->flight);
     *flight = (struct flight){.bytes = exchange->bytes.size, .fills_cache = exchange->fills_cache};
-    sessions->counted += flight->bytes;
-    sessions->cache_bytes += flight->fills_cache ? flight->bytes : 0;
+    usage_add_flight(sessions, flight);
     queue_note_effect(exchange);
     land(exchange);
 }
@@ -481,8 +474,7 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number)
     if (flight == NULL)
         return NULL;
     struct exchange *exchange = flight->exchange;
-    sessions->counted -= flight->bytes;
-    sessions->cache_bytes -= flight->fills_cache ? flight->bytes : 0;
+    usage_remove_flight(sessions, flight);
     slots_remove(&sessions->flights, number);
     if (exchange != NULL)
         land(exchange);
@@ -491,20 +483,10 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number)
 
 /* ---- Answers ---- */
 
-void queue_set_choked(struct session *session, bool choked)
-{
-    size_t bytes = choked ? session->queue.counted : 0;
-    session->sessions->choked_bytes += bytes - session->queue.choked_bytes;
-    session->queue.choked_bytes = bytes;
-    if (choked != session->choked)
-        session->sessions->cache_bytes += choked ? -session->queue.cache_bytes : session->queue.cache_bytes;
-    session->choked = choked;
-}
-
 /* Stops sending requests until the connection has drained. */
 static void choke(struct session *session)
 {
-    queue_set_choked(session, true);
+    usage_set_choked(session, true);
     precedence_remove_applicant(session);
     if (session->blocking != NULL)
         precedence_remove_straggler(session->blocking);
@@ -576,16 +558,16 @@ void queue_let_go(struct session *session)
 bool queue_is_full(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
-    bool is_crowded = session->choked || sessions->choked_bytes >= sessions->settings.flight_bytes_max;
+    bool is_crowded = session->choked || sessions->usage.choked >= sessions->settings.flight_bytes_max;
     return session->is_held || session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
-           session->queue.counted >= (is_crowded ? COUNTED_CROWDED : COUNTED_MAX) || session->queue.throttled_bytes > 0;
+           session->usage.total >= (is_crowded ? COUNTED_CROWDED : COUNTED_MAX) || session->usage.is_throttled;
 }
 
 static void read_on(struct session *session)
 {
     bool waits = session->line != NULL && !session->has_turn;
     if (!session->paused || waits || session->closing || session->is_held || session->blocking != NULL ||
-        session->queue.exchange_count > EXCHANGES_RESUME || session->queue.counted > COUNTED_RESUME)
+        session->queue.exchange_count > EXCHANGES_RESUME || session->usage.total > COUNTED_RESUME)
         return;
     session->paused = false;
     session->sessions->connection.pause(session->connection, false);
@@ -605,7 +587,7 @@ static bool is_forsaken(const struct exchange *exchange)
 static void let_messages_pass(struct exchange *first)
 {
     struct session *session = first->session;
-    for (struct exchange *next; (next = STAILQ_NEXT(first, in_queue)) != NULL && next->is_message;) {
+    for (struct exchange *next; (next = STAILQ_NEXT(first, in_queue)) != NULL && next->kind == USAGE_MESSAGE;) {
         STAILQ_REMOVE(&session->queue.exchanges, next, exchange, in_queue);
         STAILQ_INSERT_HEAD(&session->queue.exchanges, next, in_queue); /* for pop() */
         send_answer(session, false, &next->bytes);
@@ -701,9 +683,7 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     struct mailraft_buffer request = exchange->bytes;
     exchange->bytes = *answer;
     *answer = request;
-    queue_recount(exchange);
-    exchange->is_kept = true;
-    session->queue.kept_bytes += exchange->counted;
+    usage_set_kind(exchange, USAGE_ANSWER);
 }
 
 /* Returns whether a blocking command ends with its connection, and not with an error. Workers exit at an error, but
@@ -765,7 +745,7 @@ void queue_end_step(struct session *session)
     } else if (exchange->state == EXCHANGE_ANSWERED) {
         queue_answer(exchange, &reply);
     } else {
-        queue_recount(exchange);
+        usage_recount(exchange);
     }
     if (session->sessions->spare.bytes != NULL)
         buffer_fini(&session->sessions->spare);
@@ -804,19 +784,16 @@ bool queue_push_before(struct session *session, struct mailraft_buffer *message,
         sessions->output_bytes += message->size;
         return sessions->connection.push(session->connection, message);
     }
-    size_t room = sessions->settings.flight_bytes_max;
-    bool has_little = session->queue.message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
-    if (session->queue.message_bytes > room / 4 * 3 || (sessions->message_bytes > 4 * room && !has_little))
+    size_t room = sessions->settings.flight_bytes_max, own = session->usage.by_kind[USAGE_MESSAGE];
+    bool has_little = own + message->size <= ANSWER_SMALL; /* so others have filled the room */
+    if (own > room / 4 * 3 || (sessions->usage.messages > 4 * room && !has_little))
         return false;
     struct exchange *exchange = queue_put(session);
     exchange->silent = false;
     exchange->tracked.seen_index = 0;
     exchange->state = EXCHANGE_ANSWERED;
     mailraft_buffer_put(&exchange->bytes, message->bytes, message->size);
-    queue_recount(exchange);
-    exchange->is_message = true;
-    session->queue.message_bytes += exchange->counted;
-    sessions->message_bytes += exchange->counted;
+    usage_set_kind(exchange, USAGE_MESSAGE);
     if (next != NULL)
         move_before(exchange, next);
     return true;

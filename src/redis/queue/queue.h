@@ -18,7 +18,7 @@
  * ANSWERED:  needs nothing. Its bytes are the answer. (While queue_finish() lets a command go on, its exchange is in
  *            this state, too. If the command asks for more, it goes back to HELD or WAITING.)
  *
- * Order:     pipeline.h says when a request may be sent, and sent again.
+ * Order:     pipeline.h says when a request may be sent, and sent again. path.h names its path, and why it is held.
  * Caches:    the first exchange leaves as soon as it is answered, unless its session is a tracker. Then it may have to
  *            wait for invalidations that come before it (tracking.h).
  * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
@@ -47,9 +47,6 @@ struct exchange *queue_put(struct session *session);
 /* Returns the exchange of the command that the session carries out. Adds one if the command has none yet. */
 struct exchange *queue_current(struct session *session);
 
-/* Updates all sums after the bytes or words of an exchange have changed. */
-void queue_recount(struct exchange *exchange);
-
 /* Lets the exchange wait for what it needs. If that is a command or a query, its bytes are the request, which the next
  * queue_send() may send. */
 void queue_await(struct exchange *exchange, enum exchange_needs needs);
@@ -63,6 +60,10 @@ void queue_wake_timers(struct sessions *sessions, int64_t now_us); /* lets those
 /* Sends the requests that may be sent now. */
 void queue_send(struct session *session);
 
+/* Returns why session->queue.unsent is held now, without sending it. Between two rounds, HOLD_NONE means that an event
+ * has failed to call queue_send(). */
+enum hold queue_find_hold(const struct session *session);
+
 /* Returns whether a drain drops an exchange (redis/drain.h). Neither it nor a later one has changed any data. */
 bool queue_is_cut(const struct exchange *exchange);
 
@@ -73,8 +74,6 @@ bool queue_may_ask(const struct session *session);
 
 /* Returns whether the answer to a query may be sent now. If not, the session sends nothing until there is room. */
 bool queue_admit(struct session *session, size_t answer_bytes);
-
-void queue_set_choked(struct session *session, bool choked); /* also counts its requests in sessions->choked_bytes */
 
 /* Answers an exchange. Afterwards the buffer may hold other bytes. It still belongs to the caller. */
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);

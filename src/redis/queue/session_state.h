@@ -13,7 +13,9 @@
 #include "base/log.h"
 #include "base/slots.h"
 #include "net/complaints.h"
+#include "redis/queue/path.h"
 #include "redis/queue/settings.h"
+#include "redis/queue/usage.h"
 #include "store/store.h"
 
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
@@ -96,8 +98,11 @@ struct exchange {
     bool silent;                  /* the answer is not sent, because of CLIENT REPLY */
     uint64_t flight;              /* IN_FLIGHT: number in sessions->flights */
     struct mailraft_buffer bytes; /* the request as it is sent to the leader; ANSWERED: the answer */
-    size_t counted;               /* its share of session->queue.counted and sessions->counted */
-    bool fills_cache;             /* `counted` is also a share of session->queue.cache_bytes */
+    enum request_path path;       /* on which it was last sent */
+    enum usage_kind kind;         /* only usage.c writes this */
+    size_t counted;               /* likewise; its bytes in the sums of usage.h */
+    bool fills_cache;             /* it writes to a cache */
+    uint32_t context_bytes;       /* the size of then.context, if it is large enough to count */
     size_t growth_bytes;          /* its share of the flight_bytes of ... */
     size_t pool;                  /* ... this pool's throttle */
 
@@ -112,7 +117,6 @@ struct exchange {
     bool is_plain;            /* a client's own command for the store, whose answer leaves as it is ... */
     bool is_fast;             /* ... and COMMAND calls it fast */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
-    bool is_logged;           /* the query was last sent through the log (pipeline.h) */
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool is_waiter;           /* the store has answered that such a command must wait */
@@ -120,8 +124,6 @@ struct exchange {
     bool has_script;          /* the command needs a trial at the leader */
     bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
     bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */
-    bool is_message;          /* it holds a message for a subscriber, and had no request */
-    bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
     uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */
@@ -161,15 +163,11 @@ struct queue_state {
     uint64_t last_number;    /* of the newest exchange */
     uint64_t written_number; /* of the newest one that was sent, and may change something; 0: none */
     size_t exchange_count;
-    size_t counted;                   /* bytes of all its exchanges */
-    size_t cache_bytes;               /* the part of `counted` that writes to caches */
-    size_t throttled_bytes;           /* `counted` when a throttle last held `unsent`; 0: none holds it */
-    size_t kept_bytes, message_bytes; /* the parts of this that are answers and messages */
-    size_t choked_bytes;              /* its share of sessions->choked_bytes */
-    int64_t script_due_us;            /* the script that was sent last may run until this time */
+    enum hold hold;        /* why the last queue_send() has left `unsent` held */
+    int64_t script_due_us; /* the script that was sent last may run until this time */
 };
 
-/* pipeline.c */
+/* pipeline.c and path.c */
 struct pipeline_state {
     size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
     uint64_t flight_view;                         /* over which these were sent */
@@ -179,10 +177,8 @@ struct pipeline_state {
     uint64_t placed_number; /* of the last request that is placed, so no earlier one is sent again */
     uint64_t script_number; /* of the last exchange with a script that was sent */
     uint64_t handed_flight; /* of the last query that local_reads.c has handed to the applier; 0: none */
-    bool is_local;          /* the request that was sent last reads the own copy, and so do all others in flight */
-    bool has_sent_script;   /* the exchange that was sent last runs in a trial */
-    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it */
-    bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
+    enum request_path path; /* of the request that was sent last. If it is local, so are all others in flight */
+    bool is_script_alone;   /* that request is a script that may leave no entry, so nothing is sent behind it */
 };
 
 /* outcomes.c */
@@ -271,6 +267,7 @@ struct session {
     enum reply_mode reply_mode;
 
     struct queue_state queue;
+    struct session_usage usage;
     struct pipeline_state pipeline;
     struct outcomes_state outcomes;
     struct convoy_state convoy;
@@ -319,8 +316,8 @@ static inline bool session_is_unix(const struct session *session)
 /* A request that was sent to the leader, and whose reply has not come. */
 struct flight {
     struct exchange *exchange; /* NULL: the client has its answer, or is gone */
-    size_t bytes;              /* its share of sessions->counted, once there is no exchange */
-    bool fills_cache;          /* `bytes` is also a share of sessions->cache_bytes */
+    size_t bytes;              /* its share of usage.active, once there is no exchange */
+    bool fills_cache;          /* `bytes` is also a share of sessions->usage.cache */
 };
 
 /* See local_reads.h. */
@@ -510,16 +507,11 @@ struct sessions {
     struct local_reads local_reads;
     struct memory_view memory; /* see throttle_memory() */
     struct throttle throttles[POOL_COUNT];
-    size_t throttled_bytes;            /* of all sessions */
-    size_t cache_bytes;                /* of all flights, and all sessions that are not choked */
-    struct session_list cache_writers; /* wait until that is below the caches' share (throttle.h) */
+    struct session_list cache_writers; /* wait until usage.cache is below the caches' share (throttle.h) */
     int64_t throttle_us;               /* when to look for room again; 0: no throttle holds */
     struct slots flights;              /* of struct flight; a request carries its number, and the reply repeats it */
-    size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
-    size_t message_bytes;     /* the part of this that is messages */
-    size_t sleeping_bytes;    /* the part that is blocking commands which sleep; the store limits those */
-    size_t choked_bytes;      /* the part that belongs to choked sessions */
-    size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
+    struct usage usage;
+    uint64_t requests_by_path[PATH_COUNT]; /* that have ended; each attempt counts */
     struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
     int64_t checked_us;       /* when clients with transactions were last checked for silence */
     int64_t swept_us;         /* when all clients were last checked for the idle timeout (idle.h) */
@@ -533,8 +525,8 @@ struct sessions {
 
     /* In the order in which sessions entered them. */
     struct session_list holding;   /* those with an exchange that is HELD */
-    struct session_list waiting;   /* those that are not read from because `counted` is too large */
-    struct session_list gathering; /* those whose next command has to wait because `gathered` is too large */
+    struct session_list waiting;   /* those that are not read from because usage_limited() is too large */
+    struct session_list gathering; /* those whose next command has to wait because usage.gathered is too large */
 
     struct exchange_queue free_exchanges; /* kept to be used again */
     size_t free_count;

@@ -76,27 +76,21 @@ static bool has_room(struct sessions *sessions, size_t number)
     return is_in_vain && throttle->flight_bytes <= slack;
 }
 
-static void set_throttled(struct session *session, size_t bytes)
-{
-    session->sessions->throttled_bytes += bytes - session->queue.throttled_bytes;
-    session->queue.throttled_bytes = bytes;
-}
-
-bool throttle_admit(struct exchange *exchange)
+enum hold throttle_admit(struct exchange *exchange)
 {
     struct sessions *sessions = exchange->session->sessions;
     if (exchange->needs != NEEDS_COMMAND || !find_pool(exchange, &throttle_memory(sessions)->settings, &exchange->pool))
-        return true;
+        return HOLD_NONE;
     struct throttle *throttle = &sessions->throttles[exchange->pool];
     if (throttle->holds || !has_room(sessions, exchange->pool)) {
         throttle->holds = true;
         sessions->throttle_us = clock_now_us() + LOOK_US;
-        set_throttled(exchange->session, exchange->session->queue.counted);
-        return false;
+        usage_set_throttled(exchange->session, true);
+        return HOLD_EVICTION;
     }
     exchange->growth_bytes = exchange->bytes.size + KEY_BYTES;
     throttle->flight_bytes += exchange->growth_bytes;
-    return true;
+    return HOLD_NONE;
 }
 
 void throttle_land(struct exchange *exchange)
@@ -105,17 +99,11 @@ void throttle_land(struct exchange *exchange)
     exchange->growth_bytes = 0;
 }
 
-void throttle_release(struct session *session)
+enum hold throttle_hold(const struct exchange *exchange)
 {
-    set_throttled(session, 0);
-}
-
-size_t throttle_counted(const struct sessions *sessions)
-{
-    size_t most = sessions->settings.flight_bytes_max;
-    size_t spared = sessions->sleeping_bytes + sessions->choked_bytes +
-                    (sessions->throttled_bytes < most ? sessions->throttled_bytes : most);
-    return sessions->counted > spared ? sessions->counted - spared : 0;
+    const struct session *session = exchange->session;
+    return session->usage.is_throttled && session->sessions->throttles[exchange->pool].holds ? HOLD_EVICTION
+                                                                                             : HOLD_NONE;
 }
 
 /* Opens the throttles whose pools have room. Returns whether there are any. */

@@ -23,18 +23,15 @@
 const struct memory_view *throttle_memory(struct sessions *sessions);
 uint64_t throttle_capacity(const struct sessions *sessions); /* store/eviction/maxmemory.h */
 
-/* Returns whether an exchange may be sent now. If so, it counts as in flight until throttle_land(). */
-bool throttle_admit(struct exchange *exchange);
+/* Returns HOLD_NONE if an exchange may be sent now. It then counts as in flight until throttle_land(). */
+enum hold throttle_admit(struct exchange *exchange);
 void throttle_land(struct exchange *exchange);
-void throttle_release(struct session *session); /* its first held request is sent or answered */
+enum hold throttle_hold(const struct exchange *exchange); /* whether the last refusal still holds; changes nothing */
 
 static inline size_t throttle_cache_share(const struct sessions *sessions)
 {
     return sessions->settings.flight_bytes_max / 8;
 }
-
-/* Returns the bytes that count against flight_bytes_max. */
-size_t throttle_counted(const struct sessions *sessions);
 
 void throttle_go_on(struct sessions *sessions); /* sends what has room now; at the end of a round */
 int64_t throttle_due_us(const struct sessions *sessions);

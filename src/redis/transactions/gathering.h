@@ -14,10 +14,10 @@ static inline bool gathering_allows(const struct session *session, size_t gather
 }
 
 /* Gives back room that the session has used. */
-static inline void gathering_give_back(const struct session *session, size_t bytes)
+static inline void gathering_give_back(struct session *session, size_t bytes)
 {
     struct sessions *sessions = session->sessions;
-    sessions->gathered -= bytes;
+    usage_remove_gathered(session, bytes);
     if (sessions->foremost == session)
         sessions->foremost = NULL;
 }

@@ -57,7 +57,7 @@ bool transaction_has_room(struct session *session, struct text name)
 {
     struct sessions *sessions = session->sessions;
     bool gathers = transaction_takes(session, name) ? session->transaction->refusal == NULL : text_is(name, "watch");
-    if (!gathers || sessions->gathered < room_for(session) || sessions->foremost == session)
+    if (!gathers || sessions->usage.gathered < room_for(session) || sessions->foremost == session)
         return true;
     const struct session *next = TAILQ_FIRST(&sessions->gathering);
     if (sessions->foremost != NULL || (next != NULL && next != session))
@@ -236,7 +236,7 @@ void transaction_queue(struct session *session, const struct command *command, c
         (struct queued_command){.command = command, .at = transaction->bytes.size, .count = count};
     for (size_t i = 0; i < count; i++)
         put_argument(transaction, arguments[i]);
-    session->sessions->gathered += sizeof *transaction->list + bytes;
+    usage_add_gathered(session, sizeof *transaction->list + bytes);
     reply_put_simple(session_reply(session), "QUEUED");
 }
 
@@ -266,13 +266,14 @@ static bool set_literal(struct transaction *transaction, struct queued_command *
     if (answer->size > 0)
         literal = (struct text){answer->bytes, answer->size};
     if (!gathering_allows(session, transaction->bytes.size, 4 + literal.size) ||
-        session->sessions->gathered + literal.size > 2 * MAX(settings->flight_bytes_max, settings->request_bytes_max))
+        session->sessions->usage.gathered + literal.size >
+            2 * MAX(settings->flight_bytes_max, settings->request_bytes_max))
         return false;
     queued->is_literal = true;
     queued->at = transaction->bytes.size;
     queued->count = 1;
     put_argument(transaction, literal);
-    session->sessions->gathered += 4 + literal.size;
+    usage_add_gathered(session, 4 + literal.size);
     return true;
 }
 

@@ -91,7 +91,7 @@ static bool add_key(struct watches *watches, struct text key)
     watches->list[watches->count++] = (struct watched_key){
         .hash = hash, .at = watches->keys.size, .size = key.size, .database = watches->session->database};
     mailraft_buffer_put(&watches->keys, key.bytes, key.size);
-    watches->session->sessions->gathered += bytes;
+    usage_add_gathered(watches->session, bytes);
     return true;
 }
 

@@ -9,7 +9,7 @@
 #include "redis/queue/session_state.h"
 
 size_t watches_count(const struct watches *watches); /* how many keys are watched */
-size_t watches_bytes(const struct watches *watches); /* their share of sessions->gathered */
+size_t watches_bytes(const struct watches *watches); /* their share of sessions->usage.gathered */
 
 void watches_release(struct watches *watches); /* gives up one reference */
 void watches_forget(struct session *session);  /* as UNWATCH does */

@@ -39,8 +39,7 @@ struct blocked_clients {
 /* A blocking command. Its request stays in exchange->bytes. */
 struct blocked {
     struct exchange *exchange;
-    size_t head_at;        /* where enum await_field is in the request */
-    size_t sleeping_bytes; /* its share of sessions->sleeping_bytes */
+    size_t head_at; /* where enum await_field is in the request */
     int64_t began_us, until_us;
     bool is_woken;               /* a wake-up came after the request was last sent */
     bool is_withdrawn;           /* a drain ends the command, even if its time is not over */
@@ -142,9 +141,7 @@ static void stop_straggling(struct blocked *blocked)
  * the push for which they wait. */
 static void set_sleeping(struct blocked *blocked, bool sleeps)
 {
-    size_t bytes = sleeps ? blocked->exchange->counted : 0;
-    blocked->exchange->session->sessions->sleeping_bytes += bytes - blocked->sleeping_bytes;
-    blocked->sleeping_bytes = bytes;
+    usage_set_kind(blocked->exchange, sleeps ? USAGE_ASLEEP : USAGE_REQUEST);
 }
 
 /* Writes the receipt, no matter how the command ended. If the answer was not delivered, the session takes a new number.

@@ -486,7 +486,7 @@ void tracking_follow_answer(const struct exchange *exchange)
     const struct tracked *tracked = &exchange->tracked;
     struct tracker *tracker = exchange->session->tracker;
     bool is_doubted = tracker->is_in_doubt && exchange->number <= tracker->doubt_number;
-    bool may_have_written = tracked->entry_index != 0 && !exchange->is_logged &&
+    bool may_have_written = tracked->entry_index != 0 && !path_is_logged_query(exchange->path) &&
                             (!tracked->wants_note || tracked->first_step < tracked->last_step);
     struct text reads = {tracked->reads.bytes, tracked->reads.size}, name;
     if (is_doubted && tracker->doubt_due_us == CLOCK_NEVER)

@@ -85,7 +85,7 @@ Test(local_reads, a_client_that_leaves_costs_the_others_nothing)
     desk_ends_barrier(0, APPLIED, 20);
     desk_ends_barrier(1, APPLIED, 30);
     cr_assert_str_eq(client_hears(client), ":20\r\n:30\r\n");
-    cr_assert_eq(desk_sessions()->counted, 0);
+    cr_assert_eq(usage_total(desk_sessions()), 0);
 }
 
 /* ---- The applier ---- */

@@ -655,7 +655,7 @@ Test(queue, held_requests_of_a_closed_client_are_forgotten)
     client_close(client);
     desk_status(2, true);
     cr_assert_str_eq(desk_asked(), "");
-    cr_assert_eq(desk_sessions()->counted, 0);
+    cr_assert_eq(usage_total(desk_sessions()), 0);
 }
 
 /* ---- Bounds ---- */
@@ -801,9 +801,9 @@ Test(queue, requests_of_closed_clients_count_until_they_are_answered)
 {
     say_large(client, 4000);
     client_close(client);
-    cr_assert_gt(desk_sessions()->counted, 4000);
+    cr_assert_gt(usage_total(desk_sessions()), 4000);
     desk_applies(0, "+OK\r\n");
-    cr_assert_eq(desk_sessions()->counted, 0);
+    cr_assert_eq(usage_total(desk_sessions()), 0);
 }
 
 /* ---- Memory ---- */

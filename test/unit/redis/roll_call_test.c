@@ -54,10 +54,10 @@ Test(roll_call, the_lines_that_wait_count_as_the_clients_memory)
     const struct sessions *sessions = desk_sessions();
     const struct session *session = TAILQ_FIRST(&sessions->all);
     client_says(client, "CLIENT LIST\r\n");
-    size_t before = session->queue.counted;
+    size_t before = session->usage.total;
     answer(2, 1, true, "second\n");
-    cr_assert_eq(session->queue.counted, before + strlen("second\n"));
-    cr_assert_eq(sessions->counted, session->queue.counted);
+    cr_assert_eq(session->usage.total, before + strlen("second\n"));
+    cr_assert_eq(usage_total(sessions), session->usage.total);
     answer(3, 1, true, "third\n");
-    cr_assert(session->queue.counted == 0 && sessions->counted == 0);
+    cr_assert(session->usage.total == 0 && usage_total(sessions) == 0);
 }

@@ -156,7 +156,7 @@ Test(transaction, the_size_of_watched_keys_is_limited)
     cr_assert_gt(count, 20);
     cr_assert_lt(count, DESK_REQUEST_MAX / 8);
     hears("UNWATCH\r\n", OK);
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, a_client_may_go_while_its_watch_is_on_its_way)
@@ -166,7 +166,7 @@ Test(transaction, a_client_may_go_while_its_watch_is_on_its_way)
     desk_asked();
     tells_version(0, 7);
     cr_assert_str_eq(desk_asked(), "");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 /* ---- From MULTI to EXEC ---- */
@@ -181,7 +181,7 @@ Test(transaction, commands_are_queued_and_executed_as_one)
     cr_assert_eq(transaction_queue_count(client_session(client)), -1);
     desk_applies(0, "*3\r\n+OK\r\n:2\r\n$1\r\n2\r\n");
     cr_assert_str_eq(client_hears(client), "*3\r\n+OK\r\n:2\r\n$1\r\n2\r\n");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, what_came_before_multi_is_answered_before_it)
@@ -197,7 +197,7 @@ Test(transaction, discard_forgets_what_was_queued)
 {
     hears("MULTI\r\nSET a 1\r\nDISCARD\r\nEXEC\r\n", OK QUEUED OK "-ERR EXEC without MULTI\r\n");
     cr_assert_str_eq(desk_asked(), "");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, exec_and_discard_need_multi)
@@ -230,9 +230,9 @@ Test(transaction, the_size_of_a_transaction_is_limited)
     for (int i = 0; i < 4; i++)
         hears(line, QUEUED);
     hears(line, "-ERR the transaction is too large; max_request_bytes is 4096\r\n");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
     hears(line, QUEUED); /* it is not kept, because EXEC will be refused */
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
     hears("EXEC\r\n", ABORT);
 }
 
@@ -246,7 +246,7 @@ static int crowd(struct client *clients[])
     int count = 0;
     snprintf(large, sizeof large, "SET a %01000d\r\n", 1);
     desk_sessions()->settings.flight_bytes_max = 5000;
-    while (desk_sessions()->gathered < 5000) {
+    while (desk_sessions()->usage.gathered < 5000) {
         clients[count] = client_open();
         client_says(clients[count], "MULTI\r\n");
         client_says(clients[count], large);
@@ -275,7 +275,7 @@ Test(transaction, transactions_that_fill_all_room_are_completed_one_by_one)
         cr_assert_str_eq(desk_asked(), "[set a (1000), set a (1000)]");
         desk_applies((size_t)i + 1, "*2\r\n" OK OK);
     }
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, what_discard_frees_lets_others_go_on_at_once)
@@ -332,7 +332,7 @@ Test(transaction, silent_clients_with_large_transactions_give_way_together)
         client_says_bytes(silent[i], (char[70000]){0}, 70000);
         client_says(silent[i], "\r\n");
     }
-    desk_sessions()->settings.flight_bytes_max = desk_sessions()->gathered;
+    desk_sessions()->settings.flight_bytes_max = desk_sessions()->usage.gathered;
     for (int i = 0; i < 5; i++) {
         clients[i] = client_open();
         client_says(clients[i], "MULTI\r\nGET a\r\n");
@@ -340,7 +340,7 @@ Test(transaction, silent_clients_with_large_transactions_give_way_together)
     desk_pass(DESK_TIMEOUT_US);
     cr_assert_str_eq(client_hears(clients[4]), OK);
     desk_pass(2 * DESK_TIMEOUT_US);
-    cr_assert_lt(desk_sessions()->gathered, 1000);
+    cr_assert_lt(desk_sessions()->usage.gathered, 1000);
     cr_assert_str_eq(client_hears(clients[4]), QUEUED);
 }
 
@@ -382,7 +382,7 @@ Test(transaction, an_exec_that_was_held_for_too_long_is_not_executed)
     desk_pass(DESK_TIMEOUT_US);
     cr_assert_str_eq(client_hears(client),
                      OK QUEUED "-CLUSTERDOWN no answer from a leader within 3600000 ms; not executed\r\n");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, answers_of_the_session_itself_are_literals)
@@ -417,7 +417,7 @@ Test(transaction, select_is_for_what_follows_within_the_transaction_and_behind_i
     cr_assert_str_eq(client_hears(client), "*4\r\n$1\r\n1\r\n+OK\r\n-ERR\r\n$-1\r\n");
     cr_assert_not(client_is_paused(client));
     cr_assert_str_eq(desk_asked(), "2:get b");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, a_select_that_is_not_executed_has_no_effect)
@@ -439,7 +439,7 @@ Test(transaction, a_select_whose_outcome_is_not_known_has_no_effect)
     cr_assert_str_eq(desk_asked(), "1:get b");
     client_says(client, "MULTI\r\nSELECT 2\r\nDISCARD\r\nGET c\r\n");
     cr_assert_str_eq(desk_asked(), "1:get c");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, a_client_may_go_while_its_select_is_on_its_way)
@@ -447,8 +447,8 @@ Test(transaction, a_client_may_go_while_its_select_is_on_its_way)
     exec_with_select();
     client_close(client);
     desk_applies(0, "*0\r\n");
-    cr_assert_eq(desk_sessions()->gathered, 0);
-    cr_assert_eq(desk_sessions()->counted, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
+    cr_assert_eq(usage_total(desk_sessions()), 0);
 }
 
 /* ---- Commands that wait ---- */
@@ -491,7 +491,7 @@ Test(transaction, the_size_of_literals_is_limited)
     client_says(client, "MULTI\r\nCOMMAND\r\nEXEC\r\nPING\r\n");
     cr_assert_str_eq(client_hears(client),
                      OK QUEUED "-EXECABORT Transaction discarded because of the size of its answers.\r\n+PONG\r\n");
-    cr_assert_eq(desk_sessions()->gathered, 0);
+    cr_assert_eq(desk_sessions()->usage.gathered, 0);
 }
 
 Test(transaction, exec_is_answered_in_resp3_if_the_client_speaks_it)
