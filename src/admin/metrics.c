@@ -123,6 +123,8 @@ static void put_cluster(struct mailraft_buffer *out, const struct vitals *vitals
     if (duplicate->id != 0)
         buffer_print(out, "mailraft_duplicate_member{member=\"%d\",connected=\"%s\",refused=\"%s\"} 1\n", duplicate->id,
                      duplicate->connected, duplicate->refused);
+    else
+        buffer_print(out, "mailraft_duplicate_member 0\n");
     if (cluster_uuid_is_none(&vitals->cluster_uuid))
         return;
     put_head(out, "mailraft_cluster_info", "The uuid of this node's cluster.");

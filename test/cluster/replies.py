@@ -41,7 +41,7 @@ REPORTS = {
 EXCEPTIONS = [
     ("They are newer than Redis 7.4, whose version mailraft reports.",
      ("CLIENT", "CLUSTER INFO", "INFO", "MEMORY", "XINFO", "SLOWLOG"),
-     "*avg?pipeline?len* *io?thread omem-* read-events tot-cmds tot-net-* *slot_migration* "
+     "*avg?pipeline?len* *io?thread omem-* read-events *slot_migration* "
      "acl_access_denied_tls_cert active_clients *slowlog_* db0_distrib_* expired_*_active io_thread_0* *_prefetch_* "
      "*normal?shared *normal?unshared used_memory_peak_time master_*_sync_attempts master_link_up_since_seconds "
      "total_disconnect_time_sec total_client_processing_events rdb_saves_consecutive_failures sentinel_total_tilt "

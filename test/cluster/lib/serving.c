@@ -9,7 +9,7 @@
 #include "check.h"
 #include "store/feature.h"
 
-#define ANSWER_SHOWN_MAX 4000
+#define ANSWER_SHOWN_MAX 32768
 #define PASSWORD         "sesame"
 
 /* ---- Nodes ---- */
