@@ -126,6 +126,7 @@ struct status {
     size_t memory_bytes;         /* how much memory the state machine's state takes ... */
     uint64_t memory_bytes_max;   /* ... and may take; UINT64_MAX: no limit */
     bool has_large_entries;      /* all members take entries of LARGE_ENTRY_BYTES */
+    bool has_short_disk;         /* the leader knows a member whose disk is short of room */
     bool parted;            /* this node's data is wrong: its clients must be disconnected (raft/repair/digest.h) */
     bool is_contradicted;   /* it serves nobody, because members were rolled back (raft/repair/rollback.h) */
     uint32_t feature_level; /* in force; 0: the cluster is not born */

@@ -34,6 +34,7 @@ static void hear_leader(struct server *server)
         lease_promise(server);
         digest_heard(server);
         healing_heard(server);
+        room_heard(server);
         server->hint.round_trip_us = server->message->round_trip_max_us;
     }
     if (is_heartbeat || !server->hint.leader_silent)

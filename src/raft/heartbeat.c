@@ -109,6 +109,7 @@ static void send_heartbeat(struct server *server, int position)
                               .term_begin_us = server->term_begin_us,
                               .time_us = cluster_time_now(&server->time, server->now_us),
                               .round = server->heartbeats.round,
+                              .room = server->room.least,
                               .digest = server->digests.agreed};
     healing_bound_debt(server, position, &request);
     server_send(server, server->peers[position].id, &request);

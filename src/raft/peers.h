@@ -62,6 +62,7 @@ struct peer {
     bool has_answered;        /* its present process has answered us in this term (joining.h, "Return") */
     int64_t first_answer_us;  /* valid if has_answered */
     bool needs_drain;         /* by its last answer (departure.h) */
+    bool confirms_queries;    /* the last query of its clients needed no round (requests/reads.h) */
     unsigned late_rounds;     /* its latest answers that came too late to confirm queries, since the last heartbeat */
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
     int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */

@@ -51,6 +51,12 @@ bool quorum_has(const struct server *server, peer_set set)
     return __builtin_popcountll(set) >= majority(quorum_voters(server));
 }
 
+bool quorum_has_with(const struct server *server, int position)
+{
+    peer_set own = (peer_set)quorum_counts(server, server->self) << server->self;
+    return quorum_has(server, own | (peer_set)quorum_counts(server, position) << position);
+}
+
 bool quorum_may_rely_on(const struct server *server, int position, raft_index index)
 {
     const struct peer *peer = &server->peers[position];

@@ -30,6 +30,9 @@ const struct data_id *quorum_present_data_id(const struct server *server, int po
  * leader of all needs every member with BIRTH_ALL. */
 bool quorum_has(const struct server *server, peer_set set);
 
+/* Returns whether this node and one other member are a majority. */
+bool quorum_has_with(const struct server *server, int position);
+
 /* Returns whether a majority would answer this leader if node joining_id had a vote, and member leaving_id had none.
  * Either id may be 0. We assume that the new voter answers. Another follower counts only if we may rely on it. */
 bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index);

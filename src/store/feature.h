@@ -32,6 +32,7 @@
 #define FEATURE_ATOMICITY    9 /* a transaction has no effect if a limit refuses one of its writes */
 #define FEATURE_REDELIVERY   9 /* the elements of some keys return unless they have reached their clients */
 #define FEATURE_QUERY_LIMIT  9 /* a query tells the leader how large an answer its node has memory for */
+#define FEATURE_MIXING       9 /* transactions join trials, and shared connections log their queries */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

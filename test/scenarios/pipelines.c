@@ -33,13 +33,16 @@ static bool is_no_later_answer(struct sim *sim, const struct machine *from, cons
 }
 
 /* Starts a cluster, pauses its leader, and sends a query. The caller's next requests gather behind that query, and
- * leave together when deliver() lets the leader answer it. All later answers of the leader get lost. */
-static struct scene scene_open(void)
+ * leave together when deliver() lets the leader answer it. All later answers of the leader get lost.
+ * refused: a command that the leader refuses beforehand; NULL: none. */
+static struct scene scene_open_after(const char *refused)
 {
     struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
     raft_id leader = sim_leader(sim), node = leader % 3 + 1;
     struct caller *caller = caller_open(sim, node);
     cr_assert_str_eq(caller_ask(caller, "INCR n"), "1");
+    if (refused != NULL)
+        cr_assert_eq(caller_ask(caller, "%s", refused)[0], '-');
     for (int i = 0; i < 50; i++) /* a new session has only few requests in flight */
         cr_assert_str_eq(caller_ask(caller, "EXISTS n"), "1");
     served_settle(sim);
@@ -49,6 +52,11 @@ static struct scene scene_open(void)
     caller_say(caller, "GET n");
     sim_run_us(sim, 5 * MS);
     return (struct scene){sim, leader, node, caller};
+}
+
+static struct scene scene_open(void)
+{
+    return scene_open_after(NULL);
 }
 
 static void scene_close(const struct scene *scene)
@@ -147,11 +155,11 @@ Test(pipelines, a_refused_write_is_not_executed_behind_a_later_write)
     refuse_around("DEL first", "0");
 }
 
-/* The read is not logged, because no command follows. So its answer is lost, too. */
+/* The read is not logged, because no command follows, and the last one was refused. So its answer is lost, too. */
 Test(pipelines, a_refused_write_is_sent_again_if_no_later_answer_is_kept)
 {
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
-        struct scene scene = scene_open();
+        struct scene scene = scene_open_after("SCRIPT KILL");
         caller_say(scene.caller, "HSET first f v");
         caller_say(scene.caller, "EXISTS first");
         deliver_refusing(&scene, NO_MEMORY);

@@ -68,7 +68,8 @@ static void wait_everywhere(void)
 static void expect(const char *command, const char *answer)
 {
     struct caller *caller = caller_open(sim, sim_leader(sim));
-    cr_assert_str_eq(caller_ask(caller, "%s", command), answer, "%s is not answered with %s", command, answer);
+    const char *got = caller_ask(caller, "%s", command);
+    cr_assert_str_eq(got, answer, "%s is not answered with %s, but with %s", command, answer, got);
     caller_close(caller);
 }
 
@@ -324,8 +325,10 @@ Test(waiting, a_lease_that_only_a_snapshot_holds_ends)
 {
     begin(save_often);
     wait_at(3);
-    for (int i = 0; i < 300; i++)
+    for (int i = 0; i < 300; i++) {
         expect("SET ballast some-bytes-that-push-the-leases-out-of-the-log", "OK");
+        served_settle(sim); /* if node 3 needed a snapshot, it would disconnect its subscriber */
+    }
     for (raft_id id = 1; id <= 3; id++)
         kill_node(id);
     sim_restart(sim, 1);

@@ -241,6 +241,8 @@ static void draw_clients(struct swarm *swarm)
                              timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
     if (has->scripts)
         users_use_scripts(swarm->users);
+    if (sim->seed % 3 == 0)
+        users_share_connections(swarm->users, 2 * swarm->delay_mended_us);
     if (has->rovers)
         swarm->rovers = rovers_new(sim, has->large);
     if (has->workers || has->broadcast)

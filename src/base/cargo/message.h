@@ -172,7 +172,7 @@ struct message {
     bool with_figures;
 
     /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too
-     * (raft/report/fitness.h). */
+     * (raft/report/fitness.h). A heartbeat has `room`, too, as room.least (raft/repair/room.h). */
     bool entries_appended;     /* the sender has the entry before the new ones, which prev_index and prev_term named */
     raft_index match_index;    /* up to here the sender's log is on disk, and proven to be the same as the leader's */
     raft_index rejected_index; /* if entries_appended is false: prev_index of the request ... */

@@ -20,6 +20,7 @@ struct proposer {
     bool awaits_entry; /* it waits until this node has applied the entry that the reply names */
     bool is_patient;   /* its barrier ends only when the own machine has applied the index (raft/requests/barriers.h) */
     bool is_ordered;   /* trials must not change the order of such commands (raft/machine/trials.h) */
+    bool is_joined;    /* the command is in a trial only to keep its place among others (raft/machine/trials.h) */
     bool is_left_out;  /* the command has only read in its last trial, and leaves no entry (raft/machine/trial_log.h) */
 };
 

@@ -8,7 +8,8 @@
  *                 8  u64  number, chosen by the sender; the reply repeats it
  *                16  u64  REQUEST_REPLICAS: index of the entry. Otherwise 0. But from FORMAT_READS on, a query has its
  *                         client here (letter.h), and any other request may have the bit REQUEST_AWAITS_ENTRY.
- *                         From FORMAT_SIZES on, a command may have the bit REQUEST_IS_ORDERED
+ *                         From FORMAT_SIZES on, a command may have the bit REQUEST_IS_ORDERED, and from FORMAT_JOINS
+ *                         on, the bit REQUEST_IS_JOINED
  *                24       the command or query
  *
  *     Reply       0  u32  outcome (proposer.h)
@@ -39,6 +40,7 @@
 /* The sender's client waits until its own node has applied the entry, so that node must not rest (replication.h). */
 #define REQUEST_AWAITS_ENTRY (UINT64_C(1) << 62)
 #define REQUEST_IS_ORDERED   (UINT64_C(1) << 61) /* proposer.is_ordered */
+#define REQUEST_IS_JOINED    (UINT64_C(1) << 60) /* proposer.is_joined */
 
 #define REPLICAS_HOLD_US 10000 /* how long a leader may hold a REQUEST_REPLICAS (raft/requests/replicas.h) */
 

@@ -10,12 +10,19 @@
  * tags, may not know OUTCOME_DROPPED. With OUTCOME_NOT_EXECUTED it would send the command again. */
 static void drop_backlog(struct letter_list *commands, int64_t time_us)
 {
+    struct letter_list kept = {0};
     while (commands->first != NULL && commands->first->time_us < time_us) {
         const struct proposer *proposer = &commands->first->proposer;
+        if (proposer->is_joined) {
+            letter_list_add(&kept, letter_list_take(commands));
+            continue;
+        }
         bool may_be_old = proposer->is_impatient || (proposer->link.peer != 0 && !proposer->is_tagged);
         applier_reply(proposer, may_be_old ? OUTCOME_UNCERTAIN : OUTCOME_DROPPED, 0, NO_ONE, NULL);
         letter_free(letter_list_take(commands));
     }
+    letter_list_join(&kept, commands);
+    letter_list_join(commands, &kept);
 }
 
 /* Sends the refusal in a command's answer, and takes over the command. */

@@ -42,17 +42,19 @@ size_t trial_log_plan(struct server *server)
 
 /* ---- What is logged ---- */
 
-static size_t logged_bytes_max(const struct server *server)
+static size_t logged_bytes_max(const struct server *server, const struct letter *command)
 {
     size_t short_bytes = server->settings.entry_bytes_max / SHORT_SHARE;
     if (server->room.clients != MAILRAFT_ROOM_ENOUGH)
         return short_bytes > SHORT_LEAST ? short_bytes : SHORT_LEAST;
-    return server->trials.log.bytes_max;
+    bool has_no_limit = command->proposer.is_joined && !command->has_only_read && server->trials.log.has_parts;
+    return has_no_limit ? SIZE_MAX : server->trials.log.bytes_max;
 }
 
 bool trial_log_refuses(const struct server *server, const struct letter *command)
 {
-    return command->proposer.is_tagged && !command->has_only_read && command->answer.size > logged_bytes_max(server);
+    return command->proposer.is_tagged && !command->has_only_read &&
+           command->answer.size > logged_bytes_max(server, command);
 }
 
 /* Decides which answers stay out of the log. */
@@ -61,7 +63,8 @@ static void choose_answers(struct server *server, bool has_effects)
     for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next) {
         command->has_only_read |= !has_effects;
         command->proposer.is_left_out =
-            command->has_only_read && (!command->proposer.must_log || command->answer.size > logged_bytes_max(server));
+            command->has_only_read &&
+            (!command->proposer.must_log || command->answer.size > logged_bytes_max(server, command));
     }
 }
 

@@ -229,6 +229,7 @@ static void release_held(struct server *server)
         else
             reads_take_forwarded(server, &request, &held->proposer);
     }
+    reads_hand_over(server);
     release_ordered(server);
 }
 

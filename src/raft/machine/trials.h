@@ -27,6 +27,8 @@
  *            committed. One that needs none waits until the trials of the earlier ones have ended.
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
+ * Joined:    some commands are in a trial only to keep their place in a pipeline, and must not fail for that. They are
+ *            not given up with a backlog. If they write, their answers may have any size while the disks have room.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
  * Logging:   trial_log.h. While a large trial is logged in parts, other commands are held back.
  * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */

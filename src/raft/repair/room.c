@@ -28,8 +28,34 @@ static void log_decision(const struct server *server)
                  server->room.clients == MAILRAFT_ROOM_SHORT ? "read and delete" : "read", list);
 }
 
+/* Returns whether the room has changed. Then the watcher gets a new status. */
+static bool set_least(struct server *server, enum mailraft_room least)
+{
+    bool has_changed = least != server->room.least;
+    server->room.least = least;
+    server->routing.members_changed |= has_changed;
+    return has_changed;
+}
+
+void room_heard(struct server *server)
+{
+    set_least(server, server->message->room);
+}
+
+/* A higher value means less room. */
+static void find_least(struct server *server)
+{
+    enum mailraft_room least = server->room.own;
+    for (int i = 0; i < server->peer_count; i++)
+        if (server_has_follower(server, i) && server_is_answered(server, i) && server->peers[i].room > least)
+            least = server->peers[i].room;
+    if (set_least(server, least))
+        server->heartbeats.due_us = server->now_us;
+}
+
 void room_decide(struct server *server)
 {
+    find_least(server);
     int64_t room[PEERS_MAX]; /* the more, the higher */
     for (int i = 0; i < server->peer_count; i++)
         room[i] = MAILRAFT_ROOM_LAST - (int)room_of(server, i);

@@ -20,10 +20,14 @@ struct room {
     int64_t own_since_us;       /* ... and since when */
     enum mailraft_room clients; /* leader: what clients may write ... */
     int64_t clients_since_us;   /* ... and when that last changed; 0: never */
+    enum mailraft_room least;   /* among the members that answer the leader. Heartbeats carry it */
 };
 
 /* Notes the present LETTER_ROOM, which is about our own disk, and logs it. */
 void room_note(struct server *server);
+
+/* Notes what the leader says in the present heartbeat. */
+void room_heard(struct server *server);
 
 /* Notes what a follower says in the present RESPONSE_APPEND_ENTRIES. */
 void room_answered(struct server *server);

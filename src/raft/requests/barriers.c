@@ -149,15 +149,6 @@ void barriers_flush(struct server *server)
 
 /* ---- On the leader ---- */
 
-/* Returns whether we and the sender of a request are a majority. */
-static bool is_majority_with(const struct server *server, raft_id sender)
-{
-    int position = server_find(server, sender);
-    peer_set both = (peer_set)quorum_counts(server, server->self) << server->self;
-    both |= (peer_set)quorum_counts(server, position) << position;
-    return quorum_has(server, both);
-}
-
 void barriers_take_forwarded(struct server *server, const struct request *request, const struct proposer *proposer)
 {
     struct letter *barrier = letter_new(LETTER_BARRIER);
@@ -165,7 +156,7 @@ void barriers_take_forwarded(struct server *server, const struct request *reques
     if (request->size == TIME_BYTES)
         reads_await_time(server, clock_earlier((int64_t)bytes_get_u64(request->bytes),
                                                cluster_time_now(&server->time, server->now_us)));
-    reads_take_barrier(server, barrier, is_majority_with(server, proposer->link.peer));
+    reads_take_barrier(server, barrier, quorum_has_with(server, server_find(server, proposer->link.peer)));
 }
 
 void barriers_confirmed(struct server *server, struct letter *barrier)

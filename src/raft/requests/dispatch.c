@@ -161,6 +161,7 @@ static void take_all(struct server *server, bool refuse)
         proposer.must_log = request.kind == REQUEST_TAGGED_LOGGED;
         proposer.is_tagged = request.kind == REQUEST_TAGGED || proposer.must_log;
         proposer.is_ordered = (request.index & REQUEST_IS_ORDERED) != 0;
+        proposer.is_joined = (request.index & REQUEST_IS_JOINED) != 0;
         peer->owed++;
         if (!refuse && (request.index & REQUEST_AWAITS_ENTRY) != 0)
             replication_end_rest(server, server_find(server, peer->id));
@@ -174,6 +175,7 @@ static void take_all(struct server *server, bool refuse)
 void dispatch_take(struct server *server)
 {
     take_all(server, !route_may_lead_others(server));
+    reads_hand_over(server);
 }
 
 void dispatch_refuse(struct server *server)

@@ -96,6 +96,7 @@ static uint64_t index_for(const struct server *server, const struct letter *lett
         return letter->index;
     return (letter->kind == LETTER_READ ? letter->client : 0) |
            (letter->proposer.awaits_entry ? REQUEST_AWAITS_ENTRY : 0) |
+           (letter->proposer.is_joined && server->format >= FORMAT_JOINS ? REQUEST_IS_JOINED : 0) |
            (letter->proposer.is_ordered && server->routing.route.keeps_order ? REQUEST_IS_ORDERED : 0);
 }
 

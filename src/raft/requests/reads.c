@@ -18,10 +18,11 @@ struct read_permit reads_permit(const struct server *server)
                                 cluster_time_now(&server->time, server->now_us) - server->now_us};
 }
 
-static void gather(struct server *server, struct letter *query, bool behind)
+/* stage: the list in which the query begins. */
+static void add(struct server *server, struct letter_list *stage, struct letter *query, bool behind)
 {
     query->index = behind ? raft_log_last_index(&server->raft_log) : reads_index(server);
-    letter_list_add(behind && server->trials.exclusive ? &server->trials.held : &server->reads.gathered, query);
+    letter_list_add(behind && server->trials.exclusive ? &server->trials.held : stage, query);
     query->proposer.stopwatch.since_us = server->now_us;
 }
 
@@ -29,7 +30,34 @@ void reads_take(struct server *server)
 {
     struct letter *query = server->letter;
     server->letter = NULL;
-    gather(server, query, query->behind);
+    add(server, &server->reads.gathered, query, query->behind);
+}
+
+static void confirm_clients_of(struct server *server, raft_id id, struct letter_list *stage)
+{
+    struct letter_list others = {0};
+    for (struct letter *query; (query = letter_list_take(stage)) != NULL;) {
+        bool is_meant = query->kind == LETTER_READ && query->client > CLIENT_NONE && query->proposer.link.peer == id;
+        letter_list_add(is_meant ? &server->reads.confirmed : &others, query);
+    }
+    *stage = others;
+}
+
+/* Returns whether a forwarded query is confirmed by its sender (barriers.h, "Majority"). Its earlier queries
+ * may wait for a round, if the members have changed. Those are confirmed first, so that this one overtakes none. */
+static bool confirm_by_sender(struct server *server, const struct letter *query)
+{
+    int position = server_find(server, query->proposer.link.peer);
+    if (position < 0 || query->client <= CLIENT_NONE)
+        return false;
+    struct peer *peer = &server->peers[position];
+    bool did_confirm = peer->confirms_queries;
+    peer->confirms_queries = quorum_has_with(server, position);
+    if (peer->confirms_queries && !did_confirm) {
+        confirm_clients_of(server, peer->id, &server->reads.confirming);
+        confirm_clients_of(server, peer->id, &server->reads.gathered);
+    }
+    return peer->confirms_queries;
 }
 
 void reads_take_forwarded(struct server *server, const struct request *query, const struct proposer *proposer)
@@ -38,7 +66,8 @@ void reads_take_forwarded(struct server *server, const struct request *query, co
     mailraft_buffer_put(&letter->request, query->bytes, query->size);
     letter->client = query->index & ~REQUEST_AWAITS_ENTRY;
     letter->proposer = *proposer;
-    gather(server, letter, query->kind == REQUEST_QUERY_BEHIND);
+    struct letter_list *stage = confirm_by_sender(server, letter) ? &server->reads.confirmed : &server->reads.gathered;
+    add(server, stage, letter, query->kind == REQUEST_QUERY_BEHIND);
 }
 
 void reads_confirm(struct server *server, raft_index index, const struct proposer *proposer)
@@ -81,7 +110,7 @@ static void take_confirmed(struct server *server, struct letter *query)
 void reads_take_barrier(struct server *server, struct letter *barrier, bool is_confirmed)
 {
     if (!is_confirmed) {
-        gather(server, barrier, false);
+        add(server, &server->reads.gathered, barrier, false);
         return;
     }
     barrier->index = reads_index(server);

@@ -4,6 +4,7 @@
  *   gathered    it waits for the next round of heartbeats. Only a round that begins after the query came can prove that
  *               we still led at that moment. All queries that have gathered share it.
  *   confirming  it waits until a majority has answered that round. While a lease holds, it skips this (lease.h).
+ *               So does a client's query from a voter that is a majority with us (barriers.h, "Majority").
  *   confirmed   it waits until its index has been handed to the applier. Its index is the commit index when it came,
  *               but at least the first entry of our term, because a new leader does not know before that what is
  *               committed. A query behind commands of the same client waits for them, too.
@@ -40,7 +41,7 @@ void reads_confirm(struct server *server, raft_index index, const struct propose
 /* Takes a LETTER_READ. Keeps the letter. */
 void reads_take(struct server *server);
 
-/* Takes a query that another member has forwarded. */
+/* Takes a query that another member has forwarded. It may need no round, so call reads_hand_over() after the last. */
 void reads_take_forwarded(struct server *server, const struct request *query, const struct proposer *proposer);
 
 /* Takes over a LETTER_BARRIER, which passes the same stages, and then goes to barriers.h. is_confirmed: it needs no

@@ -137,6 +137,7 @@ struct status *route_status(const struct server *server)
         .memory_bytes = server->machine.bytes,
         .memory_bytes_max = configuration_memory(&server->configuration),
         .has_large_entries = server->configuration.has_large_entries,
+        .has_short_disk = server->room.least != MAILRAFT_ROOM_ENOUGH,
         .parted = server->digests.parted,
         .is_contradicted = server->is_contradicted,
         .feature_level = server->configuration.feature_level,

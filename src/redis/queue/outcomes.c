@@ -150,6 +150,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     switch (outcome) {
     case OUTCOME_APPLIED:
     case OUTCOME_REFUSED:
+        exchange->session->outcomes.was_refused = outcome == OUTCOME_REFUSED;
         if (letter->reply.index > exchange->session->outcomes.last_index)
             exchange->session->outcomes.last_index = letter->reply.index;
         take_answer(exchange, letter);

@@ -1,5 +1,7 @@
 #include "redis/queue/path.h"
 
+#include <sys/param.h>
+
 #include "redis/queue/local_reads.h"
 #include "redis/queue/pipeline.h"
 #include "store/feature.h"
@@ -8,6 +10,9 @@
 #define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
 
 #define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
+
+#define MIXED_MAX    256 /* takes the place of LOGGED_MAX while path_may_mix() */
+#define RECENT_REACH 32  /* a request is recent until this many more are sent */
 
 const char *const PATH_NAMES[PATH_COUNT] = {
     [PATH_LEASE] = "lease",   [PATH_LOCAL] = "local",     [PATH_APPLIER] = "applier",
@@ -30,10 +35,31 @@ const char *const HOLD_NAMES[HOLD_COUNT] = {[HOLD_NONE] = "none",
                                             [HOLD_QUERY] = "query",
                                             [HOLD_STAMP] = "stamp",
                                             [HOLD_LOCAL_READ] = "local_read",
+                                            [HOLD_LEADER_READ] = "leader_read",
                                             [HOLD_SUBSCRIPTION] = "subscription",
                                             [HOLD_APPLICANT] = "applicant",
                                             [HOLD_STRAGGLER] = "straggler",
                                             [HOLD_EVICTION] = "eviction"};
+
+/* Nobody knows the size of an answer beforehand, so each logged query counts as the read of a largest value. */
+bool path_may_mix(const struct sessions *sessions)
+{
+    int64_t needed = (int64_t)((sessions->logged_in_flight + 1) * MAX(ANSWERS_MAX, sessions->usual_request_bytes));
+    return sessions->status.feature_level >= FEATURE_MIXING && !sessions->status.has_short_disk &&
+           headroom_above(sessions->settings.headroom, WATERMARK_GROWTH) >= needed;
+}
+
+static bool is_recent(const struct pipeline_state *pipeline, uint64_t number)
+{
+    return number != 0 && pipeline->sent_number < number + RECENT_REACH;
+}
+
+/* If a refusal is lost in a failover, a logged query behind it would turn it into -CLUSTERDOWN (pipeline.h). */
+bool path_is_shared(const struct session *session)
+{
+    return is_recent(&session->pipeline, session->pipeline.shared_number) && !session->outcomes.was_refused &&
+           session->outcomes.answer_bytes <= ANSWER_SMALL && path_may_mix(session->sessions);
+}
 
 static bool command_follows(const struct exchange *exchange)
 {
@@ -48,8 +74,10 @@ static bool command_follows(const struct exchange *exchange)
 static bool may_log(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
+    size_t count = session->pipeline.commands_in_flight;
     return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
-           session->pipeline.queries_in_flight == 0 && session->pipeline.commands_in_flight < LOGGED_MAX &&
+           session->pipeline.queries_in_flight == 0 &&
+           (count < LOGGED_MAX || (count < MIXED_MAX && path_may_mix(session->sessions))) &&
            session->outcomes.answer_bytes > 0 && session->outcomes.answer_bytes <= ANSWER_SMALL;
 }
 
@@ -77,13 +105,29 @@ static bool joins_trial(const struct exchange *exchange)
            script_follows(exchange);
 }
 
-/* Returns whether a command follows a query, or has followed a recent query of the same pipeline. */
+/* Returns whether a command is likely to follow a query. Besides the queue, there are two signs of that: a recent query
+ * was logged for this reason, or a shared connection has had a recent command. */
 static bool is_mixed(const struct exchange *exchange)
 {
     const struct pipeline_state *pipeline = &exchange->session->pipeline;
-    bool ends_mixture = pipeline->commands_in_flight > 0 && pipeline->logged_number > 0 &&
-                        exchange->number < pipeline->logged_number + LOGGED_REACH;
-    return ends_mixture || command_follows(exchange);
+    if (pipeline->commands_in_flight == 0)
+        return command_follows(exchange);
+    if (pipeline->logged_number > 0 && exchange->number < pipeline->logged_number + LOGGED_REACH)
+        return true;
+    bool is_short = exchange->may_join && exchange->bytes.size <= ANSWER_SMALL;
+    if (is_short && is_recent(pipeline, pipeline->command_number) && path_is_shared(exchange->session))
+        return true;
+    return command_follows(exchange);
+}
+
+/* Returns whether a query should wait for the queries at the leader, instead of following them. A busy session always
+ * has one in flight, so it would never return to the own copy. The wait does not pay while commands keep coming, or
+ * behind a query that only the leader can answer, such as WATCH. */
+static bool returns_to_own_copy(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    return !is_recent(&session->pipeline, session->pipeline.command_number) &&
+           STAILQ_FIRST(&session->queue.exchanges)->is_plain;
 }
 
 /* A query follows the queries in flight to the leader, and waits for commands if they do. Otherwise it could be
@@ -98,9 +142,11 @@ enum request_path path_choose(const struct exchange *exchange)
         return PATH_JOINED;
     if (may_log(exchange) && is_mixed(exchange))
         return PATH_LOGGED;
-    if (pipeline->commands_in_flight > 0 || ahead == PATH_BEHIND || exchange->is_begun)
+    if (pipeline->commands_in_flight > 0 || exchange->is_begun)
         return PATH_BEHIND;
-    return ahead == PATH_LOCAL && local_reads_may_take(exchange) ? PATH_LOCAL : PATH_LEADER;
+    if (local_reads_may_take(exchange) && (ahead == PATH_LOCAL || returns_to_own_copy(exchange)))
+        return PATH_LOCAL;
+    return ahead == PATH_BEHIND ? PATH_BEHIND : PATH_LEADER;
 }
 
 void path_take(struct exchange *exchange, enum request_path path)
@@ -109,6 +155,8 @@ void path_take(struct exchange *exchange, enum request_path path)
     exchange->path = pipeline->path = path;
     if (path_is_logged_query(path) && command_follows(exchange))
         pipeline->logged_number = exchange->number;
+    if (exchange->needs == NEEDS_COMMAND)
+        pipeline->command_number = exchange->number;
     if (exchange->has_script)
         pipeline->script_number = exchange->number;
 }

@@ -7,6 +7,8 @@
 #include <stdbool.h>
 
 struct exchange;
+struct session;
+struct sessions;
 
 enum request_path {
     /* A query reads this node's own copy: */
@@ -45,6 +47,7 @@ enum hold {
     HOLD_QUERY,       /* it is a command, and would overtake a query */
     HOLD_STAMP,       /* the requests in flight have another stamp */
     HOLD_LOCAL_READ,  /* it needs the leader, and would overtake a local query */
+    HOLD_LEADER_READ, /* it is local, and would overtake a query at the leader */
     /* precedence.h */
     HOLD_SUBSCRIPTION, /* it could notice a change of subscriptions that is under way */
     HOLD_APPLICANT,    /* another session's SUBSCRIBE waits for the users */
@@ -55,6 +58,14 @@ enum hold {
 };
 
 extern const char *const HOLD_NAMES[HOLD_COUNT];
+
+/* Returns whether more requests than usual may be logged, or join trials. That saves round trips, but takes room on
+ * all disks, and memory for answers that cannot be asked for again. */
+bool path_may_mix(const struct sessions *sessions);
+
+/* Returns whether a session is treated as shared by several callers. Their requests come while others are in flight,
+ * so the queue does not show what follows. */
+bool path_is_shared(const struct session *session);
 
 /* Returns the path that a session's first unsent request would take if it left now. Changes nothing. */
 enum request_path path_choose(const struct exchange *exchange);

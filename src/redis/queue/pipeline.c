@@ -87,17 +87,25 @@ enum hold pipeline_hold(const struct exchange *exchange, enum request_path path)
         return hold;
     if (session->pipeline.flight_stamp != identity_stamp_id(exchange))
         return HOLD_STAMP;
-    return session->pipeline.path == PATH_LOCAL && path != PATH_LOCAL ? HOLD_LOCAL_READ : HOLD_NONE;
+    if ((session->pipeline.path == PATH_LOCAL) == (path == PATH_LOCAL))
+        return HOLD_NONE;
+    return path == PATH_LOCAL ? HOLD_LEADER_READ : HOLD_LOCAL_READ;
 }
 
 /* ---- In flight ---- */
+
+void pipeline_arrive(const struct exchange *exchange)
+{
+    if (count_in_flight(exchange->session) > 0)
+        exchange->session->pipeline.shared_number = exchange->number;
+}
 
 /* Returns whether the trial's request that is sent next belongs to a pipeline of such requests. */
 static bool is_pipelined(const struct session *session)
 {
     const struct exchange *next = session->queue.unsent;
-    return session->pipeline.commands_in_flight > 0 ||
-           (next != NULL && (next->has_script || next->may_join) && !has_large_answers(session));
+    bool is_followed = next != NULL ? next->has_script || next->may_join : path_is_shared(session);
+    return session->pipeline.commands_in_flight > 0 || (is_followed && !has_large_answers(session));
 }
 
 bool pipeline_depart(struct exchange *exchange, enum request_path path)
@@ -110,6 +118,7 @@ bool pipeline_depart(struct exchange *exchange, enum request_path path)
     session->pipeline.flight_view = status->view;
     session->pipeline.flight_stamp = identity_stamp_id(exchange);
     session->pipeline.sent_number = exchange->number;
+    session->sessions->logged_in_flight += path_is_logged_query(path);
     if (path_is_proposed(path))
         session->pipeline.commands_in_flight++;
     else
@@ -120,6 +129,7 @@ bool pipeline_depart(struct exchange *exchange, enum request_path path)
 void pipeline_land(const struct exchange *exchange)
 {
     exchange->session->sessions->requests_by_path[exchange->path]++;
+    exchange->session->sessions->logged_in_flight -= path_is_logged_query(exchange->path);
     if (path_is_proposed(exchange->path))
         exchange->session->pipeline.commands_in_flight--;
     else

@@ -7,12 +7,13 @@
  *            another route. And a request that came back is not sent again while a later one is in flight.
  * Mixed:     a command must not overtake a query, so it waits for the query's answer. In a pipeline, that would cost a
  *            commit for each change of kind. So queries between commands are *logged*: they travel like commands.
+ *            On a shared connection, so are the queries that follow a recent command.
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/machine/trials.h). So a session
  *            never has scripts and other requests in flight together. To save a commit at each change of kind, small
  *            requests near a script *join* its trial, and then count as scripts here.
  * Local:     a query reads this node's own copy (local_reads.h), unless its session has a request at the leader. And no
  *            request leaves for the leader while such a query is in flight. Otherwise the earlier of the two could see
- *            the newer state.
+ *            the newer state. To return to the own copy, a query waits until the others have landed.
  * Stamps:    all requests in flight have the same stamp (accounts.h). So none behind a stale one is executed.
  * Overtaken: a request that left no entry in the log comes back unexecuted if its answer was lost
  *            (raft/requests/tags.h). Later requests may have been executed all the same. A request is *placed* as soon
@@ -36,6 +37,8 @@
 #define ANSWERS_MAX ((size_t)4 * 1024 * 1024)
 
 /* ---- Sending ---- */
+
+void pipeline_arrive(const struct exchange *exchange); /* notes a new request */
 
 /* Returns why a request cannot leave on this path now, or HOLD_NONE. */
 enum hold pipeline_hold(const struct exchange *exchange, enum request_path path);

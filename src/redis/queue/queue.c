@@ -111,6 +111,7 @@ struct exchange *queue_put(struct session *session)
                                   .wake_us = CLOCK_NEVER};
     STAILQ_INSERT_TAIL(&session->queue.exchanges, exchange, in_queue);
     session->queue.exchange_count++;
+    pipeline_arrive(exchange);
     usage_recount(exchange);
     return exchange;
 }
@@ -326,6 +327,7 @@ static void send_request(struct exchange *exchange, enum request_path path)
     letter->proposer = (struct proposer){.pile = sessions->pile,
                                          .number = exchange->flight,
                                          .must_log = must_log,
+                                         .is_joined = is_tried && !exchange->has_script,
                                          .awaits_entry = session->tracker != NULL};
     letter->is_once = exchange->is_once;
     letter->patience_us = sessions->settings.client_timeout_us;

@@ -173,12 +173,14 @@ struct pipeline_state {
     uint64_t flight_view;                         /* over which these were sent */
     uint64_t flight_stamp;                        /* the id of their stamp (identity.h) */
     uint64_t sent_number;                         /* number of the exchange that was sent last */
-    uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
-    uint64_t placed_number; /* of the last request that is placed, so no earlier one is sent again */
-    uint64_t script_number; /* of the last exchange with a script that was sent */
-    uint64_t handed_flight; /* of the last query that local_reads.c has handed to the applier; 0: none */
-    enum request_path path; /* of the request that was sent last. If it is local, so are all others in flight */
-    bool is_script_alone;   /* that request is a script that may leave no entry, so nothing is sent behind it */
+    uint64_t logged_number;  /* of the last query that was logged because a command followed; 0: none */
+    uint64_t placed_number;  /* of the last request that is placed, so no earlier one is sent again */
+    uint64_t script_number;  /* of the last exchange with a script that was sent */
+    uint64_t command_number; /* of the last command that was sent; 0: none */
+    uint64_t shared_number;  /* of the last request that came while others were in flight; 0: none */
+    uint64_t handed_flight;  /* of the last query that local_reads.c has handed to the applier; 0: none */
+    enum request_path path;  /* of the request that was sent last. If it is local, so are all others in flight */
+    bool is_script_alone;    /* that request is a script that may leave no entry, so nothing is sent behind it */
 };
 
 /* outcomes.c */
@@ -186,6 +188,7 @@ struct outcomes_state {
     raft_index last_index; /* log index of the last command that was answered; 0: none */
     size_t answer_bytes;   /* estimate of the next answer's size: the largest of the latest, which fades */
     size_t unproven_bytes; /* the least size to expect, because few answers have come so far; fades, too */
+    bool was_refused;      /* the leader has refused the last command that it has answered */
     int64_t answered_us;   /* when the leader answered last, or the client began to read again */
 };
 
@@ -512,6 +515,7 @@ struct sessions {
     struct slots flights;              /* of struct flight; a request carries its number, and the reply repeats it */
     struct usage usage;
     uint64_t requests_by_path[PATH_COUNT]; /* that have ended; each attempt counts */
+    size_t logged_in_flight;               /* the queries of all sessions on the paths logged and joined */
     struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
     int64_t checked_us;       /* when clients with transactions were last checked for silence */
     int64_t swept_us;         /* when all clients were last checked for the idle timeout (idle.h) */

@@ -354,6 +354,22 @@ static bool has_script(const struct transaction *transaction)
     return false;
 }
 
+/* Returns whether a transaction of this size may join a trial (pipeline.h). A trial logs the answers, so the
+ * transaction may read at most one value. A trial also needs a part of the entry for itself. */
+static bool may_join(const struct transaction *transaction, size_t size)
+{
+    const struct sessions *sessions = transaction->session->sessions;
+    size_t reads = 0;
+    for (size_t i = 0; i < transaction->count; i++) {
+        const struct queued_command *queued = &transaction->list[i];
+        enum store_op op = queued->command->op;
+        bool is_about_one_value = (queued->command->flags & CMD_FAST) != 0 && queued->count == 2;
+        if (op == 0 || !store_op_may_join(op) || (store_op_is_read(op) && (++reads > 1 || !is_about_one_value)))
+            return false;
+    }
+    return transaction->watches == NULL && size <= sessions->usual_request_bytes / 2 && path_may_mix(sessions);
+}
+
 /* Makes one request of the transaction, to be sent to the leader. */
 static void propose(struct transaction *transaction)
 {
@@ -367,6 +383,7 @@ static void propose(struct transaction *transaction)
     for (size_t i = 0; i < transaction->count; i++)
         put_command(&request, transaction, i);
     exchange->has_script = has_script(transaction);
+    exchange->may_join = may_join(transaction, exchange->bytes.size);
     queue_await(exchange, NEEDS_COMMAND);
     if (session->database == transaction->database && transaction->deferred == NULL && !transaction->has_listened)
         return;

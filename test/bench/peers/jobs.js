@@ -1,15 +1,48 @@
-// jobs.js - the benchmark's clients of BullMQ. One process serves all turns, because Node.js is slow until it is warm.
+// jobs.js - the benchmark's clients in Node.js. One process serves all turns, because Node.js is slow until it is warm.
 //
 // Each line of the standard input gets one line as its answer:
-//   PORT COUNT   runs this many jobs. The answer has the jobs per second, and the 99th percentile in milliseconds.
-//   close        closes all connections.
+//   PORT COUNT jobs    runs this many jobs of BullMQ. The answer has the rate, and the 99th percentile in milliseconds.
+//   PORT COUNT mixed   does the same for calls that share one connection of ioredis.
+//   close              closes all connections.
 'use strict';
 const {Queue, Worker} = require('bullmq');
+const Redis = require('ioredis');
 const {performance} = require('perf_hooks');
 const readline = require('readline');
 
-const ADDERS = 20, WORKERS = 2, CONCURRENCY = 20, TEXT = 'x'.repeat(256);
+const ADDERS = 20, WORKERS = 2, CONCURRENCY = 20, CALLERS = 50, KEYS = 10000, TEXT = 'x'.repeat(256);
 const servers = new Map();
+
+function figures(times, began) {
+    const seconds = (performance.now() - began) / 1000;
+    return `${times.length / seconds} ${times.sort((a, b) => a - b)[Math.floor(times.length * 0.99)]}`;
+}
+
+function call(client) {
+    const kind = Math.random(), number = String(Math.floor(Math.random() * KEYS)).padStart(12, '0');
+    if (kind < 0.8)
+        return client.get(`key:${number}`);
+    if (kind < 0.9)
+        return client.multi().set(`key:${number}`, TEXT).incr(`version:${number}`).exec();
+    return client.count(`counter:${number}`);
+}
+
+async function mix(port, count) {
+    const client = new Redis(port, '127.0.0.1');
+    client.defineCommand('count', {numberOfKeys: 1, lua: "return redis.call('incr', KEYS[1])"});
+    await client.ping();
+    const times = [], began = performance.now();
+    let left = count;
+    await Promise.all(Array.from({length: CALLERS}, async () => {
+        while (left-- > 0) {
+            const sent = performance.now();
+            await call(client);
+            times.push(performance.now() - sent);
+        }
+    }));
+    client.disconnect();
+    return figures(times, began);
+}
 
 async function open(port) {
     const connection = {host: '127.0.0.1', port};
@@ -32,9 +65,8 @@ async function run({queue, workers}, count) {
             await queue.add('job', {text: TEXT, added: performance.now()}, {removeOnComplete: true});
     }));
     await completed;
-    const seconds = (performance.now() - began) / 1000;
     workers.forEach(worker => worker.removeAllListeners('completed'));
-    return `${count / seconds} ${times.sort((a, b) => a - b)[Math.floor(count * 0.99)]}`;
+    return figures(times, began);
 }
 
 async function answer(line) {
@@ -45,6 +77,8 @@ async function answer(line) {
         return 'closed';
     }
     const [port, count] = line.split(' ').map(Number);
+    if (line.endsWith('mixed'))
+        return mix(port, count);
     if (!servers.has(port))
         await open(port);
     return run(servers.get(port), count);

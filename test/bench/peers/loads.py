@@ -73,5 +73,5 @@ class Jobs:
             raise RuntimeError(f'jobs.js did not answer "{line}"')
         return answer
 
-    def load(self, port, count):
-        return tuple(map(float, self.ask(f'{port} {count}').split()))
+    def load(self, port, count, kind='jobs'):
+        return tuple(map(float, self.ask(f'{port} {count} {kind}').split()))

@@ -17,7 +17,7 @@ from servers import Etcd, Mailraft, Redis, wait_for
 
 TRIES = 3
 QUICK_DIVISOR = 10  # of all numbers of keys and requests
-WARM_UP_JOBS = 1000  # for each server
+IN_NODE_JS = ('jobs', 'mixed')  # these loads have a turn to warm up
 LEASE = 'mailraft with leases'
 
 # The three numbers are the requests of one turn: usually, if each request waits 1 ms longer, and for etcd. `at` is
@@ -28,9 +28,10 @@ SET_1 = Row('`SET`, 1 client', 'set', 1, 1, 1200, 350, 400)
 SET_50 = Row('`SET`, 50 clients', 'set', 50, 1, 20000, 10000, 2500)
 SET_PIPELINED = Row('`SET`, 50 clients, 16 at once', 'set', 50, 16, 256000, 256000, 8000)
 GET_PIPELINED = Row('`GET`, 50 clients, 16 at once', 'get', 50, 16, 160000, 120000, 8000)
+MIXED = Row('ioredis, 50 callers on one connection', 'mixed', 0, 0, 12000, 6000)
 WRITES = (SET_1, SET_50, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 3840), SET_PIPELINED,
           Row('`ZADD`, 50 clients', 'zadd', 50, 1, 20000, 10000),
-          Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000))
+          Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000), MIXED)
 READS = (Row('`GET` by lease, 50 clients, 16 at once', 'get', 50, 16, 200000, 200000, by_lease=True),
          Row('`GET`, 50 clients', 'get', 50, 1, 25000, 15000, 4000), GET_PIPELINED)
 SPREAD = (Row('`GET`, 1 client at a follower', 'get', 1, 1, 1500, 1500, at='follower'),
@@ -39,6 +40,7 @@ SPREAD = (Row('`GET`, 1 client at a follower', 'get', 1, 1, 1500, 1500, at='foll
 OTHERS = (Row('`GET`, 1 client', 'get', 1, 1, 3000, 500),
           Row('`GET` by lease, 1 client', 'get', 1, 1, 6000, 6000, 0, True),
           Row('`SET`, 50 clients at a follower', 'set', 50, 1, 20000, 10000, at='follower'),
+          MIXED._replace(name='ioredis, 50 callers at a follower', at='follower'),
           Row('`EVAL` with one `INCR`, 50 clients', 'eval', 50, 1, 20000, 10000),
           *(Row(f'`{test.upper()}`, 50 clients', test, 50, 1, 20000, 10000)
             for test in ('lpush', 'lpop', 'sadd', 'hset')))
@@ -87,18 +89,18 @@ class Bench:
         for tries_left in reversed(range(TRIES)):
             port = wait_for(server.leader_port)
             timed = port if row.at == 'each' else None
+            # Redis's replicas refuse writes.
+            if row.at == 'follower' and (row.test == 'get' or isinstance(server, Mailraft)):
+                port = min(server.clients.keys() - {port})
             before = server.cpu_seconds(timed)
             try:
                 if isinstance(server, Etcd):
                     figures = loads.load_etcd(server.folder, port, row, requests)
-                elif row.test == 'jobs':
-                    figures = self.jobs.load(port, requests)
+                elif row.test in IN_NODE_JS:
+                    figures = self.jobs.load(port, requests, row.test)
                 elif row.at == 'each':
                     figures = loads.load_each(self.tools, list(server.clients), row, requests, keys)
                 else:
-                    # Redis's replicas refuse writes.
-                    if row.at == 'follower' and (row.test == 'get' or isinstance(server, Mailraft)):
-                        port = min(server.clients.keys() - {port})
                     figures = loads.load_redis(self.tools, port, row, requests, keys)
             except subprocess.SubprocessError:
                 if not tries_left:
@@ -112,16 +114,16 @@ class Bench:
         """Returns the turns by server and round."""
         chosen = {name: servers[LEASE] if name == OURS and row.by_lease else server for name, server in servers.items()
                   if name != LEASE and (name != ETCD or row.etcd_requests)}
-        if row.test == 'jobs':
+        if row.test in IN_NODE_JS:
             for server in chosen.values():
-                self.jobs.load(wait_for(server.leader_port), WARM_UP_JOBS // self.divisor)
+                self.jobs.load(wait_for(server.leader_port), row.slow_requests // self.divisor, row.test)
         turns = {name: {} for name in chosen}
         for number in range(rounds):
             names = [name for name in chosen if name not in page.SIDES or number % SIDE_EVERY == 0]
             first = number % len(names)
             for name in names[first:] + names[:first]:
                 turns[name][number] = self.turn(chosen[name], row, keys)
-        if row.test == 'jobs':
+        if row.test in IN_NODE_JS:
             self.jobs.ask('close')
         return turns
 
@@ -134,7 +136,7 @@ class Bench:
                     loads.fill(self.tools, wait_for(server.leader_port), keys, rows[0].value_bytes)
                     wait_for(server.is_quiet)
             for row in rows:
-                if row.test == 'jobs' and not self.jobs:
+                if row.test in IN_NODE_JS and not self.jobs:
                     continue
                 began = time.monotonic()
                 table[row.name] = turns = self.measure_row(servers, row, rounds, keys)

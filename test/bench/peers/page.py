@@ -123,7 +123,8 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         f'There are {fast.keys:,} keys of 16 bytes, and values have {VALUE_BYTES}. Clients are connected to the leader '
         'or master. They wait for each reply, unless they send 16 requests at once. `redis-benchmark` plays them. For '
         'etcd, `h2load` sends what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add '
-        'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed.',
+        'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed. '
+        'Of ten calls through ioredis, eight are a `GET`, one is a `MULTI` with two writes, and one is a script.',
         'The servers take short turns in rotating order. A turn begins when the replicas, snapshots and rewrites of '
         'the one before have come to rest. With 100,000 keys, a turn of `SET` with 16 at once is long enough to '
         'include snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a '

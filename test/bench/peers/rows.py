@@ -6,7 +6,7 @@ import sys
 from statistics import median
 
 import page
-from main import OTHERS, READS, SPREAD, WRITES, Bench, Row, Turn
+from main import IN_NODE_JS, OTHERS, READS, SPREAD, WRITES, Bench, Row, Turn
 from page import OURS, REDIS
 from servers import Mailraft
 
@@ -55,8 +55,8 @@ def main() -> None:
     rows = [known[name] for name in options.rows.split(',')]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
     bench = Bench(os.path.abspath(options.build), os.path.abspath(options.clients), quick=False)
-    if known['jobs'] in rows and not bench.jobs:
-        sys.exit('bench: the row jobs needs BullMQ')
+    if any(row.test in IN_NODE_JS for row in rows) and not bench.jobs:
+        sys.exit('bench: the rows jobs and mixed need BullMQ and ioredis')
     others = dict(each.split('=', 1) for each in options.others)
     table = measure(bench, others, rows, options.rounds, {'slow': options.slow, 'delayed': options.far})
     names = [REDIS, *others]

@@ -24,3 +24,7 @@ UNDOING(the_doctor_says_if_a_flush_could_not_be_undone)
 SCRIPTED(requests_of_32_mib_need_the_memory_of_all_members)
 SCRIPTED(a_small_disk_takes_no_requests_of_32_mib)
 SCRIPTED(a_cluster_with_a_way_back_keeps_the_former_limits)
+
+#define MIXING(Name) TEST_DOES(memory_limits, Name, isolated_run("test/cluster/mixing.py", #Name))
+
+MIXING(large_answers_fit_into_a_full_node_of_128_mib)

@@ -637,3 +637,8 @@ Test(release, v1_0_has_left_an_outdated_dump_which_is_renewed_at_once)
 {
     isolated_run("test/cluster/dumps.py", "v1_0_has_left_an_outdated_dump_which_is_renewed_at_once");
 }
+
+Test(release, v1_0_leads_and_dies_under_a_connection_that_mixes_its_requests)
+{
+    isolated_run("test/cluster/mixing.py", "v1_0_leads_and_dies");
+}

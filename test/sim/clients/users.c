@@ -64,6 +64,7 @@ struct awaited {
 struct user {
     struct event retry;    /* fires to open a cable */
     struct event patience; /* fires if the oldest reply takes too long */
+    struct event caller;   /* fires for the next caller that shares the connection */
     struct users *users;
     unsigned number;
     raft_id only;        /* the only node that it connects to; NO_ONE: any node */
@@ -82,7 +83,8 @@ struct users {
     int count, nodes;
     int64_t patience_us;
     bool little_memory;
-    double script_share; /* of all calls */
+    int64_t shared_gap_us; /* the longest pause between the callers of a shared connection; 0: none is shared */
+    double script_share;   /* of all calls */
     struct known_script {
         char sha[SCRIPT_SHA_BYTES];
         bool loaded;      /* a client has got the answer to SCRIPT LOAD, so no client may ever get NOSCRIPT */
@@ -650,11 +652,24 @@ static void patience_fire(struct event *event)
 
 /* ---- All clients ---- */
 
+static void caller_fire(struct event *event)
+{
+    struct user *user = (struct user *)((char *)event - offsetof(struct user, caller));
+    struct sim *sim = user->users->sim;
+
+    if (user->cable == NULL || user->awaited_count == 0)
+        return;
+    call_for_some(user);
+    if (sim_chance(sim, 0.6))
+        event_schedule(sim, event, sim->now_us + sim_draw(sim, 0, user->users->shared_gap_us));
+}
+
 static void user_init(struct user *user, struct users *users, unsigned number, raft_id only)
 {
     *user = (struct user){.users = users, .number = number, .only = only};
     user->retry.fire = retry_fire;
     user->patience.fire = patience_fire;
+    user->caller.fire = caller_fire;
     event_schedule(users->sim, &user->retry, sim_draw(users->sim, 0, RETRY_US_MAX));
 }
 
@@ -678,6 +693,7 @@ static void user_fini(struct user *user)
     if (user->users == NULL)
         return;
     event_cancel(user->users->sim, &user->retry);
+    event_cancel(user->users->sim, &user->caller);
     event_cancel(user->users->sim, &user->patience);
     if (user->cable != NULL)
         cable_close(user->cable);
@@ -707,12 +723,19 @@ void users_use_scripts(struct users *users)
         interpreter_sha((struct text){(const uint8_t *)SCRIPTS[i], strlen(SCRIPTS[i])}, users->scripts[i].sha);
 }
 
+void users_share_connections(struct users *users, int64_t gap_us)
+{
+    users->shared_gap_us = gap_us;
+}
+
 void users_call(struct users *users)
 {
     struct user *user = &users->list[sim_draw(users->sim, 0, users->count)];
 
     if (user->cable != NULL && (user->awaited_count == 0 || sim_chance(users->sim, 0.2)))
         call_for_some(user);
+    if (users->shared_gap_us != 0 && sim_chance(users->sim, 0.3))
+        event_schedule(users->sim, &user->caller, users->sim->now_us + sim_draw(users->sim, 0, users->shared_gap_us));
 }
 
 bool users_see_two_leaders(const struct users *users)

@@ -24,6 +24,8 @@ void users_free(struct users *users);
 void users_expect_little_memory(struct users *users);
 /* Clients let scripts do a part of their deeds. */
 void users_use_scripts(struct users *users);
+/* Further callers follow some calls on the same connection, within gap_us, and without waiting for the answers. */
+void users_share_connections(struct users *users, int64_t gap_us);
 
 void users_call(struct users *users); /* one client makes a call, unless it waits for too many answers */
 /* Returns whether clients were told of two leaders. This happens while a deposed leader does not know it yet. */

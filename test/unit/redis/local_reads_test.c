@@ -186,11 +186,19 @@ Test(local_reads, nothing_leaves_for_the_leader_while_an_earlier_query_waits_her
     cr_assert_str_eq(desk_asked(), "VERSIONS a");
 }
 
-Test(local_reads, a_query_follows_an_earlier_one_to_the_leader)
+Test(local_reads, a_query_waits_for_an_earlier_one_at_the_leader_and_then_reads_here)
 {
     client_says(client, "GET a\r\n");
     desk_reply(0, OUTCOME_NOT_EXECUTED, 0, "");
     desk_waits(HEARTBEAT_US);
     client_says(client, "GET b\r\n");
-    cr_assert_str_eq(desk_asked(), "BARRIER; get a; get b");
+    cr_assert_str_eq(desk_asked(), "BARRIER; get a");
+    desk_reads(1, "+a\r\n");
+    cr_assert_str_eq(desk_asked(), "BARRIER");
+}
+
+Test(local_reads, a_query_follows_watch_to_the_leader)
+{
+    client_says(client, "WATCH a\r\nGET a\r\n");
+    cr_assert_str_eq(desk_asked(), "VERSIONS a; get a");
 }

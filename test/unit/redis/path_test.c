@@ -54,3 +54,18 @@ Test(path, a_session_that_is_choked_and_throttled_hides_no_bytes_of_others)
     usage_set_choked(client_session(slow), true);
     cr_assert_eq(usage_limited(desk_sessions()), client_session(other)->usage.total);
 }
+
+Test(path, only_a_plain_transaction_joins_a_trial_and_not_under_an_older_leader)
+{
+    struct status status = desk_sessions()->status;
+    status.feature_level = FEATURE_MIXING - 1;
+    desk_tells(&status);
+    check("EVAL x 0\r\nMULTI\r\nINCR a\r\nTTL a\r\nEXEC\r\n", "trial held=trial");
+    status.feature_level = FEATURE_MIXING;
+    desk_tells(&status);
+    check("EVAL x 0\r\nMULTI\r\nINCR a\r\nTTL a\r\nEXEC\r\n", "trial trial held=none");
+    check("EVAL x 0\r\nMULTI\r\nINCR a\r\nPING\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nINCR a\r\nSMEMBERS b\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nGET a\r\nGET b\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nFLUSHDB\r\nEXEC\r\n", "trial held=trial");
+}

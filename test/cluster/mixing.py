@@ -1,0 +1,88 @@
+"""mixing.py TEST - one connection mixes reads, transactions and scripts. It is run as lone.py is."""
+import os
+
+import memory_limits
+import redis
+from lib.daemon import SOURCE, main
+from lib.memory import MIB
+from lib.nodes import configure, follower, kill, leader, member, nodes, run_nodes
+from processes import WAIT_S, spawn, wait_for
+
+ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"), ("EXEC",), ("GET", "n")]
+
+
+def connect(id):
+    """Returns a connection whose answers have been small so far."""
+    connection = redis.Connection("127.0.0.1", 7000 + id, socket_timeout=WAIT_S)
+    send(connection, [("GET", "n")] * 100)
+    take(connection, 100)
+    return connection
+
+
+def send(connection, commands):
+    for words in commands:
+        connection.send_command(*words)
+
+
+def take(connection, count):
+    answers = []
+    for _ in range(count):
+        try:
+            answers.append(connection.read_response())
+        except redis.ResponseError as error:
+            answers.append(error)
+    return answers
+
+
+def v1_0_leads_and_dies():
+    configure(3)
+    nodes[1] = spawn(SOURCE / os.environ["MAILRAFTD_5f9a9dd1"], "1.json", log="log1")
+    run_nodes(2, 3)
+    wait_for("the transfer", lambda: leader() == 1 or not member(1).execute_command("RAFT TRANSFER", 1))
+    connection = connect(2)
+    send(connection, ROUND * 300)
+    for i in range(1, 301):
+        assert take(connection, 5) == [2 * i - 1, b"OK", b"QUEUED", [2 * i], b"%d" % (2 * i)]
+        if i == 100:
+            kill(1)
+
+
+def endless_scripts_of_others_cost_no_read_and_no_transaction():
+    configure(3, script_timeout_ms=400, machine_stall_ms=1000)
+    run_nodes(1, 2, 3)
+    wait_for("level 9", lambda: all(member(id).info("raft")["raft_feature_level"] >= 9 for id in nodes))
+    for id in leader(), follower():
+        connection, other = connect(id), connect(id)
+        for each, commands in (other, [("EVAL", "while true do end", 0)] * 20), (connection, ROUND):
+            each.send_packed_command(each.pack_commands(commands))
+        take(other, 2)
+        send(connection, ROUND)  # these are too young to be dropped
+        for is_dropped in True, False:
+            script, _, _, transaction, read = take(connection, 5)
+            assert transaction == [int(read)] and ("dropped" in str(script) or not is_dropped), script
+
+
+def large_answers_fit_into_a_full_node_of_128_mib():
+    def read_after_a_write():
+        for id in leader(), follower():
+            connection = connect(id)
+            send(connection, [("DEL", "n")] * 5 + [("GET", "large")] * 30)
+            take(connection, 5)
+            assert all(connection.read_response() == large for _ in range(30))
+
+    def read_between_writes():
+        for id in leader(), follower():
+            connection = connect(id)
+            connection.send_packed_command(connection.pack_commands([("DEL", "n"), ("GET", "page")] * 128))
+            assert all(take(connection, 2) == [0, page] for _ in range(128))
+
+    large, page = b"v" * 6 * MIB, b"v" * (MIB // 2)
+    memory_limits.start(128, 128, 128)
+    member(leader()).mset({"large": large, "page": page})
+    memory_limits.fill(1000)
+    memory_limits.run_watched(read_after_a_write)
+    memory_limits.run_watched(read_between_writes)
+
+
+if __name__ == "__main__":
+    main(globals())
