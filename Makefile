@@ -160,7 +160,8 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(if $(STATIC),$(B)/conf/archive/no_unwinder.o) $(NODE_A)
-	$(call step,LD)$(HERE) $(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(MALLOC_LIBS) $(LIBS)
+	$(call step,LD)$(HERE) $(CC) $(if $(LTO),$(filter-out -fno-lto,$(LDFLAGS)) -flto=auto,$(LDFLAGS)) \
+	    -Wframe-larger-than=131072 -o $@ $^ $(MALLOC_LIBS) $(LIBS)
 
 $(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
