@@ -10,8 +10,9 @@
 #define COPIES_BYTES   (60 * 1024)
 #define SLOTS_LEAST    512 /* enough for a collection that has just been hashed */
 #define INDEX_MASK     UINT64_C(0xffffffff)
-#define PREFETCHED     16 /* a name is loaded this many members before it is written */
-#define KEY_NAME_BYTES 7  /* this many bytes of a name fit into a key, beside their count */
+#define PREFETCHED     16     /* a name is loaded this many members before it is written */
+#define KEY_NAME_BYTES 7      /* this many bytes of a name fit into a key, beside their count */
+#define ARGUMENTS_MAX  262144 /* gathering this many takes about 12 MiB, which no limit counts */
 
 struct gathered {
     uint64_t key;   /* the hash of the name. Sorting overwrites it */
@@ -99,12 +100,18 @@ static void begin_gathering(struct builder *builder)
         gather(builder, tree_read(&reader, i));
 }
 
+struct builder builder_for_arguments(struct collection *collection, size_t count)
+{
+    return (struct builder){.result = collection,
+                            .is_direct = !collection_is_empty(collection) || count > ARGUMENTS_MAX};
+}
+
 bool builder_put(struct builder *builder, struct item member)
 {
     if (builder->count > 0)
         return gather(builder, member);
     bool is_new = collection_put(builder->result, member);
-    if (collection_by_hash(builder->result) != NULL)
+    if (!builder->is_direct && collection_by_hash(builder->result) != NULL)
         begin_gathering(builder);
     return is_new;
 }

@@ -13,6 +13,7 @@
 /* Set `result` to an empty collection, and leave the rest zero. */
 struct builder {
     struct collection *result; /* its tallies always have the right count and bytes, but it must not be read yet */
+    bool is_direct;            /* each member goes into the result at once */
 
     /* A result that is not hashed takes its members directly, and these stay zero. */
     struct collection first; /* owns the names of the members that came until the result was hashed */
@@ -22,6 +23,10 @@ struct builder {
     size_t slot_count;     /* a power of two. `members` has room for three quarters as many */
     struct copies *copies; /* a list of blocks for builder_put_copy(), the newest first */
 };
+
+/* Returns a builder that adds this many arguments of a command to any set or sorted set. It gathers them only if the
+ * collection is empty, and if they are not too many. */
+struct builder builder_for_arguments(struct collection *collection, size_t count);
 
 bool builder_put(struct builder *builder, struct item member); /* works like collection_put(); not for a hash */
 

@@ -1,6 +1,7 @@
 /* sets.c - operations on sets: SADD, SPOP, SMOVE and their like. Those that sets share with other types are in
  * keys.c, scan.c and combine.c. */
 #include "store/call.h"
+#include "store/types/builder.h"
 
 static struct collection *open_set(struct store_call *call)
 {
@@ -43,8 +44,10 @@ void store_sadd(struct store_call *call)
     if (set == NULL)
         return;
     int64_t added = 0;
+    struct builder builder = builder_for_arguments(set, call->count);
     for (size_t i = 1; i < call->count; i++)
-        added += add(set, call->arguments[i]);
+        added += builder_put(&builder, (struct item){.name = call->arguments[i]});
+    builder_end(&builder);
     if (added == 0 || store_save(call, call->arguments[0], set, "sadd"))
         reply_put_integer(call->out, added);
 }

@@ -66,10 +66,10 @@ bool zset_read_adding(const struct store_call *call, struct zset_adding *adding)
 enum outcome { SKIPPED, UNCHANGED, UPDATED, ADDED, OUTCOME_COUNT };
 
 /* Adds or updates one member. With INCR, *score becomes the sum, which may be NaN. */
-static enum outcome add_one(struct collection *zset, const struct zset_adding *adding, struct text name, double *score)
+static enum outcome add_one(struct builder *zset, const struct zset_adding *adding, struct text name, double *score)
 {
     double old;
-    bool found = collection_find_score(zset, name, &old);
+    bool found = builder_find_score(zset, name, &old);
     if (found ? adding->nx : adding->xx)
         return SKIPPED;
     if (found) {
@@ -79,7 +79,7 @@ static enum outcome add_one(struct collection *zset, const struct zset_adding *a
         if (*score == old)
             return UNCHANGED;
     }
-    collection_put(zset, (struct item){.order = order_of_score(*score), .name = name});
+    builder_put(zset, (struct item){.order = order_of_score(*score), .name = name});
     return found ? UPDATED : ADDED;
 }
 
@@ -93,11 +93,13 @@ void zset_add(struct store_call *call, const struct zset_adding *adding)
     if (zset == NULL)
         return;
     int64_t counts[OUTCOME_COUNT] = {0};
+    struct builder builder = builder_for_arguments(zset, call->count / adding->width);
     for (size_t i = adding->first; i < call->count; i += adding->width) {
         if (call->count > adding->first + adding->width) /* otherwise the check above has set `score` */
             adding->read_score(call, &call->arguments[i], &score);
-        counts[add_one(zset, adding, call->arguments[i + adding->width - 1], &score)]++;
+        counts[add_one(&builder, adding, call->arguments[i + adding->width - 1], &score)]++;
     }
+    builder_end(&builder);
     int64_t changed = counts[ADDED] + counts[UPDATED];
     if (changed > 0 && !store_save(call, call->arguments[0], zset, adding->incr ? "zincr" : "zadd"))
         return;

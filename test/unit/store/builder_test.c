@@ -81,3 +81,34 @@ Test(builder, leaves_nothing_if_it_is_abandoned)
     cr_assert(collection_is_empty(&built));
     cr_assert_eq(built.forest->bytes, 0);
 }
+
+/* Adds 600 members, a third of them twice, to the key a by one command, and to the key b one by one. */
+static void add_both_ways(const char *command, const char *options, bool has_scores)
+{
+    enum { COUNT = 600 };
+    static char words[2 * COUNT][16];
+    struct text all[2 + 2 * COUNT] = {bare_text("a"), bare_text(options)}, one[4] = {bare_text("b"), all[1]};
+    size_t head = has_scores ? 2 : 1, width = head, count = head;
+    enum store_op op = bare_op(bare_text(command));
+    for (size_t i = 0; i < COUNT * width; i++) {
+        snprintf(words[i], sizeof words[i], "%zu", i % width == width - 1 ? i / width % 400 : i % 7);
+        one[head + i % width] = all[count++] = bare_text(words[i]);
+        if (i % width == width - 1)
+            bare_ask_op(op, one, head + width);
+    }
+    cr_assert_str_eq(bare_ask_op(op, all, count), ":400");
+    struct collection a = databases_collection(bare.databases, TYPE_SET, keyspace_find(bare.keyspace, all[0]));
+    struct collection b = databases_collection(bare.databases, TYPE_SET, keyspace_find(bare.keyspace, one[0]));
+    cr_assert_arr_eq(&a.items.tally, &b.items.tally, sizeof a.items.tally);
+    cr_assert_arr_eq(&a.side.tally, &b.side.tally, sizeof a.side.tally);
+    collection_clear(&a);
+    collection_clear(&b);
+    assert_answer("del a b", ":2");
+}
+
+Test(builder, a_wide_command_makes_the_same_key_as_many_small_ones)
+{
+    add_both_ways("sadd", "", false);
+    add_both_ways("zadd", "nx", true);
+    add_both_ways("zadd", "gt", true);
+}
