@@ -332,7 +332,10 @@ $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 $(B)/preloaded/%.o: %.c $(B)/flags
 	$(call compile,$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
 
-$(B)/bench: $(call objects,$(filter-out %/library.c %/slow_disk.c,$(call c_files,test/bench))) $(LIBRARY)
+$(B)/bench: $(call objects,$(filter-out %/library.c test/bench/peers/%,$(call c_files,test/bench))) $(LIBRARY)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
+
+$(B)/zone-load: $(call objects,test/bench/peers/zone_load.c) $(B)/libmailraft.a
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
 
 $(B)/library-bench: $(call objects,test/bench/library.c) $(B)/lib/libmailraft.a

@@ -1,8 +1,11 @@
 """Measures the removal of millions, and commands on large keys, beside Redis. Prints the tables of bulk.md."""
 import argparse
+import contextlib
 import itertools
 import os
 import re
+import resource
+import select
 import signal
 import subprocess
 import sys
@@ -169,6 +172,45 @@ def run_commands(data: Data, server: Server, count: int) -> Figures:
     return figures
 
 
+def add_at_once(server: Server, count: int) -> Figures:
+    def measure(command: str) -> float:
+        send(port, [b'FLUSHALL\r\n'])
+        return cpu_ms(server, partial(send, port, [request(command, key, *words) for key in 'abcde']))
+
+    port, words = wait_for(server.leader_port), range(MILLION, MILLION + count // 5)
+    return {f'5 `{command}` of {len(words):,} arguments': min(measure(command) for _ in range(3))
+            for command in ('SADD', 'HSET', 'ZADD')}
+
+
+def feed_workers(workers: int, server: Server, command: bytes, count: int) -> float:
+    """Adds entries one by one. The worker that gets one waits again, so the number of workers stays the same."""
+    def feed() -> None:
+        for _ in range(count):
+            producer.sendall(command)
+            (descriptor, _), = epoll.poll(60)
+            if not producer.recv(4096).startswith(b'$') or b'job' not in os.read(descriptor, 4096):
+                raise ConnectionError('an entry has not reached a worker')
+            os.write(descriptor, waits[descriptor])
+
+    port, waits = wait_for(server.leader_port), dict[int, bytes]()
+    send(port, [b'FLUSHALL\r\n', b'XGROUP CREATE a g $ MKSTREAM\r\n'])
+    with contextlib.ExitStack() as stack, select.epoll() as epoll, connect(port) as producer:
+        for number in range(workers):
+            descriptor = stack.enter_context(connect(port)).fileno()
+            waits[descriptor] = request(*f'XREADGROUP GROUP g worker{number} COUNT 1 BLOCK 0 STREAMS a >'.split())
+            os.write(descriptor, waits[descriptor])
+            epoll.register(descriptor, select.EPOLLIN)
+        wait_for(lambda: server.clients[port].info('clients')['blocked_clients'] == workers)
+        return cpu_ms(server, feed)
+
+
+def wake_workers(server: Server, count: int) -> Figures:
+    commands = {'`XADD`': request('XADD', 'a', '*', 'job', 1),
+                '`XADD` in a script': request('EVAL', "return redis.call('XADD', KEYS[1], '*', 'job', 1)", 1, 'a')}
+    return {f'{name}, {workers:,} workers wait': feed_workers(workers, server, command, count // 500)
+            for workers in (200, 2000) for name, command in commands.items()}
+
+
 def clean_up_jobs(modules: str, server: Server, count: int) -> Figures:
     def run(step: str) -> None:
         subprocess.run(['node', f'{os.path.dirname(__file__)}/cleanup.js', str(wait_for(server.leader_port)), step,
@@ -201,13 +243,15 @@ def print_table(parts: dict[str, Callable[[Server, int], Figures]], make: Callab
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--quick', action='store_true', help='use a tenth of the elements')
-    parser.add_argument('--only', action='append', choices=['expiry', 'flood', 'bullmq', *DATA],
+    parser.add_argument('--only', action='append', choices=['expiry', 'flood', 'bullmq', 'wide', 'workers', *DATA],
                         help='measure only this part; may be repeated')
     parser.add_argument('build', type=os.path.abspath, help='the folder with mailraftd; it gets the data')
     parser.add_argument('clients', type=os.path.abspath, help='the folder that test/cluster/clients/install has filled')
     parser.add_argument('others', nargs='*', metavar='NAME=PROGRAM', help='other builds of mailraftd')
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     bench = Bench(options.build, options.clients, options.quick)
     others = {name: os.path.abspath(path) for name, path in (each.split('=', 1) for each in options.others)}
     lone = partial(Mailraft, bench.build, {'snapshot_log_bytes': 1 << 36, 'busy_poll_us': 0}, nodes=1)
@@ -221,8 +265,8 @@ def main() -> None:
 
     print(page.wrap(f'Redis {version_of(bench.programs["Redis"])} and all other programs shared '
                     f'{page.describe_machine(bench.build)}.'), end='\n\n', flush=True)
-    costs = {'bullmq': partial(clean_up_jobs, f'{options.clients}/node_modules')} | {
-        name: partial(run_commands, data) for name, data in DATA.items()}
+    costs = {'bullmq': partial(clean_up_jobs, f'{options.clients}/node_modules'), 'wide': add_at_once,
+             'workers': wake_workers} | {name: partial(run_commands, data) for name, data in DATA.items()}
     for parts, make, count in (({'expiry': expire_together, 'flood': flood}, clusters, 2 * MILLION),
                                (costs, single_servers, MILLION)):
         print_table({name: parts[name] for name in parts if name in (options.only or parts)}, make,

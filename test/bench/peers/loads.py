@@ -39,6 +39,11 @@ def load_each(tools, ports, row, requests, keys):
     return min(rates) * len(ports), max(tails)
 
 
+def load_zones(build, ports, row, requests, keys, waits):
+    return tuple(map(float, output_of(f'{build}/zone-load', row.test, row.clients, row.at_once, requests, keys,
+                                      row.value_bytes, int(waits and row.test != 'get'), *ports).split()))
+
+
 def load_etcd(folder, port, row, requests):
     """Sends gRPC with h2load. Key and value are the fields 1 and 2 of PutRequest. The key is also field 1 of
     RangeRequest."""

@@ -2,6 +2,7 @@
 import argparse
 import contextlib
 import os
+import pickle
 import re
 import shutil
 import signal
@@ -9,19 +10,21 @@ import subprocess
 import sys
 import time
 from collections import namedtuple
+from pathlib import Path
 
 import loads
 import page
-from page import ETCD, OURS, REDIS, REDIS_ALONE, SIDE_EVERY, VALKEY, VALKEY_ALONE
+from page import ETCD, OURS, REDIS, REDIS_ALONE, REDIS_WAITING, SIDE_EVERY, VALKEY, VALKEY_ALONE
 from servers import Etcd, Mailraft, Redis, wait_for
 
 TRIES = 3
 QUICK_DIVISOR = 10  # of all numbers of keys and requests
+LARGE_KEYS = 10_000_000
 IN_NODE_JS = ('jobs', 'mixed')  # these loads have a turn to warm up
 LEASE = 'mailraft with leases'
 
 # The three numbers are the requests of one turn: usually, if each request waits 1 ms longer, and for etcd. `at` is
-# where the clients are: at the leader, at a follower, or as many at each node.
+# where the clients are: at the leader, at a follower, as many at each node, or spread over the zones.
 Row = namedtuple('Row', 'name test clients at_once requests slow_requests etcd_requests by_lease at value_bytes',
                  defaults=(0, False, 'leader', loads.VALUE_BYTES))
 SET_1 = Row('`SET`, 1 client', 'set', 1, 1, 1200, 350, 400)
@@ -35,6 +38,7 @@ WRITES = (SET_1, SET_50, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 
 READS = (Row('`GET` by lease, 50 clients, 16 at once', 'get', 50, 16, 200000, 200000, by_lease=True),
          Row('`GET`, 50 clients', 'get', 50, 1, 25000, 15000, 4000), GET_PIPELINED)
 SPREAD = (Row('`GET`, 1 client at a follower', 'get', 1, 1, 1500, 1500, at='follower'),
+          Row('`GET`, 50 clients at a follower', 'get', 50, 1, 25000, 15000, at='follower'),
           Row('`GET`, 16 clients at each node', 'get', 16, 1, 30000, 30000, at='each'),
           Row('`GET`, 16 clients at each node, 16 at once', 'get', 16, 16, 192000, 192000, at='each'))
 OTHERS = (Row('`GET`, 1 client', 'get', 1, 1, 3000, 500),
@@ -46,6 +50,8 @@ OTHERS = (Row('`GET`, 1 client', 'get', 1, 1, 3000, 500),
             for test in ('lpush', 'lpop', 'sadd', 'hset')))
 # A third cluster for leases, or longer values, would not fit into 24 GiB.
 LARGE = [row._replace(value_bytes=page.LARGE_VALUE_BYTES) for row in WRITES + READS if not row.by_lease]
+ZONES = [row._replace(at='zones') for row in WRITES + READS if row.clients > 1]
+PARTS = ('polling', 'fast', 'slow', 'far', 'zones', 'others', 'large', 'snapshots')
 
 Turn = namedtuple('Turn', 'per_second p99_ms cpu_seconds')  # the processor time is for 100,000 requests
 
@@ -83,7 +89,7 @@ class Bench:
                  ((REDIS_ALONE, 'Redis', 0), (VALKEY, 'Valkey', 2), (VALKEY_ALONE, 'Valkey', 0)) if self.programs[kind]}
         return sides | ({ETCD: Etcd(self.build)} if self.programs['etcd'] and not slow else {})
 
-    def turn(self, server, row, keys):
+    def turn(self, server, row, keys, rests=True):
         """Repeats a load that failed, because the clients count a change of the leader as an error."""
         requests = (row.etcd_requests if isinstance(server, Etcd) else row.requests) // self.divisor
         for tries_left in reversed(range(TRIES)):
@@ -98,6 +104,8 @@ class Bench:
                     figures = loads.load_etcd(server.folder, port, row, requests)
                 elif row.test in IN_NODE_JS:
                     figures = self.jobs.load(port, requests, row.test)
+                elif row.at == 'zones':
+                    figures = loads.load_zones(self.build, server.zone_ports, row, requests, keys, server.waits)
                 elif row.at == 'each':
                     figures = loads.load_each(self.tools, list(server.clients), row, requests, keys)
                 else:
@@ -107,7 +115,8 @@ class Bench:
                     raise
                 self.repeated += 1
                 continue
-            wait_for(server.is_quiet)
+            if rests:
+                wait_for(server.is_quiet)
             return Turn(*figures, (server.cpu_seconds(timed) - before) * 1e5 / requests)
 
     def measure_row(self, servers, row, rounds, keys):
@@ -127,14 +136,19 @@ class Bench:
             self.jobs.ask('close')
         return turns
 
-    def measure(self, title, servers, rows, rounds, keys=100000):
-        rounds, keys, table = 1 if self.quick else rounds, keys // self.divisor, {}
+    @contextlib.contextmanager
+    def filled(self, servers, keys, value_bytes):
         with contextlib.ExitStack() as stack:
             for name, server in servers.items():
                 stack.enter_context(server)
                 if name != ETCD:
-                    loads.fill(self.tools, wait_for(server.leader_port), keys, rows[0].value_bytes)
+                    loads.fill(self.tools, wait_for(server.leader_port), keys, value_bytes)
                     wait_for(server.is_quiet)
+            yield
+
+    def measure(self, title, servers, rows, rounds, keys=100000):
+        rounds, keys, table = 1 if self.quick else rounds, keys // self.divisor, {}
+        with self.filled(servers, keys, rows[0].value_bytes):
             for row in rows:
                 if row.test in IN_NODE_JS and not self.jobs:
                     continue
@@ -144,25 +158,49 @@ class Bench:
                       ', '.join(f'{name} {page.rate(turns, name)}' for name in turns), file=sys.stderr)
         return page.Part(table, rounds, keys)
 
-    def measure_all(self):
+    def measure_in_snapshots(self, servers, rows, rounds, keys):
+        """A snapshot outlasts several turns, so a server takes all rows before the other one does."""
+        rounds, keys = 1 if self.quick else rounds, keys // self.divisor
+        rows = [row for row in rows if self.jobs or row.test not in IN_NODE_JS]
+        table = {row.name: {name: {} for name in servers} for row in rows}
+        with self.filled(servers, keys, rows[0].value_bytes):
+            for number in range(rounds):
+                for name, server in sorted(servers.items(), reverse=number % 2 == 1):
+                    for row in rows:
+                        server.begin_snapshots()
+                        table[row.name][name][number] = self.turn(server, row, keys, rests=False)
+                    wait_for(server.is_quiet)
+            if self.jobs:
+                self.jobs.ask('close')
+        return page.Part(table, rounds, keys)
+
+    def measure_part(self, name):
         def shortened(rows):
             return [row._replace(requests=row.slow_requests) for row in rows]
 
+        if name == 'snapshots':
+            return self.measure_in_snapshots(self.pair(), shortened(LARGE), 3, LARGE_KEYS)
         polling = {page.polling_name(us): Mailraft(self.build, {'busy_poll_us': us}) for us in page.POLLS_US}
-        polling[REDIS] = self.pair()[REDIS]
-        return {
-            'polling': self.measure('polling', polling, (SET_1, SET_50), 5),
-            'fast': self.measure('fast disk', self.pair() | self.lease() | self.sides(False), WRITES + READS, 9),
-            'slow': self.measure('slow disk', self.pair(slow=True) | self.sides(True), shortened(WRITES), 9),
-            'far': self.measure('delay', self.pair(delayed=True) | self.lease(delayed=True),
-                                shortened(WRITES + READS), 5),
-            'others': self.measure('other commands', self.pair() | self.lease(), OTHERS + SPREAD, 5),
-            'large': self.measure('more data', self.pair(), LARGE, 5, keys=10_000_000)}
+        far = self.pair(delayed=True) | self.lease(delayed=True)
+        waiting = {REDIS_WAITING: Redis(self.build, self.programs['Redis'], 2, waits=True, delayed=True)}
+        return self.measure(name, *{
+            'polling': (polling | {REDIS: self.pair()[REDIS]}, (SET_1, SET_50), 5),
+            'fast': (self.pair() | self.lease() | self.sides(False), WRITES + READS, 9),
+            'slow': (self.pair(slow=True) | self.sides(True), shortened(WRITES), 9),
+            'far': (far, shortened(WRITES + READS), 5),
+            'zones': (far | waiting, shortened(ZONES), 5),
+            'others': (self.pair() | self.lease(), OTHERS + SPREAD, 5),
+            'large': (self.pair(), LARGE, 5, LARGE_KEYS)}[name])
+
+    def relay_ms(self):
+        with Redis(self.build, self.programs['Redis'], 0, delayed=True) as server:
+            return server.relay_ms()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--quick', action='store_true', help='take fewer samples; the results are not exact')
+    parser.add_argument('--only', action='append', choices=PARTS, help='keep the other parts of the last run')
     parser.add_argument('build', help='the folder with mailraftd, mailraft-relay and slow_disk.so; it gets the data')
     parser.add_argument('clients', help='the folder with Redis, Valkey and BullMQ')
     parser.add_argument('output', help='the folder that gets the page and the plot')
@@ -171,9 +209,15 @@ def main():
     bench = Bench(os.path.abspath(options.build), os.path.abspath(options.clients), options.quick)
     versions = {name: program and version_of(program) for name, program in bench.programs.items()}
     machine = page.describe_machine(bench.build)
-    parts = bench.measure_all()
+    files = {name: Path(f'{bench.build}/peers-{name}{"-quick" * options.quick}.pickle') for name in PARTS}
+    for name in options.only or PARTS:
+        bench.repeated = 0
+        files[name].write_bytes(pickle.dumps(bench.measure_part(name)._replace(repeated=bench.repeated)))
+    if lacking := [name for name in PARTS if not files[name].exists()]:
+        sys.exit(f'bench: the page still needs these parts: {" ".join(lacking)}')
+    parts = {name: pickle.loads(file.read_bytes()) for name, file in files.items()}
     missing = [name for name, found in (versions | {'BullMQ': bench.jobs}).items() if not found]
-    for name, text in (('peers.md', page.markdown(parts, machine, versions, missing, bench.repeated, options.quick)),
+    for name, text in (('peers.md', page.markdown(parts, machine, versions, missing, bench.relay_ms(), options.quick)),
                        ('peers.svg', page.plot(parts, versions['Redis'], options.quick))):
         with open(f'{options.output}/{name}', 'w') as file:
             file.write(text)

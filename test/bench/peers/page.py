@@ -12,13 +12,19 @@ from loads import VALUE_BYTES
 from servers import DELAY_MS
 
 OURS, REDIS = 'mailraft', 'Redis + 2 replicas'
+REDIS_WAITING = 'Redis + `WAITAOF`'
 SIDES = REDIS_ALONE, VALKEY, VALKEY_ALONE, ETCD = 'Redis alone', 'Valkey + 2 replicas', 'Valkey alone', 'etcd'
 SIDE_EVERY = 4  # the SIDES take part in only one of this many rounds
 POLLS_US = (0, 50, 150)
 LARGE_VALUE_BYTES = 100
-PLOTTED = {'fast': 'loopback', 'far': f'{DELAY_MS} ms between the nodes', 'large': 'ten million keys'}
+# The columns of the first table, each with its part and the server to compare with. The plot has the first five.
+COLUMNS = {'loopback': ('fast', REDIS), f'{DELAY_MS} ms between the nodes': ('far', REDIS),
+           'three zones': ('zones', REDIS), 'three zones, WAITAOF': ('zones', REDIS_WAITING),
+           '10 M keys, in a snapshot': ('snapshots', REDIS), 'ten million keys': ('large', REDIS),
+           'slow disk': ('slow', REDIS)}
+PLOTTED = dict(list(COLUMNS.items())[:5])
 
-Part = namedtuple('Part', 'table rounds keys')  # table[row][server][round] is a turn
+Part = namedtuple('Part', 'table rounds keys repeated', defaults=(0,))  # table[row][server][round] is a turn
 
 
 def polling_name(us):
@@ -60,8 +66,8 @@ def ratio(turns, name):
     return f'{quartiles(turns, name)[1]:.2f}' if name in turns else ''
 
 
-def ratio_and_range(turns):
-    return '**{1:.2f}** ({0:.2f} to {2:.2f})'.format(*quartiles(turns, REDIS)) if turns else ''
+def ratio_and_range(turns, name):
+    return '**{1:.2f}** ({0:.2f} to {2:.2f})'.format(*quartiles(turns, name)) if turns else ''
 
 
 # ---- The page ----
@@ -95,7 +101,8 @@ def wrap(block):
                                    break_on_hyphens=False, break_long_words=False) for line in block.split('\n'))
 
 
-def markdown(parts, machine, versions, missing, repeated, quick):
+def markdown(parts, machine, versions, missing, relay_ms, quick):
+    repeated, zones = sum(part.repeated for part in parts.values()), parts['zones']
     fast, slow, far, large, polling = (parts[name] for name in ('fast', 'slow', 'far', 'large', 'polling'))
     pollers = (*map(polling_name, POLLS_US), REDIS)
     blocks = [
@@ -107,8 +114,8 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         'the peer to compare with. A lone Redis does a third of the work, and shows the limit. If a ratio is above 1, '
         'mailraft is faster. Half of the rounds had a ratio within the range beside it.',
         '![The ratios of the next table](peers.svg)',
-        table([f'requests per second: mailraft / {REDIS}', *PLOTTED.values(), 'slow disk'],
-              ([row, *(ratio_and_range(parts[name].table.get(row)) for name in (*PLOTTED, 'slow'))]
+        table([f'requests per second: mailraft / {REDIS}', *COLUMNS],
+              ([row, *(ratio_and_range(parts[part].table.get(row), name) for part, name in COLUMNS.values())]
                for row in fast.table)),
         '## Method',
         f'All servers and their clients share {machine}. The others are '
@@ -140,15 +147,27 @@ def markdown(parts, machine, versions, missing, repeated, quick):
         *disk_tables(slow),
         '## A network between the nodes',
         f'`mailraft-relay` delays all traffic between the nodes by {DELAY_MS} ms in each direction, also that between '
-        'Redis and its replicas. The relay shares the same cores. Clients are not delayed, and the disk is fast. '
+        f'Redis and its replicas. With its own work, it adds a measured **{relay_ms:.2f} ms** to an idle round trip. '
+        'The relay shares the same cores. Clients are not delayed, and the disk is fast. '
         'mailraft waits for a round trip in each write, and in each read without a lease. Redis never waits for one. '
         f'Rounds: {far.rounds}.',
         pair_table(far),
+        '## Three zones',
+        'The network is the same, but each zone has a third of the clients, and each client sends an equal share of '
+        'the requests. So the slowest zone decides. Our clients use the node of their zone. Those of Redis use its '
+        'master, two thirds of them through the relay, whose work then counts against Redis. In the last column, they '
+        'add `WAITAOF 1 1 0` to the writes that they send at once. That is the nearest promise to ours, though a '
+        f'failover may still lose such a write. `zone_load.c` plays the clients. Rounds: {zones.rounds}.',
+        by_server(zones, 'requests per second', (OURS, REDIS, REDIS_WAITING), rate),
+        by_server(zones, '99 % of the replies within, ms', (OURS, REDIS, REDIS_WAITING), p99),
         '## Ten million keys',
         f'The servers have {large.keys:,} keys with values of {LARGE_VALUE_BYTES} bytes, on loopback. At this size, '
         'few turns meet a snapshot or a rewrite. [Another page](keys.md) has a load that is long enough for those. '
         f'Rounds: {large.rounds}.',
         pair_table(large),
+        'In the next table, and in the plot, all three nodes are writing a snapshot or a rewrite when a turn begins. '
+        f'Rounds: {parts["snapshots"].rounds}.',
+        pair_table(parts['snapshots']),
         '## Other commands and nodes',
         'These run on loopback. Redis gets all writes at its master, and its replicas may answer with stale data. '
         f'Rounds: {parts["others"].rounds}.',
@@ -165,9 +184,10 @@ def markdown(parts, machine, versions, missing, repeated, quick):
 
 def plot(parts, version, quick):
     """Returns SVG. It has its own background, so that it can be read on light and dark pages."""
-    left, panel, top, row_height = 250, 200, 56, 22
+    left, panel, top, row_height = 260, 180, 56, 22
     rows = list(parts['fast'].table)
-    ratios = {name: {row: quartiles(turns, REDIS)[1] for row, turns in parts[name].table.items()} for name in PLOTTED}
+    ratios = {heading: {row: quartiles(turns, name)[1] for row, turns in parts[part].table.items()}
+              for heading, (part, name) in PLOTTED.items()}
     unit = (panel - 60) / max(1, *(value for each in ratios.values() for value in each.values()))
     bottom = top + row_height * len(rows)
     title = f'Requests per second: mailraft / Redis {version} with two replicas' + (' (quick run)' if quick else '')
@@ -178,10 +198,10 @@ def plot(parts, version, quick):
     shapes = ['<rect width="100%" height="100%" rx="6" fill="#fff"/>', text(12, 22, title, ' font-weight="bold"')]
     shapes += [text(left - 14, top + row_height * number + 15, row.replace('`', ''), ' text-anchor="end"')
                for number, row in enumerate(rows)]
-    for column, (name, heading) in enumerate(PLOTTED.items()):
+    for column, heading in enumerate(PLOTTED):
         x = left + panel * column
         for number, row in enumerate(rows):
-            y, value = top + row_height * number, ratios[name].get(row)
+            y, value = top + row_height * number, ratios[heading].get(row)
             shapes.append(text(x, y + 15, f'{value:.2f}' if value else 'not measured'))
             if value:
                 shapes.append(f'<rect x="{x + 34}" y="{y + 4}" width="{unit * value:.0f}" height="13" fill="#89a"/>')

@@ -49,7 +49,8 @@ def main() -> None:
     parser.add_argument('clients', help='the folder with Redis and BullMQ')
     parser.add_argument('others', nargs='*', metavar='NAME=PROGRAM', help='other builds of mailraftd')
     options = parser.parse_args()
-    known = {short_name(row): row._replace(requests=row.slow_requests) if options.slow else row for row in ROWS}
+    known = {short_name(row): row._replace(requests=row.slow_requests) if options.slow or options.far else row
+             for row in ROWS}
     if not known.keys() >= set(options.rows.split(',')):
         parser.error('the rows are ' + ','.join(known))
     rows = [known[name] for name in options.rows.split(',')]
@@ -60,6 +61,8 @@ def main() -> None:
     others = dict(each.split('=', 1) for each in options.others)
     table = measure(bench, others, rows, options.rounds, {'slow': options.slow, 'delayed': options.far})
     names = [REDIS, *others]
+    if options.far:
+        print(f'The relay adds {bench.relay_ms():.2f} ms to a round trip.\n')
     print(page.table(['', 'per second', *(f'to {name}' for name in names)],
                      ([row, page.rate(turns, OURS), *(compare(turns, name) for name in names)]
                       for row, turns in table.items())))

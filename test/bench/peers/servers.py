@@ -8,6 +8,8 @@ import subprocess
 import tempfile
 import time
 import urllib.request
+from functools import cached_property
+from statistics import median
 
 import redis
 
@@ -43,6 +45,7 @@ def wait_for(question, patience_s=PATIENCE_S, pause_s=0.01):
 
 class Server:
     """A subclass has start(), leader_port() and is_quiet(). The last two return a false value for "not yet"."""
+    waits = False  # its clients send WAITAOF after their writes
 
     def __init__(self, build, slow=False, delayed=False):
         self.build, self.delayed = build, delayed
@@ -91,6 +94,12 @@ class Server:
             raise RuntimeError(f'A process of {type(self).__name__} has ended')
         return {port: client.info() for port, client in self.clients.items()}
 
+    def begin_snapshots(self):
+        """Lets each node begin a snapshot or a rewrite, unless it is writing one."""
+        for port, info in self.infos().items():
+            if not info['rdb_bgsave_in_progress'] and not info.get('aof_rewrite_in_progress'):
+                self.clients[port].execute_command(self.SNAPSHOT)
+
     def process_at(self, port):
         return self.processes[list(self.clients).index(port)]
 
@@ -102,6 +111,8 @@ class Server:
 
 
 class Mailraft(Server):
+    SNAPSHOT = 'BGSAVE'
+
     def __init__(self, build, settings=None, program=None, nodes=len(NODES), **conditions):
         super().__init__(build, **conditions)
         self.nodes = NODES[:nodes]
@@ -120,6 +131,10 @@ class Mailraft(Server):
             self.spawn(self.program, *routes, f'{node}.json')
             self.clients[ports[node]] = redis.Redis('127.0.0.1', ports[node])
 
+    @property
+    def zone_ports(self):
+        return list(self.clients)
+
     def leader_port(self):
         return next((port for port, info in self.infos().items() if info['raft_role'].lower() == 'leader'), None)
 
@@ -131,9 +146,11 @@ class Mailraft(Server):
 
 class Redis(Server):
     """A Redis or a Valkey. The first process is the master."""
+    SNAPSHOT = 'BGREWRITEAOF'
 
-    def __init__(self, build, program, replicas, **conditions):
+    def __init__(self, build, program, replicas, waits=False, **conditions):
         super().__init__(build, **conditions)
+        self.waits = waits
         self.program, self.ports = program, [free_port() for _ in range(1 + replicas)]
 
     def start(self):
@@ -144,6 +161,23 @@ class Redis(Server):
                        '--appendfsync', 'always', '--save', '', '--repl-diskless-sync-delay', 0, *master)
             self.clients[port] = redis.Redis('127.0.0.1', port)
             wait_for(self.clients[port].ping)
+
+    @cached_property
+    def zone_ports(self):
+        """The ports at which the clients of each zone reach the master. To the relay, the far ones are a node 9."""
+        far = int(self.route(9, 1, self.ports[0]).split(':')[1])
+        self.order(f'delay all all {DELAY_MS}')
+        return [self.ports[0], far, far]
+
+    def relay_ms(self):
+        """Returns the time that the relay really adds to a round trip."""
+        def ping_ms(client):
+            began = time.perf_counter()
+            client.ping()
+            return 1000 * (time.perf_counter() - began)
+
+        near, far = (redis.Redis('127.0.0.1', port) for port in self.zone_ports[:2])
+        return median(ping_ms(far) - ping_ms(near) for _ in range(500))
 
     def leader_port(self):
         return all(info.get('master_link_status', 'up') == 'up' for info in self.infos().values()) and self.ports[0]
