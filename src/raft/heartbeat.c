@@ -117,7 +117,6 @@ static void send_heartbeat(struct server *server, int position)
 
 static void send_round(struct server *server)
 {
-    server->heartbeats.due_us = server->now_us + server->settings.heartbeat_us;
     server->heartbeats.thrifty_due_us = CLOCK_NEVER;
     for (int i = 0; i < server->peer_count; i++)
         if (server_has_follower(server, i))
@@ -138,10 +137,17 @@ static bool any_rests(const struct server *server)
     return false;
 }
 
-/* Sends a round for queries to the followers that do not rest. It takes the place of no regular heartbeat. */
+static bool awaits_thrifty_round(const struct server *server)
+{
+    return server->reads.confirming.first != NULL && server->heartbeats.thrifty_due_us != CLOCK_NEVER;
+}
+
+/* Sends a round for queries to the followers that do not rest. Only a confirmation puts the deadline off, and a new
+ * round does not. Otherwise a dead follower could stall all queries. */
 static void send_thrifty_round(struct server *server)
 {
-    server->heartbeats.thrifty_due_us = server->now_us + REPLICATION_REST_US;
+    if (!awaits_thrifty_round(server))
+        server->heartbeats.thrifty_due_us = server->now_us + REPLICATION_REST_US;
     for (int i = 0; i < server->peer_count; i++)
         if (server_has_follower(server, i) && !rests(server, i))
             send_heartbeat(server, i);
@@ -150,34 +156,40 @@ static void send_thrifty_round(struct server *server)
 /* Returns when resting followers must be asked, too. A round that is wanted begins before the server waits again. */
 static int64_t rest_ends_us(const struct server *server)
 {
-    if (server->reads.confirming.first != NULL)
+    if (awaits_thrifty_round(server))
         return server->heartbeats.thrifty_due_us;
     return reads_want_round(server) && any_rests(server) ? server->now_us + REPLICATION_REST_US : CLOCK_NEVER;
 }
 
-/* The first commit of a term is announced at once, because the followers' clients wait for it (tags.h). */
+/* The first commit of a term is announced at once, because the followers' clients wait for it (tags.h). If entries
+ * overlap, some are always in flight, and each commit must be announced before the next commit restarts the wait. */
 int64_t heartbeat_next_us(const struct server *server)
 {
     int64_t due_us = clock_earlier(server->heartbeats.due_us, rest_ends_us(server));
     int64_t wait_us = server->heartbeats.committed_count < (ANNOUNCE_US_MAX - ANNOUNCE_US) / ANNOUNCE_ENTRY_US
                           ? ANNOUNCE_US + ANNOUNCE_ENTRY_US * (int64_t)server->heartbeats.committed_count
                           : ANNOUNCE_US_MAX;
+    int64_t interval_us = replication_interval_us(server);
+    if (interval_us != 0)
+        wait_us = clock_earlier(wait_us, interval_us / 2);
     for (int i = 0; i < server->peer_count; i++) {
         const struct progress *progress = &server->peers[i].progress;
         int64_t quiet_us =
             progress->moved_us > server->heartbeats.committed_us ? progress->moved_us : server->heartbeats.committed_us;
         bool is_unaware = progress->told_index < server->commit_index && progress->told_index < progress->match_index;
         bool awaits_fence = progress->told_index < server->term_begin_index && server->format >= FORMAT_TAGS;
-        if (is_unaware && progress->count == 0 && server_has_follower(server, i))
+        if (is_unaware && (progress->count == 0 || interval_us != 0) && server_has_follower(server, i))
             due_us = clock_earlier(due_us, awaits_fence ? quiet_us : quiet_us + wait_us);
     }
     return due_us;
 }
 
+/* Rounds for queries do not put this off, because the leader has other work at each regular heartbeat. */
 void heartbeat_send(struct server *server)
 {
     for (int i = 0; i < server->peer_count; i++)
         server->peers[i].late_rounds = 0;
+    server->heartbeats.due_us = server->now_us + server->settings.heartbeat_us;
     number_round(server);
     send_round(server);
 }
@@ -200,6 +212,18 @@ void heartbeat_confirm_reads(struct server *server)
 
 /* ---- Answers ---- */
 
+/* The times are negated, because quorum_reached() finds the highest value that a majority has. */
+static int64_t majority_rtt_us(const struct server *server)
+{
+    int64_t negated[PEERS_MAX];
+    for (int i = 0; i < server->peer_count; i++) {
+        int64_t rtt_us = server->peers[i].min_rtt.us;
+        negated[i] = i == server->self ? 0 : rtt_us != 0 && server_is_answered(server, i) ? -rtt_us : QUORUM_NONE;
+    }
+    int64_t reached = quorum_reached(server, negated);
+    return reached != QUORUM_NONE ? -reached : 0;
+}
+
 void heartbeat_answered(struct server *server)
 {
     const struct message *answer = server->message;
@@ -214,7 +238,10 @@ void heartbeat_answered(struct server *server)
     if (server->settings.board != NULL)
         histogram_add(&server->settings.board->round_trips, peer->round_trip_us);
     peer->late_rounds = reads_await_round(server, answer->round) ? 0 : peer->late_rounds + 1;
-    reads_count(server);
+    min_rtt_note(&peer->min_rtt, peer->round_trip_us, server->now_us);
+    server->heartbeats.majority_rtt_us = majority_rtt_us(server);
+    if (reads_count(server) && awaits_thrifty_round(server))
+        server->heartbeats.thrifty_due_us = server->now_us + REPLICATION_REST_US;
     log_debug(server->log, "Round trip peer=%d round=%" PRIu64 " round_trip_us=%" PRId64, peer->id, answer->round,
               peer->round_trip_us);
 }

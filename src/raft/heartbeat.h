@@ -27,6 +27,7 @@ struct round_mark {
 struct heartbeats {
     int64_t due_us;           /* of the next round */
     int64_t thrifty_due_us;   /* when resting followers get the round that queries wait for; CLOCK_NEVER: none rests */
+    int64_t majority_rtt_us;  /* the shortest recent round trip to a majority; 0: not known */
     int64_t committed_us;     /* when this node, as the leader, last raised commit_index ... */
     uint64_t committed_count; /* ... and by how many entries */
     /* Numbers the rounds. It goes on over all terms that we lead: a member that reads an old round late echoes it in a
@@ -51,8 +52,8 @@ void heartbeat_send(struct server *server);
 
 /* Starts a round of heartbeats for waiting queries (reads.h), even if the last round has only just begun. Heartbeats
  * sent before a query arrived prove nothing about it. Only heartbeats sent afterwards, and answered by a majority,
- * prove that no newer leader had been elected when the query arrived. One such round is in flight at a time. While a
- * lease holds, the queries need no round (lease.h). */
+ * prove that no newer leader had been elected when the query arrived. Rounds overlap only between far nodes.
+ * While a lease holds, the queries need no round (lease.h). */
 void heartbeat_confirm_reads(struct server *server);
 
 /* Notes the round that the present RESPONSE_APPEND_ENTRIES echoes. */

@@ -187,6 +187,7 @@ static int64_t next_deadline_us(const struct server *server)
         due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
     due_us = clock_earlier(due_us, replication_next_us(server));
     due_us = clock_earlier(due_us, trials_next_us(server));
+    due_us = clock_earlier(due_us, reads_next_us(server));
     due_us = clock_earlier(due_us, replicas_next_us(server));
     return clock_earlier(clock_earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
 }

@@ -5,6 +5,7 @@
 
 #include "base/headroom.h"
 #include "base/letter.h"
+#include "base/min_rtt.h"
 #include "raft/report/credential_check.h"
 #include "raft/report/fitness.h"
 #include "raft/machine/install.h"
@@ -67,6 +68,7 @@ struct peer {
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
     int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */
     int64_t round_trip_us;    /* how long that answer took; 0: none yet */
+    struct min_rtt min_rtt;   /* of its answers */
     int64_t bound_us;         /* until when we count on its promise, by the boot clock (lease.h) */
     struct progress progress; /* how far its log is */
     struct install install;

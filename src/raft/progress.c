@@ -19,6 +19,7 @@ void progress_sent(struct progress *progress, raft_index last, size_t bytes, int
     unsigned place = (progress->first + progress->count) % PROGRESS_MESSAGES_MAX;
     if (progress->count == 0)
         progress->moved_us = now_us;
+    progress->sent_us = now_us;
     progress->in_flight[place].last = last;
     progress->in_flight[place].bytes = bytes;
     progress->count++;

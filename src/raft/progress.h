@@ -20,6 +20,7 @@ struct progress {
     bool probing;
     unsigned resent;  /* how often in a row messages were taken for lost; 0 after each acknowledgement */
     int64_t moved_us; /* when it last acknowledged something, or a message left while none was on its way */
+    int64_t sent_us;  /* when the last message left */
     struct {          /* unacknowledged messages: a ring */
         raft_index last;
         size_t bytes;

@@ -7,6 +7,8 @@
 #include "raft/entries.h"
 #include "raft/members/joining.h"
 
+#define OVERLAP_FACTOR 12 /* entries overlap from a round trip of this many times MIN_RTT_FAR_US, so about 5 ms */
+
 /* ---- Appending ---- */
 
 /* The follower's log may match ours up to last_index, and nothing else is known of it. */
@@ -85,6 +87,34 @@ static bool may_send(const struct server *server, int position)
            (quorum_is_voter(server, position) || server->commit_index >= server->term_begin_index);
 }
 
+int64_t replication_interval_us(const struct server *server)
+{
+    int64_t rtt_us = server->heartbeats.majority_rtt_us, far_us = server->settings.far_us;
+    if (min_rtt_interval_us(rtt_us / OVERLAP_FACTOR, far_us) == 0 || server->frame_sync_us > rtt_us / 2 ||
+        server->room.least != MAILRAFT_ROOM_ENOUGH)
+        return 0;
+    return MAX(min_rtt_interval_us(rtt_us, far_us), server->frame_sync_us);
+}
+
+/* Returns when entries may follow those in flight, or CLOCK_NEVER if they wait for an answer. Half of the window is
+ * left for full messages. */
+static int64_t overlap_due_us(const struct server *server, const struct progress *progress)
+{
+    if (progress->count == 0 || progress->count >= PROGRESS_MESSAGES_MAX / 2 ||
+        progress->late_answers >= REPLICATION_LATE_ANSWERS || progress->rest_until_us != 0)
+        return CLOCK_NEVER;
+    int64_t interval_us = replication_interval_us(server);
+    return interval_us != 0 ? progress->sent_us + interval_us : CLOCK_NEVER;
+}
+
+static bool gathers(const struct server *server, const struct progress *progress, bool answered)
+{
+    int64_t due_us = overlap_due_us(server, progress);
+    if (due_us != CLOCK_NEVER)
+        return server->now_us < due_us;
+    return (progress->count > 0 && !answered) || progress->rest_until_us != 0;
+}
+
 /* Sends to one follower what may leave. answered: it has just acknowledged something. */
 static void send_to(struct server *server, int position, bool answered)
 {
@@ -103,8 +133,7 @@ static void send_to(struct server *server, int position, bool answered)
             read_old(server, progress);
             return;
         }
-        bool gathers = (progress->count > 0 && !answered) || progress->rest_until_us != 0;
-        if (gathers && !is_gathered(server, progress->next_index))
+        if (gathers(server, progress, answered) && !is_gathered(server, progress->next_index))
             return;
         struct batch *entries =
             raft_log_slice(log, progress->next_index, raft_log_last_index(log), REPLICATION_GATHER_BYTES);
@@ -128,6 +157,19 @@ void replication_end_rest(struct server *server, int position)
     send_to(server, position, false);
 }
 
+/* Returns overlap_due_us(), but only if entries can leave then, because a timer that sends nothing would spin. New
+ * entries need no timer once the interval is over: inbox_flush() sends them before the server waits. */
+static int64_t overlap_timer_us(const struct server *server, int position)
+{
+    const struct raft_log *log = &server->raft_log;
+    const struct progress *progress = &server->peers[position].progress;
+    int64_t due_us = overlap_due_us(server, progress);
+    if (due_us == CLOCK_NEVER || !may_send(server, position) || !progress_has_room(progress) ||
+        progress->next_index <= raft_log_base_index(log) || !raft_log_has(log, progress->next_index))
+        return CLOCK_NEVER;
+    return due_us > server->now_us || progress->next_index <= log->saved_index ? due_us : CLOCK_NEVER;
+}
+
 int64_t replication_next_us(const struct server *server)
 {
     int64_t next_us = CLOCK_NEVER;
@@ -136,6 +178,7 @@ int64_t replication_next_us(const struct server *server)
         if (progress->rest_until_us != 0 && progress->rest_until_us < next_us &&
             progress->next_index <= server->raft_log.saved_index)
             next_us = progress->rest_until_us;
+        next_us = clock_earlier(next_us, overlap_timer_us(server, i));
     }
     return next_us;
 }

@@ -6,6 +6,9 @@
  * REPLICATION_GATHER_BYTES have gathered. Entries that have left memory are read from disk by the log reader, for that
  * follower alone.
  *
+ * Overlap:   if a round trip is far longer than a sync, entries do not wait for an answer, but leave at intervals
+ *            (base/min_rtt.h). The follower then syncs more often, and each sync fills a block of its log. So this is
+ *            not done for a follower whose answers come late, nor while any disk is short of room.
  * Thrift:    a commit needs only a majority. A follower *rests* if its last REPLICATION_LATE_ANSWERS answers came after
  *            the commit. The leader then sends it entries only every REPLICATION_REST_US, or when a message is full. So
  *            the follower needs fewer syncs. If a faster member fails or hesitates, a commit waits for the rest to end.
@@ -31,7 +34,10 @@ void replication_send(struct server *server);
 /* Lets a follower get its entries at once again, because one of its clients waits for them. */
 void replication_end_rest(struct server *server, int position);
 
-/* Returns when replication_send() is due because a follower's rest ends, or CLOCK_NEVER. */
+/* Returns the interval between overlapping messages, or 0 if they do not overlap. */
+int64_t replication_interval_us(const struct server *server);
+
+/* Returns when replication_send() is due because a follower's rest or an interval ends, or CLOCK_NEVER. */
 int64_t replication_next_us(const struct server *server);
 
 /* Returns whether the present RESPONSE_APPEND_ENTRIES must be ignored, because it answers an earlier process or

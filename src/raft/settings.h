@@ -46,6 +46,7 @@ struct node_settings {
     size_t entry_bytes_max;   /* largest entry that this node logs as leader, head included */
     size_t trial_bytes_max;   /* lowers the limit for the effects of a trial (base/cargo/tag.h); 0: it stays as it is */
     size_t queue_bytes_max;   /* lowers the bounds on entries and answers that wait; 0: they stay as they are */
+    int64_t far_us;           /* the round trip from which messages overlap; 0: MIN_RTT_FAR_US (base/min_rtt.h) */
     bool takes_large_entries; /* if all members do, entries may have LARGE_ENTRY_BYTES (base/cargo/entry.h) */
 
     uint64_t snapshot_log_bytes; /* a snapshot must free this much, unless the disk is nearly full (compaction.h) */

@@ -371,6 +371,7 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .disconnect_without_leader = the_sim->disconnects,
                      .client_timeout_us = the_sim->client_timeout_us,
                      .heartbeat_us = node->heartbeat_us,
+                     .far_us = node->far_us,
                      .leader_timeout_us = 2 * node->election_timeout_max_us,
                      .script_timeouts = SCRIPT_TIMEOUTS_ALL(SCRIPT_US_MAX),
                      .request_bytes_max = 2048,

@@ -126,7 +126,7 @@ bool clients_await_users(const struct clients *clients)
 raft_index clients_committed_before(const struct clients *clients, const void *query)
 {
     const struct sessions *sessions = clients->calls.context;
-    const struct letter *first = sessions->local_reads.waiting.first;
+    const struct letter *first = sessions->local_reads.ended.first;
 
     if (first == NULL || query != first->request.bytes)
         return sim_server(the_sim, clients->life->machine->id)->commit_index;

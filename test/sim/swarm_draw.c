@@ -46,6 +46,9 @@ static const struct timeouts TIMEOUTS[] = {
 
 static const int COUNTS[] = {1, 2, 3, 3, 3, 4, 5, 5, 5, 7};
 
+/* Most networks of the seeds are near, so messages overlap only with a lower threshold (base/min_rtt.h). */
+static const int64_t FAR_US[] = {0, 0, 4, 4, 20, 100, 1000000};
+
 int64_t swarm_draw_times(struct swarm *swarm, double min, double max)
 {
     return sim_draw(swarm->sim, (int64_t)(min * (double)swarm->timeout_us), (int64_t)(max * (double)swarm->timeout_us));
@@ -178,6 +181,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->election_timeout_min_us = timeouts->min_us;
         settings->election_timeout_max_us = timeouts->max_us;
         settings->heartbeat_us = timeouts->heartbeat_us;
+        settings->far_us = FAR_US[swarm->sim->seed % (sizeof FAR_US / sizeof *FAR_US)];
         settings->fast_failover = fast_failover;
         settings->counts_downtime = swarm->sim->clock_drift_max == 0; /* real wall clocks drift with the others */
         settings->segment_bytes = (8 + 24 * scale) * 1024;

@@ -81,9 +81,25 @@ void reads_confirm(struct server *server, raft_index index, const struct propose
 
 /* ---- Rounds ---- */
 
+/* Rounds have half the usual interval, because a barrier has waited for its own interval already. */
+static int64_t round_due_us(const struct server *server)
+{
+    if (server->reads.gathered.first == NULL)
+        return CLOCK_NEVER;
+    if (server->reads.confirming.first == NULL)
+        return server->now_us;
+    int64_t interval_us = min_rtt_interval_us(server->heartbeats.majority_rtt_us, server->settings.far_us);
+    return interval_us != 0 ? server->reads.began_us + interval_us / 2 : CLOCK_NEVER;
+}
+
 bool reads_want_round(const struct server *server)
 {
-    return server->reads.gathered.first != NULL && server->reads.confirming.first == NULL;
+    return round_due_us(server) <= server->now_us;
+}
+
+int64_t reads_next_us(const struct server *server)
+{
+    return reads_want_round(server) ? CLOCK_NEVER : round_due_us(server);
 }
 
 bool reads_await_round(const struct server *server, uint64_t round)
@@ -98,6 +114,7 @@ void reads_begin_round(struct server *server)
         query->number = server->heartbeats.round;
         letter_list_add(&server->reads.confirming, query);
     }
+    server->reads.began_us = server->now_us;
     reads_count(server); /* a lone node is a majority by itself */
 }
 
@@ -120,23 +137,26 @@ void reads_take_barrier(struct server *server, struct letter *barrier, bool is_c
 
 void reads_skip_round(struct server *server)
 {
-    while (server->reads.gathered.first != NULL)
-        take_confirmed(server, letter_list_take(&server->reads.gathered));
+    letter_list_join(&server->reads.confirming, &server->reads.gathered);
+    while (server->reads.confirming.first != NULL)
+        take_confirmed(server, letter_list_take(&server->reads.confirming));
     reads_hand_over(server);
 }
 
-void reads_count(struct server *server)
+bool reads_count(struct server *server)
 {
     int64_t rounds[PEERS_MAX];
     if (server->reads.confirming.first == NULL)
-        return;
+        return false;
     for (int i = 0; i < server->peer_count; i++)
         rounds[i] = (int64_t)server->peers[i].answered_round;
     rounds[server->self] = (int64_t)server->heartbeats.round;
     int64_t answered = quorum_reached(server, rounds);
+    bool confirms = (int64_t)server->reads.confirming.first->number <= answered;
     while (server->reads.confirming.first != NULL && (int64_t)server->reads.confirming.first->number <= answered)
         take_confirmed(server, letter_list_take(&server->reads.confirming));
     reads_hand_over(server);
+    return confirms;
 }
 
 /* ---- Handing over ---- */

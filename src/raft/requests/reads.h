@@ -2,7 +2,8 @@
  *
  * A query passes three stages:
  *   gathered    it waits for the next round of heartbeats. Only a round that begins after the query came can prove that
- *               we still led at that moment. All queries that have gathered share it.
+ *               we still led at that moment. All queries that have gathered share it. It begins when the last round
+ *               is answered, or between far nodes after an interval (base/min_rtt.h).
  *   confirming  it waits until a majority has answered that round. While a lease holds, it skips this (lease.h).
  *               So does a client's query from a voter that is a majority with us (barriers.h, "Majority").
  *   confirmed   it waits until its index has been handed to the applier. Its index is the commit index when it came,
@@ -25,6 +26,7 @@ struct reads {
     struct letter_list gathered;   /* they came after the last round for queries began */
     struct letter_list confirming; /* they wait for answers to the round in their `number` */
     struct letter_list confirmed;  /* they wait for an entry to be handed to the applier */
+    int64_t began_us;              /* of the last round for queries */
     int64_t awaited_us;            /* the latest time for which a query has waited in the applier; 0: none */
 };
 
@@ -48,8 +50,9 @@ void reads_take_forwarded(struct server *server, const struct request *query, co
  * round. */
 void reads_take_barrier(struct server *server, struct letter *barrier, bool is_confirmed);
 
-/* Returns whether queries have gathered, and no round for queries is on its way. */
+/* Returns whether queries have gathered, and their round may begin. It then begins before the server waits. */
 bool reads_want_round(const struct server *server);
+int64_t reads_next_us(const struct server *server); /* when that will become true by itself, or CLOCK_NEVER */
 
 /* Returns whether an answer to this round helps to confirm queries. */
 bool reads_await_round(const struct server *server, uint64_t round);
@@ -57,11 +60,11 @@ bool reads_await_round(const struct server *server, uint64_t round);
 /* Lets the gathered queries wait for the round of heartbeats that has just begun. */
 void reads_begin_round(struct server *server);
 
-/* Confirms the gathered queries, because a lease holds. Only if reads_want_round(), so that they overtake no others. */
+/* Confirms all queries, the oldest first, because a lease holds. */
 void reads_skip_round(struct server *server);
 
-/* Confirms the queries whose round a majority has answered. */
-void reads_count(struct server *server);
+/* Confirms the queries whose round a majority has answered. Returns whether there were any. */
+bool reads_count(struct server *server);
 
 /* Hands confirmed queries to the applier, if it has the entries that they wait for. */
 void reads_hand_over(struct server *server);

@@ -22,17 +22,38 @@ void local_reads_add(struct sessions *sessions, struct letter *query)
     letter_list_add(&sessions->local_reads.gathered, query);
 }
 
+/* Returns when the next barrier may follow those under way, or CLOCK_NEVER if it waits for their end. */
+static int64_t overlap_due_us(const struct sessions *sessions)
+{
+    const struct local_reads *reads = &sessions->local_reads;
+    if (reads->gathered.first == NULL || reads->barrier_count == 0 || reads->barrier_count == LOCAL_BARRIERS_MAX)
+        return CLOCK_NEVER;
+    int64_t interval_us = min_rtt_interval_us(reads->min_rtt.us, sessions->settings.far_us);
+    return interval_us != 0 ? reads->sent_us + interval_us : CLOCK_NEVER;
+}
+
 void local_reads_send(struct sessions *sessions)
 {
     struct local_reads *reads = &sessions->local_reads;
-    if (reads->barrier != 0 || reads->gathered.first == NULL)
+    if (reads->gathered.first == NULL || (reads->barrier_count > 0 && clock_now_us() < overlap_due_us(sessions)))
         return;
+    uint64_t flight = slots_add(&sessions->flights, &(struct flight){.exchange = NULL});
+    reads->barriers[reads->barrier_count++] = (struct local_barrier){flight, reads->gathered};
+    reads->gathered = (struct letter_list){0};
+    reads->sent_us = clock_now_us();
     struct letter *barrier = letter_new(LETTER_BARRIER);
-    reads->barrier = slots_add(&sessions->flights, &(struct flight){.exchange = NULL});
-    letter_list_join(&reads->waiting, &reads->gathered);
     barrier->view = sessions->status.view;
-    barrier->proposer = (struct proposer){.pile = sessions->pile, .number = reads->barrier};
+    barrier->proposer = (struct proposer){.pile = sessions->pile, .number = flight};
     letter_list_add(&sessions->letters, barrier);
+}
+
+/* Forgets the oldest barriers. A reply that still comes ends its flight like that of a client who is gone. */
+static void end_barriers(struct local_reads *reads, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        letter_list_join(&reads->ended, &reads->barriers[i].queries);
+    reads->barrier_count -= count;
+    memmove(reads->barriers, reads->barriers + count, reads->barrier_count * sizeof *reads->barriers);
 }
 
 /* ---- Recalling ---- */
@@ -44,13 +65,12 @@ static void recall_all(struct sessions *sessions, struct letter_list *queries)
         outcomes_recall(sessions, query);
 }
 
-/* The reply to the barrier still comes, and then ends its flight like that of a client who is gone. */
 void local_reads_recall(struct sessions *sessions)
 {
     struct local_reads *reads = &sessions->local_reads;
-    reads->barrier = 0;
+    end_barriers(reads, reads->barrier_count);
     reads->resume_us = 0;
-    recall_all(sessions, &reads->waiting);
+    recall_all(sessions, &reads->ended);
     recall_all(sessions, &reads->gathered);
 }
 
@@ -89,7 +109,7 @@ static void note_progress(struct sessions *sessions)
 }
 
 /* A leader waits for its applier, because no other node could answer. */
-int64_t local_reads_due_us(const struct sessions *sessions)
+static int64_t applier_due_us(const struct sessions *sessions)
 {
     const struct local_reads *reads = &sessions->local_reads;
     if (reads->handed.size == 0 || sessions->status.leader_id == sessions->settings.id)
@@ -102,7 +122,7 @@ static void watch_applier(struct sessions *sessions)
 {
     struct local_reads *reads = &sessions->local_reads;
     note_progress(sessions);
-    if (local_reads_due_us(sessions) == CLOCK_NEVER || clock_now_us() < local_reads_due_us(sessions))
+    if (applier_due_us(sessions) == CLOCK_NEVER || clock_now_us() < applier_due_us(sessions))
         return;
     if (sessions->settings.store != NULL && store_figures(sessions->settings.store)->is_reading) {
         reads->progress_us = clock_now_us();
@@ -195,7 +215,7 @@ static void pass_on(struct sessions *sessions, struct letter *query, struct read
 /* Replies are taken only after the machine was given back, because that runs the sessions' code. */
 static void answer_all(struct sessions *sessions, struct read_point point, const struct laps *laps)
 {
-    struct letter_list *queries = &sessions->local_reads.waiting;
+    struct letter_list *queries = &sessions->local_reads.ended;
     sessions->local_reads.has_read = true;
     while (queries->first != NULL) {
         struct letter_list replies = answer_some(sessions, queries, &point, laps);
@@ -211,15 +231,22 @@ static void answer_all(struct sessions *sessions, struct read_point point, const
 bool local_reads_take_reply(struct sessions *sessions, const struct letter *reply)
 {
     struct local_reads *reads = &sessions->local_reads;
-    if (reads->barrier == 0 || reply->number != reads->barrier)
+    const struct laps *laps = &reply->reply.stopwatch.laps;
+    size_t place = 0;
+    while (place < reads->barrier_count && reads->barriers[place].flight != reply->number)
+        place++;
+    if (place == reads->barrier_count)
         return false;
-    queue_end_flight(sessions, reads->barrier);
-    reads->barrier = 0;
-    if (reply->reply.outcome == OUTCOME_READ)
-        answer_all(sessions, (struct read_point){reply->reply.index, (int64_t)bytes_get_u64(reply->reply.bytes.bytes)},
-                   &reply->reply.stopwatch.laps);
-    else
+    queue_end_flight(sessions, reply->number);
+    if (reply->reply.outcome != OUTCOME_READ) {
         turn_to_leader(sessions);
+        return true;
+    }
+    if (laps->us[LAP_MAJORITY] > 0)
+        min_rtt_note(&reads->min_rtt, laps->us[LAP_MAJORITY], clock_now_us());
+    end_barriers(reads, place + 1);
+    answer_all(sessions, (struct read_point){reply->reply.index, (int64_t)bytes_get_u64(reply->reply.bytes.bytes)},
+               laps);
     return true;
 }
 
@@ -237,11 +264,17 @@ bool local_reads_check(struct sessions *sessions)
     return has_recalled;
 }
 
+int64_t local_reads_due_us(const struct sessions *sessions)
+{
+    return clock_earlier(overlap_due_us(sessions), applier_due_us(sessions));
+}
+
 void local_reads_fini(struct sessions *sessions)
 {
     struct local_reads *reads = &sessions->local_reads;
+    end_barriers(reads, reads->barrier_count);
     letter_list_free(&reads->gathered);
-    letter_list_free(&reads->waiting);
+    letter_list_free(&reads->ended);
     buffer_fini(&reads->handed);
     buffer_fini(&reads->answer);
 }

@@ -5,11 +5,13 @@
  *                                                       |                                                         ^
  *                                                       +--> handed to this node's applier -----------------------+
  *
- * One barrier is under way at a time, and serves only the queries that had gathered when it left. For the queue, a
- * query is in flight in all three stages, and its answer takes the path of any reply (outcomes.h).
+ * A barrier serves only queries that came before it left. For the queue, a query is in flight in all three stages, and
+ * its answer takes the path of any reply (outcomes.h).
  *
  * Which:     only a client's own command for the store. Some of the node's queries only the leader can answer, and
  *            others are meant to prove that the leader has entries. pipeline.h says when a session may read locally.
+ * Overlap:   between near nodes, one barrier is under way at a time. Between far ones, they leave at intervals
+ *            (base/min_rtt.h). If a later one ends first, it serves the earlier queries before its own.
  * Order:     a query is handed to the applier while an earlier one of its session is there.
  * Users:     a query keeps the stamp with which it gathered. The own copy checks that, as the leader's would.
  * Recall:    if a barrier fails or the route changes, the queries before the applier are sent again. After a failure,
@@ -26,7 +28,7 @@ bool local_reads_may_take(const struct exchange *exchange); /* by its kind, and 
 /* Takes over the LETTER_READ of an exchange in flight. */
 void local_reads_add(struct sessions *sessions, struct letter *query);
 
-/* Returns whether a LETTER_REPLY is that of the barrier, and handles it if so. */
+/* Returns whether a LETTER_REPLY is that of a barrier, and handles it if so. */
 bool local_reads_take_reply(struct sessions *sessions, const struct letter *reply);
 
 /* Holds the queries that wait for a barrier, because the route has changed or ended. The caller sends them again. */

@@ -11,6 +11,7 @@
 #include "base/cargo/admin.h"
 #include "base/letter.h"
 #include "base/log.h"
+#include "base/min_rtt.h"
 #include "base/slots.h"
 #include "net/complaints.h"
 #include "redis/queue/path.h"
@@ -323,16 +324,27 @@ struct flight {
     bool fills_cache;          /* `bytes` is also a share of sessions->usage.cache */
 };
 
+#define LOCAL_BARRIERS_MAX (2 * MIN_RTT_MESSAGES)
+
+struct local_barrier {
+    uint64_t flight;
+    struct letter_list queries; /* those that had gathered when it left */
+};
+
 /* See local_reads.h. */
 struct local_reads {
-    struct letter_list gathered, waiting; /* a LETTER_READ for each query */
-    uint64_t barrier;                     /* its number in sessions->flights; 0: none is under way */
-    struct mailraft_buffer handed;        /* the flights (u64) of the queries in the applier, the oldest first ... */
-    int64_t progress_us;                  /* ... and since when that one is the oldest */
-    int64_t resume_us;                    /* queries go to the leader until then; 0: they do not */
-    bool has_recalled;                    /* in this round */
-    bool has_read;                        /* since the evictor last told the leader of that */
-    struct mailraft_buffer answer;        /* empty; memory for the next one */
+    struct letter_list gathered;                       /* a LETTER_READ for each query */
+    struct local_barrier barriers[LOCAL_BARRIERS_MAX]; /* under way, the oldest first */
+    size_t barrier_count;
+    int64_t sent_us;               /* when the newest barrier left */
+    struct min_rtt min_rtt;        /* of barriers */
+    struct letter_list ended;      /* the queries of ended barriers, while they are answered or recalled */
+    struct mailraft_buffer handed; /* the flights (u64) of the queries in the applier, the oldest first ... */
+    int64_t progress_us;           /* ... and since when that one is the oldest */
+    int64_t resume_us;             /* queries go to the leader until then; 0: they do not */
+    bool has_recalled;             /* in this round */
+    bool has_read;                 /* since the evictor last told the leader of that */
+    struct mailraft_buffer answer; /* empty; memory for the next one */
 };
 
 /* The convoy that has not left yet: see convoy.h. */

@@ -95,6 +95,7 @@ struct sessions_settings {
     struct script_timeouts script_timeouts;
     int64_t lua_limit_ms;          /* stops no script: in Redis, other clients get -BUSY after this time */
     int64_t heartbeat_us;          /* how long a follower waits for its own copy (local_reads.h) */
+    int64_t far_us;                /* as in raft/settings.h */
     int64_t leader_timeout_us;     /* an outage begins if no leader has answered this node for this long (outage.h) */
     size_t request_bytes_max;      /* of one request ... */
     bool takes_large_requests;     /* ... unless this is set, and all members take large entries (base/cargo/entry.h) */

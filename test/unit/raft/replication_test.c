@@ -709,6 +709,7 @@ static int64_t resent_after_ms(struct sim *sim)
 Test(replication, waits_twice_as_long_before_each_repetition)
 {
     struct sim *sim = open_leader(3);
+    sim_server(sim, 1)->settings.far_us = 1000 * US; /* otherwise the second entry would overlap the first */
     propose(sim, 2, 10);
     int64_t patience_ms = resent_after_ms(sim);
     for (int64_t times = 2; times <= 64; times *= 2) {

@@ -88,6 +88,37 @@ Test(local_reads, a_client_that_leaves_costs_the_others_nothing)
     cr_assert_eq(usage_total(desk_sessions()), 0);
 }
 
+/* Sends three barriers between far nodes, for one query each. */
+static void overlap_three(void)
+{
+    desk_sessions()->local_reads.min_rtt.us = 8000;
+    client_says(client, "GET a\r\n");
+    client_says(client, "GET b\r\n");
+    cr_assert_str_eq(desk_asked(), "BARRIER");
+    desk_waits(1000);
+    client_says(client, "GET c\r\n");
+    desk_waits(1000);
+    cr_assert_str_eq(desk_asked(), "BARRIER; BARRIER");
+}
+
+Test(local_reads, a_barrier_serves_the_queries_of_earlier_ones_but_not_of_later_ones)
+{
+    overlap_three();
+    desk_ends_barrier(1, APPLIED, 30);
+    desk_ends_barrier(0, APPLIED, 20);
+    cr_assert_str_eq(client_hears(client), ":30\r\n:30\r\n");
+    desk_ends_barrier(2, APPLIED, 40);
+    cr_assert_str_eq(client_hears(client), ":40\r\n");
+    cr_assert_eq(desk_sessions()->flights.count, 0);
+}
+
+Test(local_reads, a_failed_barrier_recalls_the_queries_of_all)
+{
+    overlap_three();
+    desk_reply(1, OUTCOME_DROPPED, 0, "");
+    cr_assert_str_eq(desk_asked(), "get a; get b; get c");
+}
+
 /* ---- The applier ---- */
 
 Test(local_reads, the_applier_answers_if_the_machine_lacks_the_entry_of_the_barrier)
