@@ -24,7 +24,8 @@ bench:
 	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,bench library-bench slow_disk.so zone-load) \
 	    $(call bench_if,ROWS RELEASED,release-program RELEASES=$(BASELINE))
 	@test/cluster/clients/install .build/clients
-	$(call bench_if,PEERS,$(call bench_script,main,$(BENCH_OPTIONS)) $(if $(QUICK),$(B),test/bench))
+	$(call bench_if,PEERS,$(call bench_script,main,$(BENCH_OPTIONS) $(ROUNDS:%=--rounds=%)) \
+	    $(if $(QUICK),$(B),test/bench))
 	$(call bench_if,ROWS,$(call bench_script,rows,$(BENCH_ROWS)) $(BASELINE)=$(call release_program,$(BASELINE)))
 	$(call bench_if,EVICTION,$(call bench_script,eviction,$(BENCH_OPTIONS)))
 	$(call bench_if,MEMORY,$(call bench_script,memory,$(BENCH_OPTIONS)))

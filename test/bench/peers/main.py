@@ -51,9 +51,13 @@ OTHERS = (Row('`GET`, 1 client', 'get', 1, 1, 3000, 500),
 # A third cluster for leases, or longer values, would not fit into 24 GiB.
 LARGE = [row._replace(value_bytes=page.LARGE_VALUE_BYTES) for row in WRITES + READS if not row.by_lease]
 ZONES = [row._replace(at='zones') for row in WRITES + READS if row.clients > 1]
-PARTS = ('polling', 'fast', 'slow', 'far', 'zones', 'others', 'large', 'snapshots')
+PARTS = ('polling', 'fast', 'slow', 'far', 'zones', 'others', 'large')
 
 Turn = namedtuple('Turn', 'per_second p99_ms cpu_seconds')  # the processor time is for 100,000 requests
+
+
+def shortened(rows):
+    return [row._replace(requests=row.slow_requests) for row in rows]
 
 
 def version_of(program):
@@ -66,7 +70,7 @@ def newest(*programs):
 
 
 class Bench:
-    def __init__(self, build, clients, quick):
+    def __init__(self, build, clients, quick, rounds=None):
         self.build, self.quick, self.divisor = build, quick, QUICK_DIVISOR if quick else 1
         self.programs = {'Redis': newest(f'{clients}/redis/bin/redis-server', 'redis-server'),
                          'Valkey': newest(f'{clients}/valkey/bin/valkey-server', 'valkey-server'),
@@ -75,7 +79,7 @@ class Bench:
             sys.exit('bench: missing redis-server')
         self.tools = os.path.dirname(self.programs['Redis'])
         self.jobs = loads.Jobs(f'{clients}/node_modules') if os.path.isdir(f'{clients}/node_modules/bullmq') else None
-        self.repeated = 0
+        self.repeated, self.rounds = 0, rounds
 
     def pair(self, **conditions):
         return {OURS: Mailraft(self.build, **conditions),
@@ -136,50 +140,37 @@ class Bench:
             self.jobs.ask('close')
         return turns
 
-    @contextlib.contextmanager
-    def filled(self, servers, keys, value_bytes):
+    def measure(self, title, servers, rows, rounds, keys=100000):
+        rounds, keys, table = 1 if self.quick else self.rounds or rounds, keys // self.divisor, {}
+        rows = [row for row in rows if self.jobs or row.test not in IN_NODE_JS]
         with contextlib.ExitStack() as stack:
             for name, server in servers.items():
                 stack.enter_context(server)
                 if name != ETCD:
-                    loads.fill(self.tools, wait_for(server.leader_port), keys, value_bytes)
+                    loads.fill(self.tools, wait_for(server.leader_port), keys, rows[0].value_bytes)
                     wait_for(server.is_quiet)
-            yield
-
-    def measure(self, title, servers, rows, rounds, keys=100000):
-        rounds, keys, table = 1 if self.quick else rounds, keys // self.divisor, {}
-        with self.filled(servers, keys, rows[0].value_bytes):
             for row in rows:
-                if row.test in IN_NODE_JS and not self.jobs:
-                    continue
                 began = time.monotonic()
                 table[row.name] = turns = self.measure_row(servers, row, rounds, keys)
                 print(f'bench: {title}: {row.name}: {time.monotonic() - began:.0f} s;',
                       ', '.join(f'{name} {page.rate(turns, name)}' for name in turns), file=sys.stderr)
-        return page.Part(table, rounds, keys)
+            in_snapshots = title == 'large' and self.measure_in_snapshots(servers, shortened(rows), rounds, keys)
+        return page.Part(table, rounds, keys, in_snapshots=in_snapshots)
 
     def measure_in_snapshots(self, servers, rows, rounds, keys):
         """A snapshot outlasts several turns, so a server takes all rows before the other one does."""
-        rounds, keys = 1 if self.quick else rounds, keys // self.divisor
-        rows = [row for row in rows if self.jobs or row.test not in IN_NODE_JS]
         table = {row.name: {name: {} for name in servers} for row in rows}
-        with self.filled(servers, keys, rows[0].value_bytes):
-            for number in range(rounds):
-                for name, server in sorted(servers.items(), reverse=number % 2 == 1):
-                    for row in rows:
-                        server.begin_snapshots()
-                        table[row.name][name][number] = self.turn(server, row, keys, rests=False)
-                    wait_for(server.is_quiet)
-            if self.jobs:
-                self.jobs.ask('close')
+        for number in range(rounds):
+            for name, server in sorted(servers.items(), reverse=number % 2 == 1):
+                for row in rows:
+                    server.begin_snapshots()
+                    table[row.name][name][number] = self.turn(server, row, keys, rests=False)
+                wait_for(server.is_quiet)
+        if self.jobs:
+            self.jobs.ask('close')
         return page.Part(table, rounds, keys)
 
     def measure_part(self, name):
-        def shortened(rows):
-            return [row._replace(requests=row.slow_requests) for row in rows]
-
-        if name == 'snapshots':
-            return self.measure_in_snapshots(self.pair(), shortened(LARGE), 3, LARGE_KEYS)
         polling = {page.polling_name(us): Mailraft(self.build, {'busy_poll_us': us}) for us in page.POLLS_US}
         far = self.pair(delayed=True) | self.lease(delayed=True)
         waiting = {REDIS_WAITING: Redis(self.build, self.programs['Redis'], 2, waits=True, delayed=True)}
@@ -193,7 +184,7 @@ class Bench:
             'large': (self.pair(), LARGE, 5, LARGE_KEYS)}[name])
 
     def relay_ms(self):
-        with Redis(self.build, self.programs['Redis'], 0, delayed=True) as server:
+        with Redis(self.build, self.programs['Redis'], 1, delayed=True) as server:
             return server.relay_ms()
 
 
@@ -201,12 +192,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--quick', action='store_true', help='take fewer samples; the results are not exact')
     parser.add_argument('--only', action='append', choices=PARTS, help='keep the other parts of the last run')
+    parser.add_argument('--rounds', type=int, help='replaces the usual number of each part')
     parser.add_argument('build', help='the folder with mailraftd, mailraft-relay and slow_disk.so; it gets the data')
     parser.add_argument('clients', help='the folder with Redis, Valkey and BullMQ')
     parser.add_argument('output', help='the folder that gets the page and the plot')
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
-    bench = Bench(os.path.abspath(options.build), os.path.abspath(options.clients), options.quick)
+    bench = Bench(os.path.abspath(options.build), os.path.abspath(options.clients), options.quick, options.rounds)
     versions = {name: program and version_of(program) for name, program in bench.programs.items()}
     machine = page.describe_machine(bench.build)
     files = {name: Path(f'{bench.build}/peers-{name}{"-quick" * options.quick}.pickle') for name in PARTS}
@@ -216,6 +208,7 @@ def main():
     if lacking := [name for name in PARTS if not files[name].exists()]:
         sys.exit(f'bench: the page still needs these parts: {" ".join(lacking)}')
     parts = {name: pickle.loads(file.read_bytes()) for name, file in files.items()}
+    parts['snapshots'] = parts['large'].in_snapshots
     missing = [name for name, found in (versions | {'BullMQ': bench.jobs}).items() if not found]
     for name, text in (('peers.md', page.markdown(parts, machine, versions, missing, bench.relay_ms(), options.quick)),
                        ('peers.svg', page.plot(parts, versions['Redis'], options.quick))):

@@ -24,7 +24,8 @@ COLUMNS = {'loopback': ('fast', REDIS), f'{DELAY_MS} ms between the nodes': ('fa
            'slow disk': ('slow', REDIS)}
 PLOTTED = dict(list(COLUMNS.items())[:5])
 
-Part = namedtuple('Part', 'table rounds keys repeated', defaults=(0,))  # table[row][server][round] is a turn
+# table[row][server][round] is a turn. in_snapshots is a second part with the same servers.
+Part = namedtuple('Part', 'table rounds keys repeated in_snapshots', defaults=(0, None))
 
 
 def polling_name(us):
