@@ -155,7 +155,8 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         pair_table(far),
         '## Three zones',
         'The network is the same, but each zone has a third of the clients, and each client sends an equal share of '
-        'the requests. So the slowest zone decides. Our clients use the node of their zone. Those of Redis use its '
+        'the requests. The rate is that of the first 95 %, so the slower zones decide. '
+        'Our clients use the node of their zone. Those of Redis use its '
         'master, two thirds of them through the relay, whose work then counts against Redis. In the last column, they '
         'add `WAITAOF 1 1 0` to the writes that they send at once. That is the nearest promise to ours, though a '
         f'failover may still lose such a write. `zone_load.c` plays the clients. Rounds: {zones.rounds}.',

@@ -69,9 +69,11 @@ static int compare_times(const void *a, const void *b)
     return (*(const int64_t *)a > *(const int64_t *)b) - (*(const int64_t *)a < *(const int64_t *)b);
 }
 
+/* The rate leaves out the last twentieth, because the last WAITAOF of a run may take a second. */
 static void run(struct client *clients, int epoll)
 {
-    size_t count = (size_t)(clients->sends_left * given[CLIENTS]);
+    size_t count = (size_t)(clients->sends_left * given[CLIENTS]), counted = count - count / 20;
+    double rate = 0;
     int64_t *times_us = memory_new(count * sizeof *times_us), began_us = clock_now_us();
     for (long i = 0; i < given[CLIENTS]; i++)
         send_next(&clients[i]);
@@ -82,11 +84,12 @@ static void run(struct client *clients, int epoll)
             if (!take_replies(client))
                 continue;
             times_us[done++] = clock_now_us() - client->sent_us;
+            if (done == counted)
+                rate = 1e6 * (double)done * (double)given[AT_ONCE] / (double)(clock_now_us() - began_us);
             if (client->sends_left > 0)
                 send_next(client);
         }
     }
-    double rate = 1e6 * (double)count * (double)given[AT_ONCE] / (double)(clock_now_us() - began_us);
     qsort(times_us, count, sizeof *times_us, compare_times);
     int64_t tail_us = times_us[count * 99 / 100];
     printf("%f %f\n", rate, (double)tail_us / 1000);
