@@ -154,12 +154,13 @@ static bool is_false_alarm(const struct server *server)
 }
 
 /* Returns whether the refusing member may only be late in hearing of the leader's death, and would then stand in spite
- * of its lower priority. We believe it the second time. */
+ * of its lower priority, or not stand at all. We believe it the second time. */
 static bool must_insist(const struct server *server)
 {
     int position = server_find(server, server->message->server_id);
     return server->message->refusal == REFUSAL_LEADER_LIVES && server->campaign.rounds_failed == 0 &&
-           succession_priority(server, position) < succession_priority(server, server->self);
+           (server->message->loading ||
+            succession_priority(server, position) < succession_priority(server, server->self));
 }
 
 static void handle_pre_vote(struct server *server)

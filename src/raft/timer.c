@@ -115,7 +115,7 @@ bool timer_give_way(struct server *server)
 {
     if (server->hint.has_given_way || !succession_has_superior(server))
         return false;
-    int64_t span_us = server->hint.span_us;
+    int64_t span_us = server->hint.span_us * 3 / 2; /* the other voter may hear of the leader's death later */
     if (span_us == 0)
         span_us = server->settings.election_timeout_max_us - server->settings.election_timeout_min_us;
     server->hint.has_given_way = true;

@@ -54,8 +54,8 @@ void timer_await_promise(struct server *server, int64_t left_us);
  * that can still be won keeps an earlier deadline. */
 void timer_voter_promised(struct server *server, int64_t left_ms);
 
-/* Waits one more span, and returns true, if a voter with a higher priority should stand first (succession.h). Without a
- * hint, the span is that of the election timeout. Does so once in each timeout. */
+/* Waits one and a half spans more, and returns true, if a voter with a higher priority should stand first
+ * (succession.h). Without a hint, it waits the span of the election timeout. Does so once in each timeout. */
 bool timer_give_way(struct server *server);
 
 /* Lets a follower that has stood back for its replay (succession.h) stand within one span, if that has ended. */

@@ -91,6 +91,7 @@ void vote_answer_pre_vote(struct server *server)
     /* A granted answer names the term that was asked about, because it promises nothing in ours. */
     response.curr_term = response.vote_granted ? server->message->curr_term : server->current_term;
     fitness_tell(server, &response);
+    response.loading = succession_awaits_replay(server);
     answer(server, &response, "pre-vote", LOG_DEBUG);
     if (response.refusal == REFUSAL_LOG_BEHIND)
         rescue_offer(server);

@@ -154,9 +154,12 @@ Test(scripts, may_change_more_than_an_entry_holds)
     const char *fill = "for i = 1, ARGV[1] do redis.call('RPUSH', 'jobs', string.rep('j', 10000)) end return 0";
     struct cluster *cluster = serving_start(3, PATIENT ",\"max_entry_bytes\":1048576,\"max_memory_bytes\":67108864");
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
-    const char *refusal = serving_ask_node(cluster, follower, "EVAL %s 0 1700", fill);
+    redisContext *client = serving_connect(cluster, follower);
+    redisSetTimeout(client, (struct timeval){.tv_sec = 150}); /* as the node waits */
+    const char *refusal = serving_ask(client, "EVAL %s 0 1700", fill);
     cr_assert_not_null(strstr(refusal, "too large"), "%s", refusal);
-    cr_assert_str_eq(serving_ask_node(cluster, follower, "EVAL %s 0 1500", fill), "0");
+    cr_assert_str_eq(serving_ask(client, "EVAL %s 0 1500", fill), "0");
+    redisFree(client);
     cr_assert_eq(cluster_settle(cluster), leader);
     cluster_stop(cluster, leader);
     cluster_settle(cluster);

@@ -33,6 +33,7 @@ static long usage_of(struct sim *sim, const char *key)
 static void check_at(struct sim *sim, raft_id id)
 {
     struct caller *caller = caller_open(sim, id);
+    sim_run_us(sim, 100 * MS); /* a heartbeat tells the leader that this node has loaded its snapshot */
     cr_assert_str_eq(caller_ask(caller, "RAFT TRANSFER %d", id), "OK");
     cr_assert_str_eq(caller_ask(caller, "ZRANGE z 40 41 BYSCORE WITHSCORES"), "[\"40\", \"40\", \"41\", \"41\"]");
     cr_assert_str_eq(caller_ask(caller, "XRANGE s 40 41"),

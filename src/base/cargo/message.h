@@ -181,7 +181,7 @@ struct message {
     enum mailraft_room room;   /* if entries_appended is true: how much room the sender's disk has for the log */
     uint64_t growth_bytes;     /* how large the sender's state can become (raft/repair/growth.h); 0: no report */
     bool is_memory_critical;   /* part of that report */
-    bool loading;              /* the sender's state machine is loading a snapshot */
+    bool loading;              /* the sender loads a snapshot. In a pre-vote: it applies its log, and will not stand */
     bool is_damaged;           /* the sender has not healed damage to its files yet (raft/repair/healing.h) */
     bool needs_drain;          /* the sender should not be removed without notice (raft/departure.h) */
     bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
