@@ -48,18 +48,23 @@ def v1_0_leads_and_dies():
 
 
 def endless_scripts_of_others_cost_no_read_and_no_transaction():
-    configure(3, script_timeout_ms=400, machine_stall_ms=1000)
-    run_nodes(1, 2, 3)
-    wait_for("level 9", lambda: all(member(id).info("raft")["raft_feature_level"] >= 9 for id in nodes))
-    for id in leader(), follower():
+    def drops_a_script(id):
+        """It does not if the node happens to read the two connections in the other order."""
         connection, other = connect(id), connect(id)
         for each, commands in (other, [("EVAL", "while true do end", 0)] * 20), (connection, ROUND):
             each.send_packed_command(each.pack_commands(commands))
         take(other, 2)
         send(connection, ROUND)  # these are too young to be dropped
-        for is_dropped in True, False:
-            script, _, _, transaction, read = take(connection, 5)
-            assert transaction == [int(read)] and ("dropped" in str(script) or not is_dropped), script
+        rounds = take(connection, 5), take(connection, 5)
+        assert all(transaction == [int(read)] for *_, transaction, read in rounds), rounds
+        take(other, 18)
+        return "dropped" in str(rounds[0][0])
+
+    configure(3, script_timeout_ms=1000, machine_stall_ms=3500, election_timeout_ms={"min": 3000, "max": 3400})
+    run_nodes(1, 2, 3)
+    wait_for("level 9", lambda: all(member(id).info("raft")["raft_feature_level"] >= 9 for id in nodes))
+    for id in leader(), follower():
+        assert any(drops_a_script(id) for _ in range(5))
 
 
 def large_answers_fit_into_a_full_node_of_128_mib():
