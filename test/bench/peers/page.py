@@ -18,7 +18,7 @@ SIDE_EVERY = 4  # the SIDES take part in only one of this many rounds
 POLLS_US = (0, 50, 150)
 LARGE_VALUE_BYTES = 100
 # The columns of the first table, each with its part and the server to compare with. The plot has the first five.
-COLUMNS = {'loopback': ('fast', REDIS), f'{DELAY_MS} ms between the nodes': ('far', REDIS),
+COLUMNS = {'loopback': ('fast', REDIS), f'nodes {DELAY_MS} ms apart': ('far', REDIS),
            'three zones': ('zones', REDIS), 'three zones, WAITAOF': ('zones', REDIS_WAITING),
            '10 M keys, in a snapshot': ('snapshots', REDIS), 'ten million keys': ('large', REDIS),
            'slow disk': ('slow', REDIS)}

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -104,6 +105,7 @@ int main(int count, char **arguments)
         (size_t)given[VALUE_BYTES] > sizeof value)
         errx(2, "usage: zone-load set|zadd|get CLIENTS AT_ONCE REQUESTS KEYS VALUE_BYTES WAITS PORT...");
     command = arguments[COMMAND];
+    srandom((unsigned)getpid()); /* otherwise each later turn of ZADD would change nothing */
     for (size_t i = 0; i < sizeof value; i++)
         value[i] = (char)('0' + random() % 64);
     struct client *clients = memory_new((size_t)given[CLIENTS] * sizeof *clients);
