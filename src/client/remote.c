@@ -70,15 +70,16 @@ void remote_try_flush(struct remote *remote)
 
 static bool read_more(struct remote *remote, struct mailraft_error *err)
 {
-    static uint8_t step[READ_BYTES];
     struct mailraft_buffer *in = &remote->in;
     size_t got;
     if (remote->at > 0) {
         memmove(in->bytes, in->bytes + remote->at, in->size -= remote->at);
         remote->at = 0;
     }
-    bool good = transport_read(remote->transport, step, sizeof step, &got, err);
-    mailraft_buffer_put(in, step, got);
+    if (remote->scratch == NULL)
+        remote->scratch = memory_resize(NULL, READ_BYTES);
+    bool good = transport_read(remote->transport, remote->scratch, READ_BYTES, &got, err);
+    mailraft_buffer_put(in, remote->scratch, got);
     return good;
 }
 
@@ -418,6 +419,8 @@ void remote_close(struct remote *remote)
 {
     transport_free(remote->transport);
     remote->transport = NULL;
+    memory_free(remote->scratch);
+    remote->scratch = NULL;
     buffer_fini(&remote->out);
     buffer_fini(&remote->in);
     buffer_fini(&remote->whole);

@@ -2,7 +2,8 @@
  *
  * Errors:    the first one stays in `err`, and sets `failed`. From then on nothing is sent, and all replies are empty.
  *            NETWORK_ERROR means that another attempt may succeed. SERVER_ERROR is a refusal that stays. os_errno is
- *            EACCES if the password is wrong or missing, and EBUSY while a script keeps the server busy. */
+ *            EACCES if the password is wrong or missing, and EBUSY while a script keeps the server busy.
+ * Threads:   one for each remote. */
 #ifndef CLIENT_REMOTE_H
 #define CLIENT_REMOTE_H
 
@@ -15,6 +16,7 @@ struct remote {
     char name[ADDRESS_TEXT_MAX];
     struct mailraft_buffer out; /* requests that remote_flush() will send */
     struct mailraft_buffer in;
+    uint8_t *scratch;                          /* takes the bytes of one read */
     size_t at;                                 /* the bytes of `in` before this are used */
     struct mailraft_buffer whole, whole_texts; /* the last whole reply: its struct answer, and their texts */
     uint64_t taken;                            /* all bytes that were used since the login */

@@ -2,7 +2,7 @@
  *
  * Errors:    CONFIG_ERROR for the files of TLS. NETWORK_ERROR, or a class below it, for all else. os_errno is EAGAIN
  *            if the server has stayed silent.
- * Threads:   one. It waits for the server, and the process must ignore SIGPIPE. */
+ * Threads:   one for each transport. It waits for the server, and the process must ignore SIGPIPE. */
 #ifndef CLIENT_TRANSPORT_H
 #define CLIENT_TRANSPORT_H
 

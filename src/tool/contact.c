@@ -71,7 +71,7 @@ static bool choose_id(struct contact *contact, const char *path, int64_t *id, st
 
 static bool has_url(const struct tool *tool)
 {
-    return tool_flag(tool, "url") || variable("MAILRAFT_URL") != NULL;
+    return tool->contact->named_url != NULL || variable("MAILRAFT_URL") != NULL;
 }
 
 /* Call it after read_config(). */
@@ -100,11 +100,19 @@ static bool is_trusted(const char *path)
                                        (caller != NULL && file.st_uid == strtoul(caller, NULL, 10)));
 }
 
+static void make_contact(struct tool *tool, char *url)
+{
+    struct contact *contact = memory_new(sizeof *contact);
+    contact->named_url = url;
+    contact->previous = tool->contact;
+    tool->contact = contact;
+}
+
 /* Makes tool->contact, and reads the config if there is one. */
 static bool read_config(struct tool *tool)
 {
     if (tool->contact == NULL)
-        tool->contact = memory_new(sizeof *tool->contact);
+        make_contact(tool, tool_option(tool, "url"));
     struct contact *contact = tool->contact;
     const char *path = config_path(tool);
     int64_t id = 0;
@@ -214,7 +222,7 @@ static bool take_url(struct contact *contact, const char *text, struct mailraft_
 
 static bool find_addresses(struct tool *tool, struct contact *contact)
 {
-    char *url = tool_option(tool, "url");
+    char *url = contact->named_url;
     const char *node = tool_option(tool, "node"), *inherited = variable("MAILRAFT_URL");
     bool good;
     if (url != NULL && node != NULL)
@@ -280,6 +288,10 @@ static bool read_passwords(struct tool *tool, struct contact *contact)
     struct config_secret source = {.text = ""}, configured = {.text = ""};
     const char *file = tool_option(tool, "password-file"), *inherited = variable("REDISCLI_AUTH");
     const char *user = contact->settings.user;
+    if (file != NULL && contact->previous != NULL) { /* a pipe can be read only once */
+        contact->passwords = contact->previous->passwords;
+        return true;
+    }
     if (file != NULL)
         return secret_file_read_once("--password-file", file, &contact->passwords, &tool->err);
     if (!find_setting(tool, &configured))
@@ -375,11 +387,18 @@ struct contact *contact_find(struct tool *tool)
     return contact;
 }
 
+struct contact *contact_add(struct tool *tool, char *url)
+{
+    make_contact(tool, url);
+    return contact_find(tool);
+}
+
 void contact_free(struct contact *contact)
 {
     if (contact == NULL)
         return;
     remote_close(&contact->remote);
+    contact_free(contact->previous);
     memory_free(contact->config);
     memory_free(contact);
 }
@@ -401,10 +420,13 @@ static bool is_mailraft(struct remote *remote)
     if (remote->failed || text_begins(answer.text, "ERR wrong number of arguments for 'raft'"))
         return !remote->failed;
     remote_refuse(remote, "RAFT", answer.text);
-    return !error_is(remote->err, &NETWORK_ERROR) &&
-           error_raise(remote->err, &SERVER_ERROR,
-                       "The server at %s is no mailraft. Name the cluster with --config, --url or $MAILRAFT_URL",
-                       remote->name);
+    if (error_is(remote->err, &NETWORK_ERROR))
+        return false;
+    error_raise(remote->err, &SERVER_ERROR,
+                "The server at %s is no mailraft. Name the cluster with --config, --url or $MAILRAFT_URL",
+                remote->name);
+    remote->err->os_errno = ENOTSUP;
+    return false;
 }
 
 /* A user may lack the right to INFO, and nodes before version 0.4 do not name their cluster there. */

@@ -4,8 +4,8 @@
  *            and 127.0.0.1:6379. With both --url and --config, the config supplies what the URL lacks. A config that
  *            was not named is never used with a URL, so its password does not reach a foreign server.
  * Errors:    in tool->err. CONFIG_ERROR for options and files. SERVER_ERROR if the login is refused, or if the server
- *            is not of the config's cluster, or no mailraft. NETWORK_ERROR if no node answers. An error that a node
- *            answers with is a reply, and not an error of the call. */
+ *            is not of the config's cluster, or no mailraft (os_errno is ENOTSUP). NETWORK_ERROR if no node answers.
+ *            An error that a node answers with is a reply, and not an error of the call. */
 #ifndef TOOL_CONTACT_H
 #define TOOL_CONTACT_H
 
@@ -27,8 +27,10 @@ struct candidate {
 };
 
 struct contact {
-    struct config *config; /* NULL: none is used. Its credentials are not open */
-    bool knows_id;         /* otherwise the config was read as that of its first member */
+    char *named_url;          /* from contact_add(), or else --url; NULL: none */
+    struct contact *previous; /* the one that contact_add() has replaced */
+    struct config *config;    /* NULL: none is used. Its credentials are not open */
+    bool knows_id;            /* otherwise the config was read as that of its first member */
 
     /* How to call the node that is in use, or is tried next. A subcommand may copy this for a client of its own, and
      * may change the limits of time before it connects. */
@@ -52,6 +54,9 @@ struct contact {
  * belongs to the frame. Returns NULL after an error. */
 struct contact *contact_find(struct tool *tool);
 void contact_free(struct contact *contact); /* NULL is fine */
+
+/* Makes a contact for a further server, as if --url named it. The earlier results stay valid. */
+struct contact *contact_add(struct tool *tool, char *url);
 
 /* Returns the config of this machine's node, for its data_dir. Fails if there is none, or if its id is not known. Reads
  * no password. The credentials are not open. */

@@ -9,6 +9,7 @@
  *     slow         a sync takes PRELOAD_SLOW_MS longer
  *     fail         a sync fails with EIO
  *     fail_once    the same, but then the file is removed, so that the next sync succeeds
+ *     lie          writes and syncs succeed, but nothing reaches the file, as with a cache that then loses power
  *     full         a write fails with ENOSPC
  *     bad_block    a read of one block fails with EIO, until that block is written. The file names the inode and the
  *                  block's offset
@@ -217,6 +218,8 @@ ssize_t pread64(int fd, void *bytes, size_t size, off_t offset)
 
 ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
 {
+    if (hit("lie"))
+        return (ssize_t)size;
     if (hit("full")) {
         errno = ENOSPC;
         return -1;

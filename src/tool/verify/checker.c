@@ -1,0 +1,90 @@
+#include "tool/verify/checker.h"
+
+/* A write that is older than the whole ring may have been uncertain. */
+static bool was_uncertain(const struct checker *checker, int64_t number)
+{
+    for (int i = 0; i < CHECKER_UNCERTAIN_MAX; i++)
+        if (checker->uncertain[i] == number)
+            return number != 0;
+    return number < checker->uncertain[checker->uncertain_count % CHECKER_UNCERTAIN_MAX];
+}
+
+/* A write may already have made the key anew. */
+static bool has_vanished(const struct operation *call, const struct operation *earlier)
+{
+    return earlier->value.first != 0 && call->value.first != earlier->value.first;
+}
+
+/* Judges what has happened since the latest acknowledged write. Only uncertain writes may have run. */
+static enum violation judge_gap(struct checker *checker, int64_t count, int64_t last, struct operation *earlier)
+{
+    if (checker->written.is_partial)
+        return VIOLATION_NONE;
+    if (count < earlier->value.count)
+        return VIOLATION_LOST;
+    *earlier = checker->written;
+    int64_t added = count - earlier->value.count;
+    if (added == 0)
+        return last == earlier->number ? VIOLATION_NONE : VIOLATION_LOST;
+    if (added > checker->open || !was_uncertain(checker, last))
+        return VIOLATION_TWICE;
+    checker->open -= added;
+    return VIOLATION_NONE;
+}
+
+static enum violation judge_write(struct checker *checker, const struct operation *call, struct operation *earlier,
+                                  bool may_evict)
+{
+    enum violation found = VIOLATION_UNPROVEN;
+    if (!may_evict || !has_vanished(call, earlier))
+        found = judge_gap(checker, call->value.count - 1, call->previous, earlier);
+    checker->has_lost |= found == VIOLATION_LOST;
+    checker->written = checker->newest = *call;
+    return found;
+}
+
+static enum violation judge_read(struct checker *checker, const struct operation *call, const struct operation *earlier,
+                                 bool may_evict)
+{
+    const struct counter_value *newest = &checker->newest.value;
+    if (may_evict && has_vanished(call, earlier))
+        return VIOLATION_UNPROVEN;
+    if (!checker->has_lost && call->value.first == newest->first && call->value.count > newest->count)
+        checker->newest = *call;
+    return call->value.count < earlier->value.count ? VIOLATION_STALE : VIOLATION_NONE;
+}
+
+struct operation checker_begin(const struct checker *checker)
+{
+    return checker->newest;
+}
+
+enum violation checker_end(struct checker *checker, const struct operation *call, struct operation *earlier,
+                           bool may_evict)
+{
+    if (call->outcome == OPERATION_UNCERTAIN && call->number != 0) {
+        checker->uncertain[checker->uncertain_count++ % CHECKER_UNCERTAIN_MAX] = call->number;
+        checker->open++;
+    }
+    if (call->outcome != OPERATION_OK)
+        return VIOLATION_NONE;
+    if (call->is_partial) {
+        checker->written = *call;
+        return VIOLATION_HALF;
+    }
+    enum violation found = call->number != 0 ? judge_write(checker, call, earlier, may_evict)
+                                             : judge_read(checker, call, earlier, may_evict);
+    int64_t difference = call->value.count - call->value.copy;
+    bool is_half = difference != 0 && difference != checker->difference;
+    checker->difference = difference;
+    return is_half ? VIOLATION_HALF : found;
+}
+
+enum violation checker_finish(struct checker *checker, const struct operation *read, struct operation *earlier,
+                              bool may_evict)
+{
+    *earlier = checker->written;
+    if (may_evict && has_vanished(read, earlier))
+        return VIOLATION_UNPROVEN;
+    return judge_gap(checker, read->value.count, read->value.last, earlier);
+}
