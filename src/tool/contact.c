@@ -69,7 +69,7 @@ static bool choose_id(struct contact *contact, const char *path, int64_t *id, st
     return true;
 }
 
-static bool has_url(const struct tool *tool)
+bool contact_has_url(const struct tool *tool)
 {
     return tool->contact->named_url != NULL || variable("MAILRAFT_URL") != NULL;
 }
@@ -77,13 +77,13 @@ static bool has_url(const struct tool *tool)
 /* Call it after read_config(). */
 static bool uses_default_address(const struct tool *tool)
 {
-    return tool->contact->config == NULL && !has_url(tool) && !tool_flag(tool, "node");
+    return tool->contact->config == NULL && !contact_has_url(tool) && !tool_flag(tool, "node");
 }
 
 static const char *config_path(const struct tool *tool)
 {
     const char *named = tool_option(tool, "config");
-    if (named != NULL || has_url(tool))
+    if (named != NULL || contact_has_url(tool))
         return named;
     if (access(NEAR_CONFIG, F_OK) == 0)
         return NEAR_CONFIG;

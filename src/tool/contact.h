@@ -58,6 +58,8 @@ void contact_free(struct contact *contact); /* NULL is fine */
 /* Makes a contact for a further server, as if --url named it. The earlier results stay valid. */
 struct contact *contact_add(struct tool *tool, char *url);
 
+bool contact_has_url(const struct tool *tool); /* whether the user has named one; call it after contact_find() */
+
 /* Returns the config of this machine's node, for its data_dir. Fails if there is none, or if its id is not known. Reads
  * no password. The credentials are not open. */
 struct config *contact_local_config(struct tool *tool);

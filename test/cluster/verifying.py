@@ -92,7 +92,9 @@ def a_failover_of_redis_loses_writes():
 
 
 def a_lagging_replica_has_stale_reads_but_no_loss():
-    result = run_with_a_replica_that_falls_behind()[1].finish(3)
+    master, run = run_with_a_replica_that_falls_behind()
+    end(master)
+    result = run.finish(3)
     assert found(result) == {"stale_reads"} and result["verdict"] == "failed", result
     for earlier, read in result["stale_reads"]["evidence"]:
         assert read["node"] == "127.0.0.1:6380" and read["value"] < earlier["value"]
@@ -191,6 +193,18 @@ def a_pause_has_its_node_and_its_length():
     assert 1e6 < longest <= pause["length_us"] < 2 * longest, pause
 
 
+def a_master_that_stays_demoted_is_a_pause_and_no_pass():
+    run_redis(6379)
+    run = Run(MASTER)
+    run.await_calls(100)
+    client().replicaof("127.0.0.1", 6381)
+    run.await_calls(1, outcome="failed")
+    run.process.stdout.close()  # as if Ctrl-C had ended tee
+    assert end(run.process, signal.SIGINT) == 4
+    result = json.loads(Path("progress").read_text().splitlines()[-1])
+    assert "still fail: READONLY" in result["doubts"][0] and result["pauses"][-1]["until_the_end"], result
+
+
 def a_missing_key_proves_nothing_if_it_may_be_evicted():
     start_alone("--maxmemory", "16mb")
     for policy, status in ("volatile-lru", 3), ("allkeys-lru", 4):
@@ -214,14 +228,14 @@ def too_little_evidence_is_no_pass():
     client().config_set("maxmemory", "2mb")
     run = Run()
     run.await_calls(1, outcome="failed")
-    assert "has taken no write: OOM" in " ".join(run.finish(4)["doubts"])
+    assert "still fail: OOM" in " ".join(run.finish(4)["doubts"])
     client().delete("large")
     run = Run()
     run.await_calls(100)
     run.await_calls(20, op="read")
     end(node)
     result = run.finish(4)
-    assert result["doubts"] == ["no node has answered the final read"] and "Couldn't remove" in result["error"], result
+    assert "final read" in result["doubts"][-1] and "Couldn't remove" in result["error"], result
 
 
 def each_url_has_its_own_login_and_mistakes_end_it_at_once():
@@ -236,6 +250,8 @@ def each_url_has_its_own_login_and_mistakes_end_it_at_once():
     for words in ("--calls", "mine"), ("--calls", "no/folder"), ("--rate", "0"), ("host",), ("--url", REPLICA):
         tool("verify", MASTER, *words, status=2)
     assert Path("mine").read_text() == "kept"
+    client(password="sesame").execute_command("ACL SETUSER default resetkeys")
+    assert "NOPERM" in tool("verify", "redis://:sesame@127.0.0.1", status=4)["doubts"][0]
     assert "refused" in tool("verify", "redis://127.0.0.1:6381", status=4)["error"]
 
 

@@ -1,6 +1,6 @@
 #include "tool/verify/checker.h"
 
-/* A write that is older than the whole ring may have been uncertain. */
+/* Also returns true for a write so old that the ring may have forgotten it. */
 static bool was_uncertain(const struct checker *checker, int64_t number)
 {
     for (int i = 0; i < CHECKER_UNCERTAIN_MAX; i++)
@@ -9,7 +9,7 @@ static bool was_uncertain(const struct checker *checker, int64_t number)
     return number < checker->uncertain[checker->uncertain_count % CHECKER_UNCERTAIN_MAX];
 }
 
-/* A write may already have made the key anew. */
+/* Compares `first`, because a write may already have made the missing key anew. */
 static bool has_vanished(const struct operation *call, const struct operation *earlier)
 {
     return earlier->value.first != 0 && call->value.first != earlier->value.first;
@@ -49,9 +49,13 @@ static enum violation judge_read(struct checker *checker, const struct operation
     const struct counter_value *newest = &checker->newest.value;
     if (may_evict && has_vanished(call, earlier))
         return VIOLATION_UNPROVEN;
-    if (!checker->has_lost && call->value.first == newest->first && call->value.count > newest->count)
-        checker->newest = *call;
-    return call->value.count < earlier->value.count ? VIOLATION_STALE : VIOLATION_NONE;
+    if (call->value.count < earlier->value.count)
+        return VIOLATION_STALE;
+    if (checker->has_lost || call->value.first != newest->first || call->value.count <= newest->count)
+        return VIOLATION_NONE;
+    checker->newest = *call;
+    int64_t most = checker->written.value.count + checker->open + 1; /* one write may be in flight */
+    return call->value.count > most && !checker->written.is_partial ? VIOLATION_TWICE : VIOLATION_NONE;
 }
 
 struct operation checker_begin(const struct checker *checker)

@@ -4,8 +4,8 @@
  * struct counter_value. An uncertain write may be executed at any later time, so the count alone cannot tell it from a
  * write that ran twice. That is why each write also returns the number of the write that ran before it.
  *
- * Verdicts:  a correct server never gets one. After a violation, later ones may be its consequences. If several
- *            uncertain writes are open and one of them runs, they can hide a fault of the write just before it.
+ * Exactness: a correct server never shows a violation. After the first, later ones may be its consequences. A fault
+ *            can go unnoticed only if an uncertain write runs just after it, while a second one is still open.
  * Order:     call checker_begin() before a call is sent, and checker_end() after its answer. No clock is needed.
  * Threads:   one at a time. */
 #ifndef TOOL_CHECKER_H
@@ -30,7 +30,7 @@ enum operation_outcome { OPERATION_OK, OPERATION_REFUSED, OPERATION_UNCERTAIN };
 
 /* A missing key has all zeros. */
 struct counter_value {
-    int64_t count, copy; /* a write raises the first at its beginning, and the second at its end */
+    int64_t count, copy; /* a write raises `count` at its beginning, and `copy` at its end */
     int64_t first, last; /* the numbers of the write that has made the key, and of the latest one */
 };
 
@@ -64,8 +64,8 @@ struct operation checker_begin(const struct checker *checker);
 enum violation checker_end(struct checker *checker, const struct operation *call, struct operation *earlier,
                            bool may_evict);
 
-/* Judges the writes by a read that began after the writer's end. Pass the highest count of all nodes, because a lagging
- * replica proves no loss. *earlier: gets the call that a violation contradicts. */
+/* Judges the writes by a read that began after the writer's end. The read must come from a node that takes
+ * writes, because a lagging replica proves no loss. *earlier: gets the call that a violation contradicts. */
 enum violation checker_finish(struct checker *checker, const struct operation *read, struct operation *earlier,
                               bool may_evict);
 

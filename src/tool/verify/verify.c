@@ -1,6 +1,7 @@
 /* verify.c - mailraft verify: finds the nodes, runs the clients of workload.h, and gives the verdict. */
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -62,7 +63,7 @@ static bool add_cluster(struct tool *tool, struct workload *workload)
     if (contact_find(tool) == NULL)
         return false;
     if (!tool_flag(tool, "node") && (roster = roster_ask(tool)) == NULL &&
-        !(tool_flag(tool, "url") && tool->err.os_errno == ENOTSUP))
+        !(contact_has_url(tool) && tool->contact->cluster_name == NULL && tool->err.os_errno == ENOTSUP))
         return false;
     if (item_at(roster, 1) != NULL) /* a single node may not know the address at which we reach it */
         JSON_FOR_EACH (member, roster)
@@ -111,7 +112,8 @@ static uint64_t count_violations(const struct workload *workload)
     return sum;
 }
 
-static void show_progress(struct workload *workload)
+/* Prints a line, and returns whether the run shall go on. */
+static bool show_progress(struct workload *workload)
 {
     struct mailraft_buffer waits = {.bytes = NULL};
     uint64_t writes = 0, reads = 0;
@@ -126,11 +128,13 @@ static void show_progress(struct workload *workload)
                          client->trouble[0] != '\0' ? client->trouble : "no answer");
     }
     uint64_t pauses = workload->pause_count, violations = count_violations(workload);
+    bool goes_on = !workload->lacks_rights;
     mutex_unlock(&workload->mutex);
     mailraft_buffer_put(&waits, "", 1);
     tool_progress("%4.0f s  writes %" PRIu64 "  reads %" PRIu64 "  pauses %" PRIu64 "  violations %" PRIu64 "%s",
                   seconds(now_us), writes, reads, pauses, violations, (const char *)waits.bytes);
     buffer_fini(&waits);
+    return goes_on;
 }
 
 /* Blocks the signals that end the run. They stay blocked, because timeout(1) sends its signal twice. */
@@ -148,11 +152,14 @@ static sigset_t block_signals(void)
 
 static void watch(struct workload *workload, const sigset_t *signals, int64_t duration_s)
 {
-    tool_progress("Running for %" PRId64 " s, or until Ctrl-C, with the keys %s:*", duration_s, workload->prefix);
-    for (int64_t now_us; (now_us = workload_now_us(workload)) < duration_s * 1000000; show_progress(workload))
-        if (sigtimedwait(signals, NULL, &(struct timespec){.tv_nsec = (1000000 - now_us % 1000000) * 1000 - 1}) > 0)
+    tool_progress("Running at %d node%s for %" PRId64 " s, or until Ctrl-C, with the keys %s:*", workload->count,
+                  workload->count > 1 ? "s" : "", duration_s, workload->prefix);
+    for (int64_t now_us; (now_us = workload_now_us(workload)) < duration_s * 1000000;) {
+        const struct timespec rest_of_second = {.tv_nsec = (1000000 - now_us % 1000000) * 1000 - 1};
+        if (sigtimedwait(signals, NULL, &rest_of_second) > 0 || !show_progress(workload))
             break;
-    tool_progress("Making the final reads, and removing the keys");
+    }
+    tool_progress("Making the final reads, and removing the keys. Silent nodes delay that by up to half a minute");
 }
 
 /* ---- The verdict ---- */
@@ -168,6 +175,8 @@ static void report_client(struct tool *tool, struct json_object *node, const cha
     add_number(item, "unknown", counts[OPERATION_UNCERTAIN]);
     add_number(item, "median_us", (uint64_t)median_us);
     add_number(item, "p99_us", (uint64_t)p99_us);
+    if (client->trouble[0] != '\0')
+        doubt(tool, "%s at %s still fail: %s", kind, client->remote.name, client->trouble);
     tool_say(tool, "%-6s %9" PRIu64 " %8" PRIu64 " %8" PRIu64 " %7g ms %7g ms  %s", kind, counts[OPERATION_OK],
              counts[OPERATION_REFUSED], counts[OPERATION_UNCERTAIN], 1e3 * seconds(median_us), 1e3 * seconds(p99_us),
              client->remote.name);
@@ -186,8 +195,6 @@ static void report_nodes(struct tool *tool, const struct workload *workload)
         writes += node->writer.counts[OPERATION_OK];
         if (node->reader.counts[OPERATION_OK] < READS_LEAST)
             doubt(tool, "%s has answered fewer than %d reads", node->reader.remote.name, READS_LEAST);
-        if (node->writer.counts[OPERATION_OK] == 0 && node->writer.trouble[0] != '\0')
-            doubt(tool, "%s has taken no write: %s", node->writer.remote.name, node->writer.trouble);
     }
     if (writes < WRITES_LEAST)
         doubt(tool, "fewer than %d writes were acknowledged", WRITES_LEAST);
@@ -196,6 +203,7 @@ static void report_nodes(struct tool *tool, const struct workload *workload)
 static void report_pauses(struct tool *tool, const struct workload *workload)
 {
     struct json_object *list = add_list(tool->result, "pauses");
+    add_number(tool->result, "pause_count", workload->pause_count);
     tool_say(tool, "\nPauses: %" PRIu64, workload->pause_count);
     for (uint64_t i = 0; i < workload->pause_count && i < WORKLOAD_PAUSES_MAX; i++) {
         const struct workload_pause *pause = &workload->pauses[i];
@@ -247,7 +255,7 @@ static int report(struct tool *tool, const struct workload *workload)
     for (int kind = 0; kind < VIOLATION_COUNT; kind++)
         report_violations(tool, workload, kind);
     if (!workload->has_final_read)
-        doubt(tool, "no node has answered the final read");
+        doubt(tool, "no node that takes writes has answered the final read");
     if (workload->has_vanished)
         doubt(tool, "a key has vanished, but the server's policy may have evicted it");
     struct json_object *doubts = field_at(tool->result, "doubts");
@@ -269,10 +277,12 @@ static int run_workload(struct tool *tool, struct workload *workload, int64_t du
     if (is_started)
         watch(workload, &signals, duration_s);
     bool is_removed = workload_stop(workload), is_written = close_calls(workload);
+    if (poll(&(struct pollfd){.fd = fileno(stdout)}, 1, 0) > 0) /* Ctrl-C has also ended a program such as tee */
+        tool->out = stderr;
     int status = is_started ? report(tool, workload) : tool_failed(tool);
     int failure = status == TOOL_DONE ? TOOL_FAILED : status;
     if (!is_removed)
-        status = tool_fail(tool, failure, "Couldn't remove the keys %s:*", workload->prefix);
+        status = tool_fail(tool, failure, "Couldn't remove the keys %s:*; delete them with DEL", workload->prefix);
     if (!is_written)
         status = tool_fail(tool, failure, "Couldn't write all calls to %s", tool_option(tool, "calls"));
     return status;

@@ -21,15 +21,16 @@ int64_t workload_now_us(const struct workload *workload)
 
 /* ---- Talking to a node. The mutex is not held ---- */
 
-/* Notes whether the server may evict keys that have no expiry. A server that keeps its policy secret may. */
+/* Notes whether the server may evict keys that have no expiry. If it refuses to name its policy, we assume so. */
 static void ask_for_policy(struct workload_client *client)
 {
     remote_say(&client->remote, "INFO memory");
     struct answer info = remote_take_whole(&client->remote);
     struct text policy = remote_info_value(info.text, "maxmemory_policy");
-    bool is_final = info.type == '$' || answer_is_error(info, "NOPERM") || answer_is_error(info, "ERR");
+    bool is_answered = info.type == '$' || answer_is_error(info, "NOPERM") || answer_is_error(info, "ERR");
     mutex_lock(&client->workload->mutex);
-    client->workload->may_evict |= is_final && !text_begins(policy, "noeviction") && !text_begins(policy, "volatile-");
+    client->workload->may_evict |=
+        is_answered && !text_begins(policy, "noeviction") && !text_begins(policy, "volatile-");
     mutex_unlock(&client->workload->mutex);
 }
 
@@ -78,7 +79,7 @@ static void take_result(struct workload_client *client, struct operation *call)
     call->outcome = is_refused ? OPERATION_REFUSED : OPERATION_UNCERTAIN;
     if (answer.type != '*' || answer.number != WRITE_COMMANDS)
         return;
-    int done = (at[0].type != '-') + (at[4].type != '-') + (at[5].type != '-');
+    int done = (at[0].type != '-') + (at[4].type != '-') + (at[5].type != '-'); /* HINCRBY, HSET, HINCRBY */
     if (done == 0)
         error_raise(&client->err, &SERVER_ERROR, "%s", answer_string(at[0]));
     call->outcome = done > 0 ? OPERATION_OK : OPERATION_REFUSED;
@@ -184,13 +185,19 @@ static void add_pause(struct workload_client *client, int64_t ended_us, bool is_
         workload->pauses[workload->pause_count - 1] = pause;
 }
 
-/* A replica of Redis that refuses writes does not pause. */
+/* The refusals of a Redis replica count as a pause only while it is the last node that has taken a write. */
 static void count_call(struct workload_client *client, const struct operation *call)
 {
+    struct workload *workload = client->workload;
+    bool is_read_only = strstr(client->err.message, "READONLY") != NULL;
+    bool wrote_last = client->counts[OPERATION_OK] > 0 && client->node == &workload->nodes[workload->written_last];
+    if (call->number != 0)
+        client->node->is_replica = is_read_only;
+    workload->lacks_rights |= strstr(client->err.message, "NOPERM") != NULL;
     client->counts[call->outcome]++;
     if (call->outcome == OPERATION_OK) {
         add_time(client, call->ended_us - call->began_us);
-    } else if (strstr(client->err.message, "READONLY") == NULL) {
+    } else if (!is_read_only || wrote_last) {
         strcpy(client->trouble, client->err.message[0] != '\0' ? client->err.message : "an unexpected reply");
         return;
     }
@@ -263,7 +270,7 @@ static void read_all(struct workload_client *client)
     struct workload *workload = client->workload;
     for (struct workload_node *owner = workload->nodes; owner < workload->nodes + workload->count; owner++) {
         struct operation call = make_call(client, owner, 0);
-        if (call.outcome != OPERATION_OK)
+        if (call.outcome != OPERATION_OK || client->node->is_replica)
             return;
         if (call.value.count >= owner->final.value.count)
             owner->final = call;
@@ -284,7 +291,7 @@ static void run_reader(void *context)
         make_call(client, &workload->nodes[follows ? workload->written_last : turn / 2 % workload->count], 0);
         rest(workload);
     }
-    int64_t deadline_us = clock_now_us() + FINAL_US;
+    int64_t deadline_us = clock_now_us() + (workload->lacks_rights ? 0 : FINAL_US);
     for (read_all(client); !workload->has_final_read && clock_now_us() < deadline_us; read_all(client))
         rest(workload);
     mutex_unlock(&workload->mutex);

@@ -15,7 +15,7 @@
 #define WORKLOAD_EVIDENCE_MAX 20 /* of each kind of violation; further ones are only counted */
 #define WORKLOAD_PAUSES_MAX   10000
 #define WORKLOAD_PAUSE_US     100000 /* a call that takes this long is a pause, and so are calls that fail */
-#define WORKLOAD_BUCKET_COUNT 1800   /* two decimal digits, and an exponent */
+#define WORKLOAD_BUCKET_COUNT 1800   /* a time of 3456 us, which is about 34e2, counts in bucket 234 */
 
 struct workload_client {
     struct workload *workload;
@@ -39,9 +39,12 @@ struct workload_node {
 
     /* Results. */
     struct checker checker;
-    struct operation final;            /* the final read of this node's counter that has the highest count */
-    int64_t stale_behind[MEMBERS_MAX]; /* for each counter: the count that the reader has last missed */
-    bool may_still_write;              /* the writer's last call was uncertain, and may make the key again */
+    struct operation final; /* the final read of this node's counter that has the highest count */
+    bool is_replica;        /* it has refused the latest write with READONLY */
+    bool may_still_write;   /* the writer's last call was uncertain, and may make the key again */
+
+    /* The count that the reader's latest stale read of each counter has missed. Missing it again is not counted. */
+    int64_t stale_behind[MEMBERS_MAX];
 };
 
 /* It begins as zeros. */
@@ -59,6 +62,7 @@ struct workload {
     enum { WORKLOAD_RUNNING, WORKLOAD_STOPPING, WORKLOAD_FINAL_READS } phase;
     int written_last; /* the node of the latest acknowledged write */
     bool may_evict, has_vanished, has_final_read;
+    bool lacks_rights; /* a call has got NOPERM, so it is useless to go on */
     uint64_t violations[VIOLATION_COUNT];
     struct workload_evidence {
         const char *key;

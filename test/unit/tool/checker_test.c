@@ -107,6 +107,15 @@ Test(counter_checker, a_read_must_not_fall_behind_an_earlier_read)
     cr_assert_eq(earlier.value.count, 2);
 }
 
+Test(counter_checker, a_read_must_not_exceed_the_writes_that_were_sent)
+{
+    pass(1);
+    execute(2);
+    pass(0);
+    execute(2);
+    cr_assert_eq(judge(execute(0)), VIOLATION_TWICE);
+}
+
 Test(counter_checker, half_a_transaction_is_found_once)
 {
     pass(1);
