@@ -179,9 +179,11 @@ static void handle_pre_vote(struct server *server)
         timer_voter_promised(server, answer->refusal_detail);
 }
 
+/* A vote does not name its data folder. An earlier process may have had another one than the latest hello says. */
 static void handle_vote(struct server *server)
 {
-    if (server->campaign.phase != VOTING || server->message->round != server->campaign.round)
+    if (server->campaign.phase != VOTING || server->message->round != server->campaign.round ||
+        !server_is_present(server))
         return;
     note_answer(server, "vote");
     if (server->message->vote_granted && quorum_counts(server, server_find(server, server->message->server_id)))

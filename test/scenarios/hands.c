@@ -225,6 +225,15 @@ void hands_deliver(struct sim *sim, raft_id to, const struct message *message)
     sim_settle(sim);
 }
 
+void hands_deliver_late(struct sim *sim, raft_id to, const struct message *message, uint64_t incarnation)
+{
+    struct parcel *parcel = parcel_new(CHANNEL_URGENT, message, NULL);
+    struct link link = {.peer = message->server_id, .channel = CHANNEL_URGENT, .incarnation = incarnation};
+    mailbox_arrive(sim, sim_machine(sim, to)->life, LETTER_MESSAGE, &link, parcel, NULL);
+    free(parcel);
+    sim_settle(sim);
+}
+
 void hands_append(struct sim *sim, raft_id leader, raft_id to, raft_index first, raft_index last)
 {
     const struct raft_log *log = &sim_server(sim, leader)->raft_log;

@@ -39,6 +39,8 @@ int hands_kept(void);
 void hands_deliver_kept(struct sim *sim);
 /* Delivers a message that the test has made, as if message->server_id had sent it. */
 void hands_deliver(struct sim *sim, raft_id to, const struct message *message);
+/* Delivers such a message over a connection of an earlier process of its sender. */
+void hands_deliver_late(struct sim *sim, raft_id to, const struct message *message, uint64_t incarnation);
 /* Delivers a message with these entries of a leader's log, as the leader might have sent it. */
 void hands_append(struct sim *sim, raft_id leader, raft_id to, raft_index first, raft_index last);
 

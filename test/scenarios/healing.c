@@ -25,6 +25,11 @@ static void with_large_files(struct node_settings *settings)
     settings->log_cache_bytes = 200;
 }
 
+static void with_a_large_cache(struct node_settings *settings)
+{
+    settings->segment_bytes = settings->log_cache_bytes = 1024 * 1024;
+}
+
 static void without_end_mark(struct node_settings *settings)
 {
     with_large_files(settings);
@@ -321,6 +326,45 @@ Test(healing, a_heartbeat_for_an_earlier_process_gives_a_debt_no_bound)
     hands_deliver(trio.sim, trio.second, &heartbeat);
     cr_assert_eq(sim_server(trio.sim, trio.second)->healing.standing.debt.index, DEBT_UNBOUNDED);
     hands_close(trio.sim);
+}
+
+/* Entries overtake a heartbeat, are acknowledged, and then go bad. The heartbeat's bound does not cover them. */
+Test(healing, a_late_heartbeat_does_not_bound_a_debt_below_a_later_hole)
+{
+    struct trio trio = trio_open(5, 3, with_a_large_cache);
+    struct sim *sim = trio.sim;
+    raft_index early = add(&trio, 3), last = early + 10;
+    sim_kill(sim, trio.second);
+    cut_before_entry(&trio, trio.second, early);
+    with_large_files(&sim_machine(sim, trio.second)->settings);
+    hands_lose(trio.leader, trio.second, ANYTHING);
+    sim_restart(sim, trio.second);
+    sim_run_us(sim, SECOND);
+    struct message heartbeat = {.type_of_message = REQUEST_APPEND_ENTRIES,
+                                .server_id = trio.leader,
+                                .curr_term = hands_term(sim, trio.leader),
+                                .last_log_index = early,
+                                .last_log_term = hands_term(sim, trio.leader),
+                                .request_incarnation = mailbox_incarnation(sim_server(sim, trio.second)->mailbox)};
+    hands_lose(trio.leader, trio.third, ENTRIES);
+    for (raft_index index = early + 1; index <= last; index++, trio.written++) {
+        cr_assert(sim_propose(sim, trio.leader, "add 1"));
+        sim_run_us(sim, 5 * US);
+        hands_append(sim, trio.leader, trio.second, index - 1, index);
+        sim_run_us(sim, 20 * US);
+    }
+    cr_assert_eq(sim_server(sim, trio.leader)->commit_index, last);
+    rot_entry(&trio, trio.second, early + 2);
+    sim_kill(sim, trio.leader);
+    expect_no_leader(&trio);
+    cr_assert_eq(hands_last_index(sim, trio.second), early + 1);
+
+    hands_deliver(sim, trio.second, &heartbeat);
+    expect_no_leader(&trio);
+    hands_lose_nothing();
+    sim_restart(sim, trio.leader);
+    expect_whole(&trio);
+    hands_close(sim);
 }
 
 Test(healing, one_of_two_voters_elects_the_other_although_its_log_was_cut_short)

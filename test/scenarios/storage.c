@@ -5,6 +5,7 @@
 
 #include "check.h"
 #include "scenarios/caller.h"
+#include "scenarios/hands.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
 
@@ -531,4 +532,47 @@ Test(storage, a_node_that_was_taken_back_asks_no_more, .timeout = 120)
     const struct peer *peer = &server->peers[server_find(server, emptied)];
     cr_assert(peer->connected[CHANNEL_URGENT] && !peer->hello.rejoin_empty);
     sim_free(sim);
+}
+
+static bool is_candidate(struct sim *sim, void *id)
+{
+    return sim_server(sim, *(raft_id *)id)->role == CANDIDATE;
+}
+
+/* Only the leader and a new folder have a write. The test plays the replaced folder, which grants its vote to the third
+ * node. A reader of a closed connection puts that vote on the pile after the new folder's hello. */
+Test(storage, the_vote_of_a_replaced_folder_does_not_count_for_its_successor, .timeout = 120)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id leader = sim_leader(sim), emptied = leader % 3 + 1, behind = emptied % 3 + 1;
+    uint64_t replaced = mailbox_incarnation(sim_server(sim, emptied)->mailbox);
+    sim_kill(sim, emptied);
+    sim_disk_empty(sim, emptied);
+    sim_machine(sim, emptied)->settings.auto_rejoin = true;
+    sim_restart(sim, emptied);
+    sim_run_us(sim, 3 * SECOND);
+    hands_lose(leader, behind, ENTRIES);
+    hands_write(sim, leader, "add 1");
+    hands_lose(emptied, behind, ANYTHING);
+    sim_kill(sim, leader);
+    cr_assert(sim_run_until(sim, SECOND, is_candidate, &behind));
+
+    const struct server *server = sim_server(sim, behind);
+    struct message vote = {.type_of_message = RESPONSE_PRE_VOTE,
+                           .server_id = emptied,
+                           .curr_term = server->current_term + 1,
+                           .vote_granted = true,
+                           .round = server->campaign.round};
+    hands_deliver(sim, behind, &vote);
+    for (int i = 0; i < 1000 && server->campaign.phase != VOTING; i++)
+        sim_run_us(sim, 100);
+    cr_assert_eq(server->campaign.phase, VOTING);
+    vote.type_of_message = RESPONSE_VOTE;
+    vote.round = server->campaign.round;
+    hands_deliver_late(sim, behind, &vote, replaced);
+    cr_assert_eq(server->role, CANDIDATE);
+    hands_lose_nothing();
+    cr_assert(hands_run_until_all_follow(sim, 10 * SECOND));
+    cr_assert_eq(sim_leader(sim), emptied);
+    hands_close(sim);
 }

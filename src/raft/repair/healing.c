@@ -120,6 +120,8 @@ static void cut_log(struct server *server, raft_index lost_index)
         server_transition(server, FOLLOWER, "entry %" PRIu64 " of our log is damaged", lost_index);
     if (entry_id_is_behind(healing->standing.debt, durable_end(log)))
         healing->standing.debt = durable_end(log);
+    if (entry_id_is_behind(healing->given_up, durable_end(log)))
+        healing->given_up = durable_end(log);
     /* An existing remnant keeps its own copies of the entries in the damaged run, because those may be the good
      * ones. */
     raft_index behind_damage = catalog_find(&log->catalog, lost_index)->last + 1;
@@ -339,14 +341,16 @@ void healing_bound_debt(const struct server *server, int position, struct messag
     heartbeat->request_incarnation = server->peers[position].incarnation;
 }
 
-/* A heartbeat for an earlier process of ours may be older than entries which that process has acknowledged. */
+/* A heartbeat for an earlier process of ours may be older than entries which that process has acknowledged. Entries
+ * may also overtake a heartbeat for this process, and be lost to further damage before it arrives. */
 void healing_heard(struct server *server)
 {
     const struct message *heartbeat = server->message;
     struct entry_id bound = {heartbeat->last_log_index, heartbeat->last_log_term},
                     *debt = &server->healing.standing.debt;
     if (debt->index != DEBT_UNBOUNDED || bound.term != debt->term || bound.index == 0 ||
-        heartbeat->request_incarnation != mailbox_incarnation(server->mailbox))
+        heartbeat->request_incarnation != mailbox_incarnation(server->mailbox) ||
+        entry_id_is_behind(bound, server->healing.given_up))
         return;
     *debt = bound;
     save_standing(server);

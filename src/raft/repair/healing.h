@@ -13,7 +13,7 @@
  * Unbounded: a node that has lost the end of its log may have had any entry up to its term, unless it has stopped
  *            cleanly (storage/end_mark.h). Its debt gets a bound when a leader names its own last entry, in a heartbeat
  *            that it made for this process of the node. That leader has every committed entry, and every entry that it
- *            has ever sent.
+ *            has sent before. A bound is ignored if the process has meanwhile lost a later entry.
  *            For the same reason, a candidate that has led the debt's term in its present process gets the vote.
  * Two:       of two voters, each has every committed entry. So a damaged one votes for the other in spite of its debt,
  *            if the candidate knows that no other set of voters can have committed anything.
@@ -36,6 +36,7 @@ struct healing {
     raft_index snapshot_index;   /* the snapshot with this last entry is damaged; 0: none */
     int64_t since_us;            /* when the present damage was found; 0: there is none */
     struct entry_id led;         /* the last entry of the last term that this process has led; zeros: not known */
+    struct entry_id given_up;    /* the most up-to-date entry that this process has cut off for damage; zeros: none */
     uint64_t found;              /* how often damage was found since the start */
 };
 
