@@ -4,7 +4,7 @@
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs \
         sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios test-new-user \
-        test-workers
+        test-workers test-model
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -261,6 +261,10 @@ soak:
 	@MAILRAFTD=$(B)/mailraftd test/run "soak" $(B)/soak.log \
 	    $(ISOLATED_PYTHON) test/soak/main.py '$(MINUTES)' $(B)/soak-kept $(SEED)
 
+test-model:
+	@bin/install-packages rumur gcc libc6-dev python3
+	@/usr/bin/python3 -B test/model/check.py $(FILTER)
+
 # Tests the simulator with planted faults. MUTANTS="name name" selects some of them.
 sim-mutants:
 	@bin/install-packages $(RUN_PACKAGES) patch
@@ -402,6 +406,7 @@ help-tests:
 	@echo '                          kinds and numbers of faults. UNTIL=us ends all faults at that simulated microsecond.'
 	@echo 'make sim-mutants          plant faults into copies of the source, and show how soon the simulator finds each.'
 	@echo '                          MUTANTS="name name" selects some, and MUTANTS=--changed those near a change.'
+	@echo 'make test-model           search all states of the model of damage and lost folders. FILTER=name: one search'
 	@echo 'make chaos SECONDS=n      break real nodes and their network for n seconds (default: $(CHAOS_SECONDS)).'
 	@echo '                          SEED=s repeats the faults of an earlier run.'
 	@echo 'make soak MINUTES=n       look for leaks under a mixed load with faults (default: $(MINUTES)). SEED=s works, too.'

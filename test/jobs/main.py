@@ -101,6 +101,7 @@ def run_ci() -> bool:
     jobs = [
         *SETUP,
         background("planted-faults-apply", "test/sim/mutants/run --dry-run"),
+        background("model-fits", "/usr/bin/python3 -B test/model/check.py --dry-run"),
         replace(build("plain", "tests"), is_background=False),  # the longest chain of jobs begins here
         Job("build-releases", "make promised-programs", ("packages",)),
         test("plain", "test", "test", "build-releases"),
@@ -117,7 +118,7 @@ def run_ci() -> bool:
           f"- the slow suites: {' '.join(variable('SLOW_CLUSTER_SUITES'))}\n"
           f"- with sanitizers, all suites but these: {' '.join(ALWAYS_SANITIZED)}\n"
           "- the real programs of the releases between the first and the last\n"
-          "- chaos, the chart, fuzzing, the package, clang, more seeds, and the search for planted faults")
+          "- chaos, the chart, fuzzing, the package, clang, more seeds, the model, and the search for planted faults")
     return True
 
 
@@ -144,6 +145,7 @@ def release_parts() -> dict[str, list[Job]]:
         "address-sim": [build("address", "tests"), test("address", "sim", "test-sim TEST_SEEDS=60 FIRST_SEED=400")],
         "chaos": [job for variant in VARIANTS for job in (build(variant, "programs"), chaos(variant))],
         "fuzz": [build("plain", "fuzz-programs"), FUZZ],
+        "model": [Job("model", "make test-model", ("packages",))],
         "seeds": [build("plain", "sim-programs"), test("plain", "seeds", "sim SEEDS=150 FIRST_SEED=30"),
                   test("plain", "more-seeds", "sim SEEDS=2000 FIRST_SEED=1000")],
     }
