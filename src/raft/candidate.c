@@ -127,14 +127,16 @@ static bool is_lost(const struct server *server)
     return !quorum_has(server, hopes);
 }
 
-/* Notes who granted or refused. Votes are sets of members, so an answer that arrives twice counts once. */
+/* Notes who granted or refused. Votes are sets of members, so an answer that arrives twice counts once. A candidate
+ * may learn only during its round that it is an outsider. It must not win then, because a voter repeats its vote for
+ * the same member, and so could elect the listed folder, too. */
 static void note_answer(struct server *server, const char *what)
 {
     int position = server_find(server, server->message->server_id);
     peer_set voter = 1ULL << position;
     vote_log(server, is_logged(server) ? LOG_INFO : LOG_DEBUG, "Reading mail from", server->message->server_id, what,
              server->message);
-    if (server->message->vote_granted && quorum_counts(server, position))
+    if (server->message->vote_granted && quorum_counts(server, position) && !membership_is_outsider(server))
         server->campaign.granted |= voter;
     else
         server->campaign.refused |= voter;
@@ -179,7 +181,7 @@ static void handle_pre_vote(struct server *server)
         timer_voter_promised(server, answer->refusal_detail);
 }
 
-/* A vote does not name its data folder. An earlier process may have had another one than the latest hello says. */
+/* Counts only votes of the process that sent the latest hello, because an earlier one may have had another folder. */
 static void handle_vote(struct server *server)
 {
     if (server->campaign.phase != VOTING || server->message->round != server->campaign.round ||

@@ -45,14 +45,17 @@ SEARCHES = {
     "two-lost-folders": Bounds(1, 4, empty_folders=2),
     "lost-folder-and-damage": Bounds(1, 3, damages=1, empty_folders=1),
     "two-voters": Bounds(2, 2, damages=1, voters=2, changes=1),
-    "changing-voters": Bounds(1, 4, damages=1, changes=1),
+    "three-voters": Bounds(2, 2, damages=1, changes=1),
+    "more-changes": Bounds(1, 3, damages=1, voters=2, changes=1),
+    "lost-folder-and-changes": Bounds(1, 3, empty_folders=1, changes=1),
 }
 
-DAMAGE, LOSS = Bounds(2, 2, damages=2), Bounds(2, 3, empty_folders=1)
-PAIR = Bounds(1, 3, damages=1, voters=2, changes=1)
+# A fault stays within the bounds of a search. Otherwise its counterexample could be one of the true rules.
+DAMAGE, PAIR, TRIO = SEARCHES["damage"], SEARCHES["more-changes"], SEARCHES["three-voters"]
+LOSS = SEARCHES["lost-folder"]._replace(proposals=3)
 # A fault has the name of its patch in test/sim/mutants, if there is one.
 FAULTS = {
-    "debtor-stands": Fault(DAMAGE, "node[f].debt = 0 & lists", "lists"),
+    "debtor-stands": Fault(DAMAGE, "node[f].debt != 0 | !lists(node[f].log, f)", "!lists(node[f].log, f)"),
     "debt-ignored-in-votes": Fault(DAMAGE, " & !debt_objects(f, candidate)", ""),
     "debt-not-in-frames": Fault(DAMAGE, 'rule "lose the end"',
                                 'rule "restart" begin n.debt := 0; end; rule "lose the end"'),
@@ -68,12 +71,13 @@ FAULTS = {
     "rescue-replaces-entries": Fault(DAMAGE, " & previous(e) = n.log", ""),
     "one-of-three-has-all": Fault(DAMAGE, "voters(node[f].log) != 2 | ", ""),
     "one-of-two-ignores-an-announcement": Fault(PAIR, " | c.announces then", " then"),
-    "one-of-two-trusts-an-open-change": Fault(Bounds(2, 2, damages=1, changes=1), "return !c.announces", "return true"),
+    "one-of-two-trusts-an-open-change": Fault(TRIO, "return !c.announces", "return true"),
     "lost-folder-counts": Fault(LOSS, "member(f)) & lists(log, f)", "member(f))"),
     "vote-of-an-earlier-process": Fault(LOSS, "counts(node[candidate].log, f)", "exists hello: Folder do "
                                         "member(hello) = member(f) & counts(node[candidate].log, hello) end"),
     "empty-folder-votes": Fault(LOSS, " & !has_forgotten(f, candidate) &\n    counts(node[candidate].log, f)", "",
                                 SINGLE),
+    "outsider-wins": Fault(LOSS, "| !lists(node[f].log, f) then", "| node[f].log = 0 then", SINGLE),
     "folder-replaced-in-one-entry": Fault(LOSS, "? 0 : asking", "? asking : asking"),
     "two-changes-at-once": Fault(LOSS, " & is_settled(node[leader].log)", ""),
     "change-before-no-op": Fault(LOSS, " & committed / 10 = term", ""),
@@ -98,11 +102,12 @@ def check_names() -> None:
 
 def search(name: str, model: str, bounds: Bounds, deadline: float) -> str:
     """Returns the checker's output. That lacks its last lines if time or memory have run out."""
+    assert bounds.terms + bounds.proposals < 9, "an index has one digit, and 9 is UNBOUNDED"
     for constant, value in bounds._asdict().items():
         model = replace(model, re.findall(rf"  {constant.upper()}: \d+;", model)[0], f"  {constant.upper()}: {value};")
     path = FOLDER / name
     path.with_suffix(".m").write_text(model)
-    commands = (f"{RUMUR} -o {path}.c {path}.m && {GCC} {'-O1' * (name in FAULTS)} -o {path} {path}.c && "
+    commands = (f"{RUMUR} -o {path}.c {path}.m && {GCC} -o {path} {path}.c && "
                 f"prlimit --as={JOB_BYTES} {path}")
     with path.with_suffix(".log").open("w") as log:
         subprocess.run(["timeout", str(max(deadline - time.monotonic(), 0.001)), "sh", "-c", commands],
@@ -130,7 +135,7 @@ def check_rules(name: str, deadline: float, reached: set[str]) -> bool:
 def check_fault(name: str, deadline: float) -> bool:
     fault = FAULTS[name]
     model = replace(MODEL, fault.old, fault.new)
-    model = re.sub(rf'assert .*"{SINGLE if fault.breaks == COMPLETE else COMPLETE}";', "", model)
+    model = re.sub(rf'assert [^;]*"{SINGLE if fault.breaks == COMPLETE else COMPLETE}";', "", model)
     output = search(name, model, fault.bounds, deadline)
     steps = len(re.findall(r"^Rule .* fired", output, re.MULTILINE))
     return report(name, bool(re.search(f"Assertion failed: .*{fault.breaks}", output)),

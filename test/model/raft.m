@@ -7,14 +7,14 @@
 -- Entries:   are numbers: 23 is the entry of term 2 with index 3. So "less up to date" (the paper, section 5.4.1) is <.
 --            All entries ever made form a tree, and a log is named by its last entry. That is log matching (section
 --            5.3), which holds as long as each term has one leader.
--- Terms:     follow one another here. A folder's term only grows, and a message of a later term raises it first. So any
---            real run can be sorted by terms, and no folder sees a difference. (The terms are "communication-closed
---            layers": Elrad and Francez, 1982.) Terms without a leader are skipped.
+-- Terms:     follow one another here. A folder's term only grows, and it adopts a later term before it votes in it or
+--            takes its entries. So any real run can be sorted by terms, and no folder sees a difference. (The terms are
+--            "communication-closed layers": Elrad and Francez, 1982.) Terms without a leader are skipped.
 -- Messages:  have no queues. Whatever the leader could have sent may arrive at any later time of its term, often, or
 --            never. An acknowledgement may be counted at any later time. An election is one step.
 -- Crashes:   a follower's step includes its sync, so its crash is only a pause. A leader sends before it syncs.
--- Left out:  the birth, snapshots, reads, and lost frames that bring replaced entries back. Timeouts, pre-votes and the
---            waits before a change of members are left out because they only forbid steps.
+-- Left out:  the time until all founders know of the birth, snapshots, reads, and full disks. So is damage that undoes
+--            a truncation of the log. Timeouts, pre-votes and the waits before a change of members only forbid steps.
 
 const
   TERMS: 3;         -- the election of one more is checked, too
@@ -48,7 +48,7 @@ var
 
   node: array [Folder] of record
     log: Entry;
-    has_voted: boolean;
+    voted_for: 0..3;                                   -- a member, not a folder; 0: none
     debt: Entry;                                       -- the last entry that the log may have had before its damage
     led: Entry;                                        -- the last entry that this process has made as a leader
     given_up: Entry;                                   -- the last entry that this process has cut off
@@ -184,9 +184,19 @@ end;
 function has_forgotten(f: Folder; candidate: Folder): boolean;
 begin return !lists(node[f].log, f) & !lists(node[candidate].log, f); end;
 
--- A member without a vote may stand here, as a removed voter does: `may_stand`, `membership_obstacle`.
+-- A listed voter without a debt may stand and win. So may one whose newest CONFIG entry has just removed it:
+-- `may_stand`, `membership_obstacle`, `note_answer`.
 function may_stand(f: Folder): boolean;
-begin return node[f].debt = 0 & lists(node[f].log, f); end;
+var c: Config;
+begin
+  if node[f].debt != 0 | !lists(node[f].log, f) then return false; end;
+  c := config(node[f].log);
+  return c.votes[member(f)] | (c.entry != 11 & counts(previous(c.entry), f));
+end;
+
+-- A vote is repeated for the same member, whatever its folder: `vote_refusal`.
+function is_bound(f: Folder; candidate: Folder): boolean;
+begin return node[f].voted_for != 0 & node[f].voted_for != member(candidate); end;
 
 -- Returns whether a folder grants its vote, and the candidate counts it. A vote does not name its folder, so it counts
 -- only if it is from the process that has sent the member's latest hello: `vote_refusal`, `handle_vote`, `note_answer`.
@@ -197,25 +207,29 @@ begin
     counts(node[candidate].log, f);
 end;
 
--- A candidate wins with the votes of a and b. With up to three voters, no majority needs more: `stand`, `count_votes`.
+-- A candidate wins with the votes of a and b, because no majority of up to three voters needs more. If its own vote
+-- counts, that is a: `stand`, `count_votes`.
 ruleset candidate: Folder; a: Folder; b: Folder do
   alias c: node[candidate] do
     rule "elect"
-      may_stand(candidate) & (a = candidate | (a <= b & !counts(c.log, candidate))) &
+      (a = candidate | (a <= b & c.log != 0 & !counts(c.log, candidate))) & may_stand(candidate) &
       (member(a) != member(b) | voters(c.log) = 1) & elects(b, candidate) & elects(a, candidate)
     ==> begin
-      -- If none of them has voted yet, this election could also have happened in the present term.
-      assert c.has_voted | node[a].has_voted | node[b].has_voted | c.log / 10 = term "a term has one leader";
+      -- The same election must be impossible in the present term. A node with entries of that term has not stood in it.
+      assert c.voted_for != 0 | c.log / 10 = term | is_bound(a, candidate) | is_bound(b, candidate)
+        "a term has one leader";
       assert has(c.log, committed) "every leader has all committed entries";
       cover "a node votes with a debt" node[b].debt != 0;
       cover "a former leader satisfies an unbounded debt" c.log < node[b].debt & !has_all(candidate);
       cover "one of two voters satisfies any debt" c.log < node[b].debt & c.log != c.led;
+      cover "one of two voters does so with an open CONFIG entry"
+        c.log < node[b].debt & c.log != c.led & !is_settled(c.log);
       cover "a folder that has rejoined leads" candidate > 3;
       if term = TERMS then return; end;
       step_down();
       term := term + 1;
       for f: Folder do
-        node[f].has_voted := f = candidate | f = a | f = b;
+        node[f].voted_for := f = candidate | f = a | f = b ? member(candidate) : 0;
         end_debt(f);
       end;
       leader := candidate;
@@ -236,7 +250,7 @@ rule "write"
 end;
 
 -- A follower gets the leader's log up to index i, and acknowledges only that, with or without a debt: `append_take`,
--- `add_missing`, `replication_is_of_the_past`.
+-- `add_missing`, `replication_is_of_the_past`. To save states, match keeps only what can still lead to a commit.
 ruleset f: Folder; i: Index do
   alias e: entry_at(history[term].last, i); is_news: leader != 0 & e / 10 = term & e > later(committed, match[f]) do
     rule "follow"
@@ -375,23 +389,23 @@ ruleset asking: Folder do
   end;
 end;
 
--- One entry announces a change of the voters. The next one makes it, or takes it back if m is the leader:
--- `changes_take`, `promote`, `dismiss`.
-ruleset m: Member do
+-- A vote changes only after an entry that has announced it. The new entry may announce a further change. With m = 0,
+-- it changes no vote, as for a new address: `changes_take`, `promote`, `dismiss`, `update_members`.
+ruleset m: 0..3; announces: boolean do
   rule "change a voter"
-    CHANGES > 0 & may_change()
+    CHANGES > 0 & may_change() & m != member(leader)
   ==> var c: Config;
   begin
     c := config(node[leader].log);
-    if c.announces & m != member(leader) then c.votes[m] := !c.votes[m]; end;
-    c.announces := !c.announces;
+    if c.announces & m != 0 then c.votes[m] := !c.votes[m]; end;
+    c.announces := announces;
     if exists voter: Member do c.votes[voter] end then change(c); end;
   end;
 end;
 
 ---- The start ----
 
--- The founders have committed entry 11. Those without an empty folder are alike, so only one of them need lead.
+-- The founders have committed entry 11. Voters without an empty folder are alike, so only one of them need lead.
 ruleset first: 1..1 + EMPTY_FOLDERS do
   startstate
   var c: Config;
@@ -408,7 +422,7 @@ ruleset first: 1..1 + EMPTY_FOLDERS do
     for m: Member do
       c.listed[m] := m;
       c.votes[m] := m <= VOTERS;
-      node[m].has_voted := true;
+      node[m].voted_for := first;
     end;
     append(c);
     for m: Member do node[m].log := 11; end;

@@ -536,7 +536,8 @@ Test(storage, a_node_that_was_taken_back_asks_no_more, .timeout = 120)
 
 static bool is_candidate(struct sim *sim, void *id)
 {
-    return sim_server(sim, *(raft_id *)id)->role == CANDIDATE;
+    const struct server *server = sim_server(sim, *(raft_id *)id);
+    return server != NULL && server->role == CANDIDATE;
 }
 
 /* Only the leader and a new folder have a write. The test plays the replaced folder, which grants its vote to the third
@@ -574,5 +575,37 @@ Test(storage, the_vote_of_a_replaced_folder_does_not_count_for_its_successor, .t
     hands_lose_nothing();
     cr_assert(hands_run_until_all_follow(sim, 10 * SECOND));
     cr_assert_eq(sim_leader(sim), emptied);
+    hands_close(sim);
+}
+
+/* A voter repeats its vote for the same member, whatever its folder. So if an unlisted folder could win, it could lead
+ * the same term as the listed one. It becomes a candidate while it reaches nobody, and its pre-votes arrive later. */
+Test(storage, an_unlisted_folder_that_stood_while_it_was_cut_off_does_not_win, .timeout = 120)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id leader = sim_leader(sim), emptied = leader % 3 + 1, other = emptied % 3 + 1;
+    struct node_settings *settings = &sim_machine(sim, emptied)->settings;
+    sim_kill(sim, emptied);
+    sim_disk_empty(sim, emptied);
+    settings->election_timeout_min_us = (int64_t)5 * SECOND;
+    settings->election_timeout_max_us = (int64_t)6 * SECOND;
+    sim_restart(sim, emptied);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(hands_last_index(sim, emptied), hands_last_index(sim, leader));
+    for (raft_id id = 1; id <= 3; id++)
+        sim_kill(sim, id);
+    hands_lose(ANYBODY, ANYBODY, REQUEST_PRE_VOTE);
+    hands_keep(emptied, ANYBODY, REQUEST_PRE_VOTE);
+    sim_restart(sim, emptied);
+    cr_assert(sim_run_until(sim, 10 * SECOND, is_candidate, &emptied));
+    sim_restart(sim, leader);
+    sim_restart(sim, other);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(hands_kept() == 2 && is_candidate(sim, &emptied));
+    hands_deliver_kept(sim);
+    sim_run_us(sim, SECOND);
+    cr_assert_neq(sim_server(sim, emptied)->role, LEADER);
+    hands_lose_nothing();
+    cr_assert(hands_run_until_all_follow(sim, 10 * SECOND));
     hands_close(sim);
 }
