@@ -13,6 +13,7 @@ from processes import WAIT_S, end, spawn, wait_for
 HOSTS = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 MASTER, REPLICA = "redis://127.0.0.1:6379", "redis://127.0.0.1:6380"
 KINDS = "lost_writes", "repeated_writes", "stale_reads", "half_transactions"
+FAULTS = 20 if "thread" in os.environ["MAILRAFTD"] else 100  # that sanitizer makes each restart take seconds
 
 
 class Run:
@@ -159,13 +160,13 @@ def a_correct_cluster_passes_100_faults():
     run = Run("--rate", "1000", *config(2))
     faults = (lambda id: restart(signal.SIGKILL, id), lambda id: restart(signal.SIGTERM, id), freeze,
               lambda id: restart(signal.SIGKILL, id, id % 3 + 1), lambda _: restart(signal.SIGKILL, 1, 2, 3))
-    for number in range(100):
+    for number in range(FAULTS):
         run.await_calls(35, *HOSTS)
         leader = tool("status", *config(1), status=None).get("leader")
         faults[number % len(faults)](leader if leader and number % 2 else random.choice((1, 2, 3)))
     run.await_calls(35, *HOSTS)
     result = run.finish(0)
-    assert not found(result) and len(result["pauses"]) >= 100 and user_of(1).keys() == ["mine"], result["text"]
+    assert not found(result) and len(result["pauses"]) >= FAULTS and user_of(1).keys() == ["mine"], result["text"]
     assert sum(node["writes"]["unknown"] for node in result["nodes"]) > 0
     check_calls(run.read())
     for node in result["nodes"]:
