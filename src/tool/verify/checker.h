@@ -46,7 +46,7 @@ struct operation {
     int64_t began_us, ended_us;
 };
 
-/* It begins as zeros. */
+/* The state of one counter's checker. A new one is all zeros. */
 struct checker {
     struct operation written; /* the latest acknowledged write */
     struct operation newest;  /* the call with the highest count since then. A later call must not find a lower one */

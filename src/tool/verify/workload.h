@@ -47,7 +47,7 @@ struct workload_node {
     int64_t stale_behind[MEMBERS_MAX];
 };
 
-/* It begins as zeros. */
+/* The settings, nodes and results of one run. A new workload is all zeros. */
 struct workload {
     int64_t rate; /* calls per second, of each client */
     FILE *calls;  /* gets a line of JSON for each call; may be NULL */
