@@ -252,7 +252,8 @@ def each_url_has_its_own_login_and_mistakes_end_it_at_once():
         tool("verify", MASTER, *words, status=2)
     assert Path("mine").read_text() == "kept"
     client(password="sesame").execute_command("ACL SETUSER default resetkeys")
-    assert "NOPERM" in tool("verify", "redis://:sesame@127.0.0.1", status=4)["doubts"][0]
+    doubts = tool("verify", "redis://:sesame@127.0.0.1", status=4)["doubts"]
+    assert "NOPERM" in doubts[0] and "cut short" in doubts[-1], doubts
     assert "refused" in tool("verify", "redis://127.0.0.1:6381", status=4)["error"]
 
 

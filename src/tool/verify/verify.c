@@ -256,6 +256,8 @@ static int report(struct tool *tool, const struct workload *workload)
         report_violations(tool, workload, kind);
     if (!workload->has_final_read)
         doubt(tool, "no node that takes writes has answered the final read");
+    if (workload->lacks_rights)
+        doubt(tool, "the run was cut short, because a call got NOPERM");
     if (workload->has_vanished)
         doubt(tool, "a key has vanished, but the server's policy may have evicted it");
     struct json_object *doubts = field_at(tool->result, "doubts");
