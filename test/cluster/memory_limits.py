@@ -20,8 +20,10 @@ from processes import WAIT_S, error_text, spawn, wait_for
 
 SHORT = "A member of the cluster is short of memory"
 FILL = """for i = ARGV[1], ARGV[1] + ARGV[2] - 1 do redis.call('SETRANGE', i, ARGV[3] - 1, 'v') end"""
+WRITES_MAX = 200_000  # of the writer beside the loads
 limits = {}
-acknowledged = []
+acknowledged = []  # bits in a string of a fixed size. A growing key would fill the store if a load is slow
+bits = itertools.count()
 serials = itertools.count(step=10000)
 
 
@@ -77,8 +79,8 @@ def run_watched(load):
     def write(user):
         while not done.wait(0.01):
             with contextlib.suppress(redis.RedisError):
-                user.sadd("acknowledged", serial := next(serials))
-                acknowledged.append(serial)
+                user.setbit("acknowledged", bit := next(bits), 1)
+                acknowledged.append(bit)
 
     with ThreadPoolExecutor() as pool:
         helpers = pool.submit(watch), pool.submit(write, member(leader(), db=15))
@@ -254,7 +256,9 @@ def rewriting_during_a_snapshot():
 
 
 def receiving_a_snapshot_while_full():
-    refill(1010)
+    member(leader()).flushdb()
+    member(leader()).set("hot", b"v" * 100_000)
+    fill(1010)
     member(late := follower()).save()
     kill(late)
     user, known = member(leader()), set(Path(f"data{leader()}/log").glob("*.seg"))
@@ -271,12 +275,16 @@ def receiving_a_snapshot_while_full():
 def run_worst_loads(mib):
     start(mib, mib, mib)
     assert capacity() >= (mib - 128) * MIB // 1.8, "the manual's rule"
+    member(leader(), db=15).setbit("acknowledged", WRITES_MAX, 0)
     for load in (hanging_subscribers, hanging_readers, large_answers, large_answers_to_writes, large_requests,
                  many_writers, greedy_scripts, drifting_sizes, a_drifting_cache, rewriting_during_a_snapshot,
                  receiving_a_snapshot_while_full):
         run_watched(load)
     for id in nodes:
-        assert acknowledged and all(member(id, db=15).smismember("acknowledged", acknowledged))
+        stored = member(id, db=15).bitfield("acknowledged")
+        for bit in acknowledged:
+            stored.get("u1", bit)
+        assert acknowledged and all(stored.execute())
 
 
 # ---- Tests ----
