@@ -137,7 +137,7 @@ Test(programs, one_config_serves_all_nodes_with_id)
         process_start(&processes[i], ids[i], (const char *[]){getenv("MAILRAFTD"), "--id", ids[i], path, NULL}, NULL);
     }
     for (int i = 0; i < 3; i++) {
-        char started[40];
+        char started[48];
         snprintf(started, sizeof(started), "node=%d term=0 role=FOLLOWER Started ", i + 1);
         process_expect(&processes[i], started);
         process_expect(&processes[i], EVENT_CURRENT_TERM); /* it has met the others */

@@ -1,7 +1,7 @@
 """main.py ci | release [PART...] - the jobs of .ci/run, and those of `make test-release`. Must run in the top folder.
 
-Builds with sanitizers may have warnings, because gcc also warns about the code that it adds for them. The thread
-sanitizer gets only the tests with real threads: the simulator has one thread, so it could find no race there."""
+The thread sanitizer gets only the tests with real threads: the simulator has one thread, so it could find no race
+there."""
 import os
 import signal
 import subprocess
@@ -18,7 +18,7 @@ ALL_PASSED = Path("test/jobs/all-passed")  # each suite has passed at this commi
 CHANGED_BUDGET_S = 500                     # for the suites whose files have changed since
 LONG_SUITES_S = {"large_memory": 750}      # processor time of the suites that far exceed the usual estimate
 CI_DEADLINE_S = 2400                       # of each job. Those under nice get little time until the others have ended
-VARIANTS = {"plain": "WERROR=1", "address": "SANITIZE=address,undefined", "thread": "SANITIZE=thread"}
+VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined", "thread": "WERROR=1 SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
 FAULT_PARTS = 2
@@ -46,7 +46,7 @@ def only(suites: list[str]) -> str:
 
 def variable(name: str, variant: str = "plain") -> list[str]:
     """Returns the words in a variable of the Makefile."""
-    return subprocess.check_output(["make", "-s", VARIANTS[variant], f"print-{name}"], text=True).split()
+    return subprocess.check_output(["make", "-s", *VARIANTS[variant].split(), f"print-{name}"], text=True).split()
 
 
 def chaos(variant: str) -> Job:

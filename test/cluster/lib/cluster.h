@@ -27,7 +27,7 @@
 
 struct cluster_node {
     struct process process;
-    char name[16];
+    char name[24];
     int id;
     const char *host; /* for peers and clients; default: 127.0.0.1 */
     int port, port_holder;

@@ -109,7 +109,7 @@ struct queues *queues_new(struct sim *sim)
     assert(queues != NULL);
     queues->sim = sim;
     TAILQ_INIT(&queues->line);
-    for (int i = 0; i < QUEUES_LISTS; i++)
+    for (uint8_t i = 0; i < QUEUES_LISTS; i++)
         snprintf(queues->lists[i].key, SIM_KEY_TEXT_MAX, QUEUES_KEY, i);
     return queues;
 }
