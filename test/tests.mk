@@ -114,6 +114,7 @@ test-alerts:
 	@.build/tools/promtool test rules test/cluster/alerts_test.yml
 
 quick-cluster:
+	@test/cluster/clients/install .build/clients node_modules redis valkey
 	@test/cluster/unpack-tools .build/tools
 	@$(RUN_CLUSTER) -j6 --filter '$(call all_but,$(SLOW_CLUSTER_SUITES))'
 
