@@ -15,6 +15,8 @@
 #define KILL_WITHIN_US 500 /* roughly the duration of a write */
 
 static const struct settings SETTINGS = {"service-failover", 150, 300, 50, true, true, NULL};
+/* The timeouts of `mailraft init --cloud`. */
+static const struct settings CLOUD_SETTINGS = {"service-failover", 600, 1200, 100, true, true, NULL};
 /* The smallest values that etcd accepts. */
 static const struct etcd_settings ETCD_SETTINGS = {"etcd-failover", 10, 100};
 
@@ -99,6 +101,16 @@ static void measure_ours(struct service_failover *failover, const struct workpla
     nodes_close(&nodes);
 }
 
+static void measure_cloud(struct service_failover *failover, const struct workplace *workplace)
+{
+    struct nodes nodes;
+    nodes_open(&nodes, workplace, &CLOUD_SETTINGS, NODES);
+    nodes_start_all(&nodes);
+    for (int i = 0; i < failover->times; i++)
+        figures_add(&failover->cloud_ms, fail_over(&nodes, freeze_node, false, false));
+    nodes_close(&nodes);
+}
+
 /* Measures with more settings, and with a client at a node that survives. */
 static void measure_with(const char *more, bool tls, int times, struct figures *ms, const struct workplace *workplace)
 {
@@ -153,9 +165,10 @@ static void measure_etcd(struct service_failover *failover, const struct workpla
 
 void service_failover_measure(struct service_failover *failover, const struct workplace *workplace)
 {
-    fprintf(stderr, "bench: failover as clients see it: 4 x %d times, etcd %d times\n", failover->times,
+    fprintf(stderr, "bench: failover as clients see it: 5 x %d times, etcd %d times\n", failover->times,
             failover->etcd_times);
     measure_ours(failover, workplace);
+    measure_cloud(failover, workplace);
     measure_with(", \"reads\": \"lease\"", false, failover->times, &failover->lease_ms, workplace);
     measure_etcd(failover, workplace);
 }
@@ -177,6 +190,7 @@ void service_failover_print(struct service_failover *failover)
     print_failover("mailraft, client connected to the leader; it then tries the next address", &failover->at_leader_ms);
     print_failover("mailraft with leases of 100 ms, client connected to another node", &failover->lease_ms);
     print_failover("mailraft, a silent leader (SIGSTOP), client connected to another node", &failover->silent_ms);
+    print_failover("the same with `init --cloud`: election timeouts of 600 to 1200 ms", &failover->cloud_ms);
     print_failover("etcd, client connected to another node", &failover->etcd_ms);
     bench_say("\netcd had shorter timeouts here than by default: heartbeats every %d ms instead of %d, and an "
               "election timeout of %d ms instead of %d.",

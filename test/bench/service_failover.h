@@ -16,6 +16,7 @@ struct service_failover {
     struct figures at_leader_ms;
     struct figures lease_ms;  /* like elsewhere_ms, with "reads": "lease" */
     struct figures silent_ms; /* like elsewhere_ms, but the leader is frozen */
+    struct figures cloud_ms;  /* like silent_ms, with the longer timeouts for a cloud */
     struct figures etcd_ms;   /* the client is connected to a node that survives */
 };
 
