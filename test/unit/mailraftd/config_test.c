@@ -181,7 +181,7 @@ Test(config, the_table_of_sizes_in_the_manual_is_true)
             const char *words;
             size_t bytes;
         } rows[] = {{"default of `max_memory_bytes`", data},
-                    {"without the guard", config->node.unguarded_bytes_max},
+                    {"under `ulimit -v`", config->node.unguarded_bytes_max},
                     {"reserve for workers", store_with_reserve(data) - data},
                     {"unread replies", config->service.clients.output_total_max},
                     {"*tight*", resident_at(memory, WATERMARK_RECLAIM)},

@@ -187,3 +187,33 @@ Test(markdown, only_the_page_on_upgrading_speaks_of_commits_levels_and_formats)
 {
     cr_assert_geq(sum_over(MANUAL, count_lines_on_versions), 5);
 }
+
+Test(markdown, the_words_of_operators_are_in_the_index_and_on_their_page)
+{
+    static const struct {
+        const char *words, *page;
+    } SUBJECTS[] = {{"linearizable", "consistency"},
+                    {"split brain", "consistency"},
+                    {"network partition", "consistency"},
+                    {"quorum", "production"},
+                    {"fsync", "production"},
+                    {"CPU", "production"},
+                    {"throughput", "performance"},
+                    {"RPO", "backup-and-restore"},
+                    {"disaster recovery", "backup-and-restore"},
+                    {"point-in-time recovery", "history"},
+                    {"migration", "moving-data"},
+                    {"corruption", "damage"},
+                    {"rolling upgrade", "upgrading"},
+                    {"downgrade", "upgrading"},
+                    {"rotation", "security"},
+                    {"mTLS", "security"},
+                    {"encryption at rest", "security"}};
+    for (size_t i = 0; i < sizeof SUBJECTS / sizeof *SUBJECTS; i++) {
+        const char *words = SUBJECTS[i].words, *page = SUBJECTS[i].page;
+        char line[256];
+        snprintf(line, sizeof line, "cd conf/manual && grep -qiw '%s' %s.md && grep -q '(%s.md).*%s' README.md", words,
+                 page, page, words);
+        cr_expect_eq(system(line), 0, "%s", line);
+    }
+}

@@ -1,0 +1,131 @@
+"""pages.py TEST - runs the lines of README.md and of conf/manual/outbox-and-timers.md. It is run as lone.py is."""
+import contextlib
+import itertools
+import os
+import re
+import shlex
+import shutil
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import redis
+from lib.daemon import MAILRAFTD, SOURCE, client, main
+from lib.nodes import configure, error_of, kill, leader, member, nodes, run_nodes
+from processes import WAIT_S, spawn, wait_for
+
+README = (SOURCE / "README.md").read_text()
+OUTBOX = (SOURCE / "conf/manual/outbox-and-timers.md").read_text()
+
+
+def block(page, text):
+    """Returns the indented lines around a text."""
+    return next(lines for lines in re.findall(r"(?:^    .*\n)+", page, re.M) if text in lines)
+
+
+def send(id, text, replacements=None):
+    """Sends a block of the manual to a node, with some words replaced. Returns the replies."""
+    user = member(id, single_connection_client=True)
+    user.response_callbacks.clear()
+    return [user.execute_command(*((replacements or {}).get(word, word) for word in shlex.split(command)))
+            for command in re.split(r"\n(?=    \S)", block(OUTBOX, text))]
+
+
+def take_events(id, worker, idle_ms):
+    claimed, read = send(id, "XAUTOCLAIM", {"worker-1": worker, "30000": idle_ms, "1000": 1})
+    return claimed[1] + (read[0][1] if read else [])
+
+
+def handle_all_events(id):
+    """Plays a worker until the outbox is empty, and returns the subjects of the events."""
+    subjects = []
+    while events := take_events(id, "survivor", 0):
+        for event, (_, subject) in events:
+            subjects.append(subject)
+            assert send(id, "XACKDEL", {"1896091200000-0": event}) == [[1]]
+    assert member(id).xlen("outbox") == 0
+    return subjects
+
+
+def start_with_outbox():
+    configure(3)
+    run_nodes(1, 2, 3)
+    send(1, "XGROUP")
+
+
+def fill_memory():
+    user = member(1)
+    for size in 100_000, 1000, 10:
+        assert "OOM" in error_of(lambda size=size: [user.set(f"{size}:{n}", "v" * size) for n in range(1000)])
+
+
+# ---- Tests ----
+
+def the_readme_starts_three_nodes_and_follows_their_logs():
+    def await_on_screen(pattern):
+        wait_for(pattern, lambda: re.search(pattern, Path("screen").read_text()))
+
+    shutil.copytree(SOURCE / "conf", "conf")
+    Path("bin").mkdir()
+    Path("bin/mailraftd").symlink_to(MAILRAFTD)
+    shell = spawn("bash", "-c", block(README, "conf/node1.json") + "wait", log="screen")
+    for id in 1, 2, 3:
+        await_on_screen(f"node={id} .*(Leader!|Following leader)")
+    wait_for("a write", lambda: client(6401).set("color", "blue"))
+    assert client(6402).get("color") == "blue"
+
+    children = Path(f"/proc/{shell.pid}/task/{shell.pid}/children").read_text().split()
+    tail = next(pid for pid in children if Path(f"/proc/{pid}/comm").read_text() == "tail\n")
+    os.kill(int(tail), signal.SIGTERM)
+    assert shell.wait(WAIT_S) == 0
+    assert all(" Stopped" in Path(f".data/{id}.log").read_text() for id in (1, 2, 3))
+
+
+def the_outbox_has_an_event_for_each_change_through_failovers():
+    def produce(id, goal):
+        with contextlib.suppress(redis.ConnectionError):
+            while len(acknowledged) < goal:
+                send(id, "MULTI", {"order:17": (order := f"order:{next(numbers)}")})
+                acknowledged.add(order)
+
+    numbers, acknowledged = itertools.count(), set()
+    start_with_outbox()
+    for goal in 200, 400:
+        victim = leader()
+        with ThreadPoolExecutor() as pool:
+            producers = [pool.submit(produce, id, goal) for id in nodes]
+            wait_for("some orders", lambda goal=goal: len(acknowledged) > goal - 180)
+            assert take_events(victim, "crashes", 30000)
+            kill(victim)
+        for producer in producers:
+            producer.result()
+        run_nodes(victim)
+    fill_memory()
+    assert "OOM" in error_of(send, 2, "MULTI", {"order:17": "order:refused"})
+
+    orders = member(1).keys("order:*")
+    assert acknowledged <= set(orders) and sorted(handle_all_events(3)) == sorted(orders)
+
+
+def a_timer_fires_once_after_an_outage_and_in_a_full_memory():
+    def set_timer(name, due_s):
+        send(1, "ZADD", {"remind:order:17": name, "1896091200": due_s})
+
+    start_with_outbox()
+    set_timer("tomorrow", int(time.time()) + 86400)
+    timers, due_s = [f"timer:{n}" for n in range(250)], int(time.time()) + 3
+    for name in timers:
+        set_timer(name, due_s)
+    fill_memory()
+    kill(1, 2, 3)
+    wait_for("the timers' date", lambda: time.time() > due_s)
+    run_nodes(1, 2, 3)
+
+    with ThreadPoolExecutor() as pool:
+        assert sorted(pool.map(lambda id: send(id, "EVAL")[0], nodes)) == [50, 100, 100]
+    assert sorted(handle_all_events(2)) == sorted(timers) and member(3).zrange("timers", 0, -1) == ["tomorrow"]
+
+
+if __name__ == "__main__":
+    main(globals())
