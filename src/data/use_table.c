@@ -122,7 +122,7 @@ static void age_counts(struct use_table *table, size_t uses)
         struct use_shard *shard = &table->shards[table->hand++ % SHARD_COUNT];
         fit_shard(table, shard, 0); /* after most keys have gone, each use would otherwise pass a large shard */
         for (size_t i = 0; i < shard->block_count * BLOCK_SLOTS; i++)
-            shard->slots[i].count = (shard->slots[i].count / 2U) & USE_COUNT_MAX;
+            shard->slots[i].count = (shard->slots[i].count / 2U) & USE_COUNT_MAX; /* the mask is for -Wconversion */
     }
 }
 

@@ -20,9 +20,10 @@ from processes import WAIT_S, error_text, spawn, wait_for
 
 SHORT = "A member of the cluster is short of memory"
 FILL = """for i = ARGV[1], ARGV[1] + ARGV[2] - 1 do redis.call('SETRANGE', i, ARGV[3] - 1, 'v') end"""
-WRITES_MAX = 200_000  # of the writer beside the loads
+WRITES_MAX = 200_000  # the background writer has room for this many writes
 limits = {}
-acknowledged = []  # bits in a string of a fixed size. A growing key would fill the store if a load is slow
+# The offsets of the acknowledged SETBITs. The bitmap has a fixed size, because a growing key could fill the store.
+acknowledged = []
 bits = itertools.count()
 serials = itertools.count(step=10000)
 

@@ -1,4 +1,4 @@
-"""pages.py TEST - runs the lines of README.md and of conf/manual/outbox-and-timers.md. It is run as lone.py is."""
+"""pages.py TEST - runs the lines of README.md and of conf/manual/outbox-and-timers.md. lone.py says how to run it."""
 import contextlib
 import itertools
 import os
@@ -69,7 +69,8 @@ def the_readme_starts_three_nodes_and_follows_their_logs():
     shutil.copytree(SOURCE / "conf", "conf")
     Path("bin").mkdir()
     Path("bin/mailraftd").symlink_to(MAILRAFTD)
-    shell = spawn("bash", "-c", block(README, "conf/node1.json") + "wait", log="screen")
+    stop = re.search(r"\$ (kill .*\n)", README)[1]
+    shell = spawn("bash", "-c", block(README, "conf/node1.json") + stop + "wait", log="screen")
     for id in 1, 2, 3:
         await_on_screen(f"node={id} .*(Leader!|Following leader)")
     wait_for("a write", lambda: client(6401).set("color", "blue"))

@@ -190,7 +190,7 @@ Test(config, the_table_of_sizes_in_the_manual_is_true)
                     {"*exhausted*", resident_at(memory, WATERMARK_LAST)},
                     {"largest answer", store_answer_bytes_short(data)},
                     {"largest script", headroom_script_bytes(headroom_margin_of(memory))},
-                    {"disk's warning", (size_t)attention_least_surplus((double)data)}};
+                    {"spare disk", (size_t)attention_least_surplus((double)data)}};
         for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
             cr_expect_eq(figure_in_manual(rows[i].words, column) / MIB, rows[i].bytes / MIB, "%s, column %d: %zu",
                          rows[i].words, column, rows[i].bytes / MIB);
