@@ -27,7 +27,7 @@ static void check_request(const struct request *request, const struct mailraft_b
     assert(request->index < INT64_MAX);
     bool is_query = request->kind == REQUEST_QUERY || request->kind == REQUEST_QUERY_BEHIND;
     assert(request->kind == REQUEST_REPLICAS || is_query ||
-           (request->index & ~(REQUEST_AWAITS_ENTRY | REQUEST_IS_ORDERED)) == 0);
+           (request->index & ~(REQUEST_AWAITS_ENTRY | REQUEST_IS_ORDERED | REQUEST_IS_JOINED)) == 0);
     assert(request->bytes + request->size <= body->bytes + body->size);
 }
 
