@@ -281,3 +281,17 @@ Test(operators, cluster_stops_its_nodes_once_nobody_reads_what_they_say)
         cluster_free(none);
     }
 }
+
+/* This setsid stands for a shell that has forked, but still catches SIGTERM. The input ends at once, which quits. */
+Test(operators, cluster_stops_a_node_that_it_has_only_just_started)
+{
+    struct cluster *none = cluster_new(1, NULL);
+    struct process script = {0};
+    start_script(
+        &script, none,
+        "mkdir -p \"$1\" && echo \"trap : TERM; sleep 0.5; exec $(command -v setsid) \\\"\\$@\\\"\" "
+        ">\"$1/setsid\" && chmod +x \"$1/setsid\" && PATH=$1:$PATH exec bin/cluster --json --dir \"$1\" 1 <&-");
+    cr_assert_eq(process_await_end(&script), 0, "%s", printed(&script, 1));
+    process_fini(&script);
+    cluster_free(none);
+}
