@@ -13,7 +13,7 @@ from processes import WAIT_S, end, spawn, wait_for
 HOSTS = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 MASTER, REPLICA = "redis://127.0.0.1:6379", "redis://127.0.0.1:6380"
 KINDS = "lost_writes", "repeated_writes", "stale_reads", "half_transactions"
-FAULTS = 20 if "thread" in os.environ["MAILRAFTD"] else 100  # that sanitizer makes each restart take seconds
+FAULTS = 100 if "plain" in os.environ["MAILRAFTD"] else 20  # a sanitizer makes each restart take seconds
 
 
 class Run:
