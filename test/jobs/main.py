@@ -129,7 +129,10 @@ def release_parts() -> dict[str, list[Job]]:
     parts = {
         "plain": [build("plain", "tests"), RELEASES, test("plain", "test", "test", "build-releases")],
         "slow": [build("plain", "cluster-programs library"), RELEASES,
-                 test("plain", "cluster", f"test-cluster {only(slow)}", "build-releases")],
+                 test("plain", "cluster", f"test-cluster {only(sorted(set(slow) - {'large_memory'}))}",
+                      "build-releases")],
+        "memory": [build("plain", "cluster-programs library"),
+                   test("plain", "cluster", f"test-cluster {only(['large_memory'])}")],
         "packaging": [build("plain", "programs"), test("plain", "chart", "test-chart QUICK=1"), DEB],
         "archive": [background("archive", "make test-archive")],
         "dist": [background("dist", "make test-dist")],
