@@ -10,6 +10,7 @@
 #include "sim/world.h"
 
 #define SEEDS       40
+#define EARLY_SEEDS 20 /* further runs of a pipeline, with the fault in its first millisecond */
 #define ROUNDS      6
 #define LARGE_BYTES 4080  /* can be logged, but needs several entries of the simulator */
 #define HUGE_BYTES  10000 /* is too large to be logged */
@@ -118,12 +119,13 @@ static void hear_round(struct caller *caller, long before)
 
 static void count_through(fault_function *fault, bool is_at_leader)
 {
-    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS + EARLY_SEEDS; seed++) {
         struct scene scene = scene_open(seed, is_at_leader);
         struct caller *caller = caller_open(scene.sim, scene.node);
         for (int round = 0; round < ROUNDS; round++)
             say_round(caller);
-        sim_run_us(scene.sim, sim_draw_us(scene.sim, 20 * MS));
+        /* The whole pipeline leaves at once, so only an early fault hits its requests on their way. */
+        sim_run_us(scene.sim, sim_draw_us(scene.sim, seed <= SEEDS ? 20 * MS : MS));
         fault(&scene);
         for (long round = 0; round < ROUNDS; round++)
             hear_round(caller, 7 * round);
