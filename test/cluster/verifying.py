@@ -124,6 +124,10 @@ def disks_that_lie_lose_writes_in_a_power_cut():
     Path("armed").touch()
     run.await_calls(60, *HOSTS)
     kill(1, 2, 3)
+    # The name of a new snapshot must be lost, too. Otherwise the nodes notice the loss, and elect no leader.
+    for snapshot in Path("my cluster").rglob("*.snap"):
+        if snapshot.stat().st_size == 0:
+            snapshot.unlink()
     run_nodes(1, 2, 3)
     run.await_calls(40, *HOSTS)
     result = run.finish(3)
