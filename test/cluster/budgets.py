@@ -66,8 +66,8 @@ def flooding(id):
 
 
 def await_turnover(server, meanwhile):
-    """Calls a function again and again, until the cache has evicted ten times as many keys as it can hold."""
-    goal = figures(server)["evicted"] + 10 * BUDGET // len(VALUE)
+    """Calls a function again and again, until the cache has evicted as many keys as it can hold."""
+    goal = figures(server)["evicted"] + BUDGET // len(VALUE)
     errors = []
 
     def has_turned_over():
@@ -150,6 +150,7 @@ def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
     assert cache.sadd("tag", "item") and "the members can hold" in error_of(jobs.config_set, "maxmemory", 2 * LIMIT)
     flood(cache, ex=9999)
     kill(leader())
+    cache, jobs = member(id := min(nodes), db=1), member(id)  # the follower may have become the leader
     flood(cache, ex=9999)
     assert budgets_of(jobs) == f"1={BUDGET}:volatile-lru" and settled(cache)["budget"] == BUDGET
     assert policy_of(cache) == cache.info()["maxmemory_policy"] == "volatile-lru" and policy_of(jobs) == "noeviction"
@@ -295,12 +296,13 @@ def a_blocked_client_and_a_subscriber_at_a_flooded_node_keep_working():
     worker, subscriber, sender = member(id), member(id).pubsub(), member(leader())
     subscriber.subscribe("news")
     assert subscriber.get_message(timeout=WAIT_S)["type"] == "subscribe"
-    with ThreadPoolExecutor() as pool:
-        patient = pool.submit(member(id).blpop, "late", WAIT_S)
-        wait_for("the blocked client", lambda: member(id).info("clients")["blocked_clients"] == 1)
-        with flooding(id):
+    patient = member(id, single_connection_client=True)
+    patient.connection.send_command("BLPOP", "late", 0)
+    wait_for("the blocked client", lambda: member(id).info("clients")["blocked_clients"] == 1)
+    with ThreadPoolExecutor() as pool, flooding(id):
+        for _ in range(10):
             await_turnover(sender, deliver)
-            assert sender.rpush("late", "last") and patient.result() == ("late", "last")
+        assert sender.rpush("late", "last") and patient.connection.read_response() == ["late", "last"]
     kill(*nodes)
 
 

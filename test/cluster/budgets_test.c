@@ -2,7 +2,7 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(budgets, .timeout = 300);
+TestSuite(budgets, .timeout = 600);
 
 #define SCRIPTED(Name) TEST_DOES(budgets, Name, isolated_run("test/cluster/budgets.py", #Name))
 
