@@ -109,8 +109,9 @@ static bool write_answer(const struct mailraft_buffer *heard, size_t *at, FILE *
     int size;
     if (!take_line(heard, at, &line, &size))
         return false;
-    cr_assert(size > 0 && strchr("+-:$*", line[0]) != NULL, "no answer: %.*s", size, line);
-    long count = strtol(line + 1, NULL, 10);
+    cr_assert(size > 0 && strchr("+-:$*>%", line[0]) != NULL, "no answer: %.*s", size, line);
+    long count = strtol(line + 1, NULL, 10) * (line[0] == '%' ? 2 : 1);
+    bool is_aggregate = strchr("*>%", line[0]) != NULL;
     bool nil = strchr("$*", line[0]) != NULL && count < 0;
     if (line[0] == '$' && !nil) {
         if (heard->size - *at < (size_t)count + 2)
@@ -119,9 +120,9 @@ static bool write_answer(const struct mailraft_buffer *heard, size_t *at, FILE *
         *at += (size_t)count + 2;
         return out == NULL || fprintf(out, "\"%.*s\"", (int)count, line) > 0;
     }
-    if (out != NULL && (nil || line[0] != '*'))
+    if (out != NULL && (nil || !is_aggregate))
         fprintf(out, "%.*s", nil ? 3 : size - (line[0] != '-'), nil ? "nil" : line + (line[0] != '-'));
-    if (nil || line[0] != '*')
+    if (nil || !is_aggregate)
         return true;
     for (long i = 0; i < count; i++) {
         if (out != NULL)

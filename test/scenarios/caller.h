@@ -19,7 +19,7 @@ void caller_delay(struct caller *caller, int64_t us); /* no new answer arrives b
 int caller_waits(const struct caller *caller);
 
 /* Returns the oldest answer: OK, 5, "bulk", nil, -ERR words, or [1, "a", nil]. Returns NULL if it is not complete yet.
- * The text is valid until the next call for this caller. */
+ * Pushes and maps of RESP3 look like arrays. The text is valid until the next call for this caller. */
 const char *caller_take(struct caller *caller);
 bool caller_has_answer(const struct caller *caller);
 bool caller_is_lost(const struct caller *caller); /* the node has closed the cable, so no more answers will come */

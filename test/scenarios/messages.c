@@ -109,6 +109,27 @@ Test(messages, a_message_does_not_wait_for_a_heartbeat)
     finish(sim, publisher, subscriber);
 }
 
+/* Some messages come while INCR is not answered yet, so they are queued behind BLPOP. */
+Test(messages, queued_messages_overtake_a_command_that_blocks)
+{
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = caller_open(sim, a_follower(sim));
+    caller_ask(subscriber, "HELLO 3");
+    cr_assert_str_eq(caller_ask(subscriber, "SUBSCRIBE c"), CONFIRMED);
+    for (int i = 0; i < MESSAGES; i++) {
+        caller_say(publisher, "PUBLISH c %d", i);
+        sim_run_us(sim, 200);
+        if (i == MESSAGES / 2)
+            caller_say(subscriber, "INCR n\r\nBLPOP q 0");
+    }
+    sim_run_us(sim, SECOND);
+    int heard = 0;
+    while (caller_has_answer(subscriber))
+        heard += strstr(caller_listen(subscriber), "message") != NULL;
+    cr_assert_eq(heard, MESSAGES, "messages wait for BLPOP");
+    finish(sim, publisher, subscriber);
+}
+
 /* ---- The beginning of a subscription ---- */
 
 Test(messages, a_subscriber_hears_exactly_the_messages_that_count_it)
