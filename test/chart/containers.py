@@ -6,7 +6,7 @@ import shutil
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from control_plane import wait_for
+from control_plane import WAIT_S, wait_for
 from harness import HOME, SOURCE, Skipped, attempt, block, do, is_refused, quoted, test
 
 WORK = HOME / 'work'  # the operator's folder
@@ -385,6 +385,7 @@ def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
     for arguments in ('mailraft --id 1', 'mailraft --id 1 --', 'mailraft --restore FILE', 'mailraft --rejoin-empty',
                       'mailraft --force-new-cluster --yes', '-v ./typo:/etc/mailraft mailraft',
                       '-v ./typo.json:/etc/mailraft/mailraft.json mailraft', '-v raft2:/var/lib/mailraft mailraft'):
-        assert do(f'timeout 60 docker run {arguments} 2>/dev/null || echo $?', WORK) == '2\n', arguments
+        status = do(f'timeout {WAIT_S // 2} docker run {arguments} 2>/dev/null || echo $?', WORK)
+        assert status == '2\n', (arguments, status)
     volumes = next(each for each in folder_of('raft2').parents if each.name == 'volumes')
     assert not list(volumes.rglob('mailraft-data'))
