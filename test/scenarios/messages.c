@@ -109,7 +109,7 @@ Test(messages, a_message_does_not_wait_for_a_heartbeat)
     finish(sim, publisher, subscriber);
 }
 
-/* Some messages come while INCR is not answered yet, so they are queued behind BLPOP. */
+/* Some messages must wait for the answer to INCR. They join the queue, which already holds BLPOP. */
 Test(messages, queued_messages_overtake_a_command_that_blocks)
 {
     struct sim *sim = served_cluster(1, 3);
@@ -127,6 +127,9 @@ Test(messages, queued_messages_overtake_a_command_that_blocks)
     while (caller_has_answer(subscriber))
         heard += strstr(caller_listen(subscriber), "message") != NULL;
     cr_assert_eq(heard, MESSAGES, "messages wait for BLPOP");
+    caller_say(publisher, "RPUSH q job");
+    cr_assert_str_eq(caller_wait(subscriber), "[\"q\", \"job\"]");
+    cr_assert_str_eq(caller_ask(subscriber, "GET n"), "\"1\"");
     finish(sim, publisher, subscriber);
 }
 

@@ -457,7 +457,7 @@ Test(waiting, a_worker_that_is_served_while_its_timeout_waits_gets_the_job)
     finish_crowd();
 }
 
-static bool passes_unless_entries(struct sim *unused, const struct machine *from, const struct parcel *parcel)
+static bool lets_one_follower_lag(struct sim *unused, const struct machine *from, const struct parcel *parcel)
 {
     (void)unused, (void)from;
     return parcel->to != a_follower() || parcel->channel != CHANNEL_BULK;
@@ -469,11 +469,11 @@ Test(waiting, a_worker_gets_its_job_if_the_timeout_comes_before_its_node_has_the
     struct caller *worker = workers[a_follower()] = caller_open(sim, a_follower());
     caller_say(worker, "BRPOP q 2");
     sim_run_us(sim, 1950 * MS);
-    sim->lets_pass = passes_unless_entries;
+    sim->lets_pass = lets_one_follower_lag;
     expect("RPUSH q job", "1");
     sim_run_us(sim, 20 * MS);
     cr_assert_not(caller_has_answer(worker));
-    sim_run_us(sim, 200 * MS);
+    cr_assert_gt(entries_within(200 * MS), 0, "the timeout has not reached the log");
     sim->lets_pass = NULL;
     cr_assert_str_eq(caller_wait(worker), JOB, "the job is lost");
     finish();
