@@ -150,7 +150,7 @@ def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
     assert cache.sadd("tag", "item") and "the members can hold" in error_of(jobs.config_set, "maxmemory", 2 * LIMIT)
     flood(cache, ex=9999)
     kill(leader())
-    cache, jobs = member(id := min(nodes), db=1), member(id)  # the follower may have become the leader
+    cache, jobs = member(id := min(nodes), db=1), member(id)  # after an election, their node may be the killed one
     flood(cache, ex=9999)
     assert budgets_of(jobs) == f"1={BUDGET}:volatile-lru" and settled(cache)["budget"] == BUDGET
     assert policy_of(cache) == cache.info()["maxmemory_policy"] == "volatile-lru" and policy_of(jobs) == "noeviction"

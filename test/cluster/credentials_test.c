@@ -611,7 +611,7 @@ Test(credentials, the_expiry_is_that_of_the_whole_chain)
         shell("cat leaf %s >node1.crt; cat %s >ca.crt", CHAINS[i].middle, CHAINS[i].roots);
         cluster_start_node(cluster, 1, NULL);
         cluster_settle(cluster);
-        hang_up(1, "Reloaded the credentials"); /* skips the warning of a periodic check that came first */
+        hang_up(1, "Reloaded the credentials"); /* skips any warning about the former chain */
         const char *line = cluster_expect(cluster, 1, "The certificate expires soon");
         cr_assert_not_null(strstr(line, CHAINS[i].subject), "%s", line);
         cr_assert_eq(hours_left(), CHAINS[i].days * 24, "chain %zu", i);

@@ -114,7 +114,8 @@ def flood_until_unread(id):
 
 
 def a_user_can_log_in_and_kill_a_script_at_a_node_that_is_full_or_has_just_started():
-    # A node holds 16 MiB of requests. The leader must stay the same, also if the flood starves it under a sanitizer.
+    # With this max_request_bytes, a node holds 16 MiB of requests. With these timeouts, the leader stays the same,
+    # even if the flood starves it under a sanitizer.
     start(max_request_bytes=200000, election_timeout_ms={"min": 3000, "max": 4000})
     member(1).execute_command("ACL SETUSER admin on >secret +@all")
     first, other = leader(), follower()

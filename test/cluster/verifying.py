@@ -124,7 +124,7 @@ def disks_that_lie_lose_writes_in_a_power_cut():
     Path("armed").touch()
     run.await_calls(60, *HOSTS)
     kill(1, 2, 3)
-    # The name of a new snapshot must be lost, too. Otherwise the nodes notice the loss, and elect no leader.
+    # A snapshot that was written to the lying disk is empty. Nodes that find it know of the damage, and elect nobody.
     for snapshot in Path("my cluster").rglob("*.snap"):
         if snapshot.stat().st_size == 0:
             snapshot.unlink()
