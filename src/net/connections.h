@@ -38,6 +38,9 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
+    /* Times the clients that do not read. With now_us, a long round would count against them. Tests replace it. */
+    int64_t (*clock_us)(void);
+
     int64_t now_us;        /* when the round began */
     bool reading_ended;    /* by connections_stop_reading() */
     int handshakes;        /* how many TLS handshakes were ready for a step in this round */

@@ -10,6 +10,7 @@ import subprocess
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import redis
@@ -135,6 +136,16 @@ def together(count, work):
         return list(pool.map(work, [member(id) for id in itertools.islice(itertools.cycle(nodes), count)]))
 
 
+def count_values(user, commands, size):
+    """Returns how many values of this size the commands get, or 0 after -OOM. They run in redis-cli, because a thread
+    may wait so long for Python's global lock that the node takes it for a client that does not read."""
+    port = user.connection_pool.connection_kwargs["port"]
+    done = subprocess.run(["redis-cli", "-p", str(port)], input=commands, capture_output=True, timeout=WAIT_S)
+    count = done.stdout.count(b"v" * size + b"\n")
+    assert not done.stderr and (count > 0 or done.stdout.startswith(b"OOM ")), (done.stderr, done.stdout[:200])
+    return count
+
+
 @contextlib.contextmanager
 def hanging(count, request):
     """Connects clients to each node that send a request, as far as their sockets take it, and never read."""
@@ -180,20 +191,20 @@ def large_answers():
     user.set("large", "v" * (MIB // 4))
     fill(1000)
     for share in 8, 2.1:
-        keys = ["large"] * int(max(capacity(), 32 * MIB) / share / (MIB // 4))
-        results = together(9, lambda reader, keys=keys: succeeds(reader.mget, keys))
-        assert share < 8 or all(results)
+        count = int(max(capacity(), 32 * MIB) / share / (MIB // 4))
+        counts = together(9, partial(count_values, commands=b"MGET" + b" large" * count, size=MIB // 4))
+        assert set(counts) <= ({count, 0} if share < 8 else {count}), counts
 
 
 def large_answers_to_writes():
     def transact(user):
-        return user.pipeline().persist("large").mget(["large"] * 4).execute()[1]
+        return count_values(user, b"MULTI\nPERSIST large\nMGET large large large large\nEXEC", MIB)
 
     user = member(leader())
     user.flushdb()
     user.set("large", "v" * MIB)
     fill(1000)
-    assert set(together(30, lambda user: len(transact(user)))) == {4}
+    assert set(together(30, transact)) == {4}
     for request in (b"MULTI\r\nPERSIST large\r\nMGET large large\r\nEXEC\r\n",
                     b"""EVAL "return redis.call('MGET', 'large', 'large')" 0\r\n"""):
         with hanging(100, request):

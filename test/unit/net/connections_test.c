@@ -99,6 +99,11 @@ static void on_closed(void *of)
     closed++;
 }
 
+static int64_t fake_clock_us(void)
+{
+    return now_us;
+}
+
 static void make_connections(void)
 {
     settings = (struct clients_settings){
@@ -114,6 +119,7 @@ static void make_connections(void)
     log_file = memfd_create("log", MFD_CLOEXEC);
     state_log = log_open(log_file, 1, LOG_DEBUG, &err);
     connections_init(&connections, &settings, &calls, epoll_create1(EPOLL_CLOEXEC), state_log);
+    connections.clock_us = fake_clock_us;
     connections_begin(&connections, now_us);
 }
 
@@ -595,6 +601,45 @@ Test(connections, if_far_too_much_waits_for_clients_that_do_not_read_the_fullest
     cr_assert_eq(connections.count, 3u, "the output of the client that reads is not held against the others");
     assert_logged("Closed the connection of client 127.0.0.1:50002: more than 18874368 bytes of replies wait for "
                   "clients that do not read, and the most for this one: ");
+}
+
+Test(connections, the_time_to_build_an_answer_does_not_count_against_its_client)
+{
+    come();
+    now_us += 1000 * MS; /* within the round */
+    send_much(sessions[0], 2 * settings.output_total_max);
+    now_us += STALL_US - 1;
+    run_all();
+    cr_assert_not_null(sessions[0]);
+    now_us++;
+    run_all();
+    cr_assert_null(sessions[0]);
+}
+
+Test(connections, a_client_that_has_read_late_in_a_long_round_is_not_idle)
+{
+    connections.settings.client_stall_us = 1000 * STALL_US;
+    send_much(come(), 2 * settings.output_total_max);
+    now_us += 1000 * MS; /* within the round */
+    cr_assert_gt(hear(0, 40 * KIB), 0u);
+    connections_check(&connections);
+    run_all();
+    cr_assert_not_null(sessions[0]);
+    now_us += 1000 * MS;
+    run_all();
+    cr_assert_null(sessions[0]);
+}
+
+Test(connections, exhausted_memory_closes_even_a_client_that_has_just_read)
+{
+    static struct headroom exhausted = {.bytes = -KIB * KIB, .margin_bytes = KIB * KIB};
+    connections.settings.headroom = &exhausted;
+    send_much(come(), 2 * KIB * KIB);
+    now_us++; /* within the round */
+    cr_assert_gt(hear(0, 40 * KIB), 0u);
+    connections_check(&connections);
+    connections_flush(&connections);
+    cr_assert_null(sessions[0]);
 }
 
 Test(connections, large_reads_wait_for_room_and_only_idle_clients_with_such_reads_make_way)
