@@ -230,13 +230,20 @@ def keys_that_were_read_often_stay_through_a_flood_after_a_failover():
     def last_index():
         return member(former).info("raft")["raft_last_index"]
 
+    def read_until_logged():
+        """The leader logs only a sample of repeated reads, so one pass over the keys may add no entry."""
+        def is_logged():
+            assert all(read_often(reader, hot))
+            return last_index() > before
+
+        before = last_index()
+        wait_for("a sample of the uses in the log", is_logged)
+
     start_cluster()
     hot, cold = store_hot_keys()
     former, reader = leader(), member(follower(), db=1)
     for _ in range(3):
-        before = last_index()
-        assert all(read_often(reader, hot))
-        wait_for("a sample of the uses in the log", lambda before=before: last_index() > before)
+        read_until_logged()
     await_agreement()
     kill(former)
     cache = member(leader(), db=1)
