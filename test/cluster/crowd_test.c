@@ -201,7 +201,9 @@ static const char *const LAST_WORDS[] = {
 
 /* With a sanitizer, a slow machine may need seconds for a gigabyte of answers. This must neither change the leader nor
  * let a command time out. */
-#define PATIENT "\"election_timeout_ms\":{\"min\":5000,\"max\":6000},\"heartbeat_ms\":100,\"client_timeout_ms\":3600000"
+#define PATIENT                                                                                                        \
+    "\"election_timeout_ms\":{\"min\":5000,\"max\":6000},\"heartbeat_ms\":100,\"client_timeout_ms\":3600000,"          \
+    "\"disk_stall_ms\":60000"
 
 #define WAYS_TO_GO (sizeof(LAST_WORDS) / sizeof(*LAST_WORDS))
 #define VANISHING  1000

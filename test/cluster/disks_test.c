@@ -17,7 +17,7 @@ static struct bad_machine machines[3];
 /* Starts three nodes. The disk of each will have this trouble when the test arms it. */
 static struct cluster *start_on_machines(const char *trouble)
 {
-    struct cluster *cluster = serving_new(3, STEADY);
+    struct cluster *cluster = serving_new(3, SLOW_ELECTIONS);
     for (int id = 1; id <= 3; id++) {
         char name[20];
         snprintf(name, sizeof(name), "armed%d", id);

@@ -75,7 +75,7 @@ def start(folder):
     members = [{"id": id, "peer": f"{host(id)}:7101", "client": f"{host(id)}:6379", "admin": f"{host(id)}:8101"}
                for id in IDS]
     config = {"data_dir": "data{id}", "trusted_network": True, "cluster": {"name": "test", "members": members},
-              "election_timeout_ms": dict(zip(("min", "max"), TIMEOUTS_MS))}
+              "election_timeout_ms": dict(zip(("min", "max"), TIMEOUTS_MS)), "disk_stall_ms": 60000}
     if HAS_TLS:
         run("test/cluster/certificates", folder, len(IDS), f"s/DNS:raft$id/IP:{host('$id')}/")
         config["tls"] = {"cert_file": "node{id}.crt", "key_file": "node{id}.key", "ca_file": "ca.crt",

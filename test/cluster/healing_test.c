@@ -418,7 +418,7 @@ static bool leader_has_pipeline(struct cluster *cluster, void *context)
  * pieces, because a node accepts no more from a new client before it has answered. */
 Test(healing, nodes_that_are_damaged_in_different_blocks_of_the_same_frame_heal_one_another)
 {
-    struct cluster *cluster = serving_new(3, STEADY PATIENT ONE_FILE ",\"disk_stall_ms\":60000");
+    struct cluster *cluster = serving_new(3, STEADY PATIENT ONE_FILE);
     struct bad_machine disks[3];
     for (int id = 1; id <= 3; id++) {
         bad_machine_init(&disks[id - 1], cluster, cluster_node(cluster, id)->name, "stall");

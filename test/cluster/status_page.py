@@ -126,7 +126,7 @@ class Cluster:
         for id in self.members:
             with open(f"{folder}/node{id}.json", "w") as file:
                 json.dump({"id": id, "data_dir": "data{id}", "heartbeat_ms": 100, "zone": zone_of(id),
-                           "election_timeout_ms": {"min": 2000, "max": 3000},
+                           "election_timeout_ms": {"min": 2000, "max": 3000}, "disk_stall_ms": 60000,
                            "cluster": {"name": "example", "members": list(self.members.values())}}, file)
         self.output = f"{folder}/output"
         self.process = spawn("bin/cluster", "--dir", folder, stdin=subprocess.PIPE, log=self.output, bufsize=0)

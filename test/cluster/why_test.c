@@ -24,8 +24,8 @@ static uint64_t term; /* of that leader */
 
 static void start(void)
 {
-    cluster = serving_new(3, STEADY);
-    proxy = proxy_start(cluster, STEADY);
+    cluster = serving_new(3, SLOW_ELECTIONS);
+    proxy = proxy_start(cluster, SLOW_ELECTIONS);
     for (int id = 1; id <= 3; id++) {
         bad_machine_init(&disks[id - 1], cluster, (const char *[]){"disk1", "disk2", "disk3"}[id - 1], "stall");
         cluster_start_node(cluster, id, disks[id - 1].environment);

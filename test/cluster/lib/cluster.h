@@ -13,13 +13,15 @@
 #define CLUSTER_TERMS_MAX 65536
 #define CLUSTER_PATH_MAX  256
 
-/* With these settings, the leader changes only if the test causes it, even on a busy machine. With the thread
- * sanitizer, which check.h recognizes by its own runner, everything takes about ten times as long. */
+/* With the thread sanitizer, which check.h recognizes by its own runner, everything takes about ten times as long. */
 #ifdef CHECK_PLAIN_RUNNER
-#define STEADY "\"election_timeout_ms\":{\"min\":3000,\"max\":4000},\"heartbeat_ms\":100"
+#define SLOW_ELECTIONS "\"election_timeout_ms\":{\"min\":3000,\"max\":4000},\"heartbeat_ms\":100"
 #else
-#define STEADY "\"election_timeout_ms\":{\"min\":1000,\"max\":2000},\"heartbeat_ms\":100"
+#define SLOW_ELECTIONS "\"election_timeout_ms\":{\"min\":1000,\"max\":2000},\"heartbeat_ms\":100"
 #endif
+
+/* With these settings, the leader changes only if the test causes it, even if the processors and the disk are busy. */
+#define STEADY SLOW_ELECTIONS ",\"disk_stall_ms\":60000"
 
 /* The settings for the files of cluster_make_certificates(). More: "", or further members of "tls" after a comma. */
 #define WITH_TLS(More)                                                                                                 \
