@@ -23,6 +23,7 @@ from servers import Mailraft, Redis, Server, wait_for
 MILLION = 1_000_000
 BATCH = 1000
 JOBS = 100_000
+FILL_RATE_MIN = 25_000  # keys per second
 PROBE_S = 2  # both servers take longer to remove the keys
 END = b'+PONG\r\n'
 
@@ -58,12 +59,14 @@ def batches(head: str, element: str, count: int, first: int = 0, tail: str = '')
 # ---- Waits of other clients ----
 
 def expire_together(server: Server, count: int) -> Figures:
-    port, date = wait_for(server.leader_port), int(time.time()) + 3 + count // 80_000
+    port, date = wait_for(server.leader_port), int(time.time()) + 3 + count // FILL_RATE_MIN
     client = server.clients[port]
     send(port, batches(f'MSETEX {BATCH}', f'key:# {"v" * 128}', count, tail=f'EXAT {date}'))
     wait_for(server.is_quiet)
     with prober() as pool:
-        time.sleep(date - time.time())  # fails if the keys were written too late
+        if (left_s := date - time.time()) < 0:
+            sys.exit('The keys have expired before the servers were ready, because this machine is too slow.')
+        time.sleep(left_s)
         waits = [pool.submit(probe, port, PROBE_S).result()]
         while client.dbsize() > 1:
             waits.append(pool.submit(probe, port, PROBE_S / 4).result())
