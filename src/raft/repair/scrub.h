@@ -4,7 +4,7 @@
  *            pass begins scrub_interval_us after the end of this one.
  * Steps:     the server sends a LETTER_SCRUB to the applier, the keeper or the log reader, which does a small piece of
  *            work and sends the letter back. There is only one such letter, so none pile up while a disk hangs. The
- *            pauses between the steps keep the scrub at about a hundredth of a core.
+ *            pauses between the steps keep the scrub at one or two percent of a core.
  * Memory:    the state machine writes a snapshot to nowhere, and so checks its state (mailraft/machine.h). If that
  *            fails, the node's data is wrong (digest.h). A real snapshot does the same check, and takes the scrub's
  *            place. The applier gives up if the state changes so fast that the machine has to keep too much. Then the
