@@ -38,7 +38,7 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
-    /* Times the clients that do not read. With now_us, a long round would count against them. Tests replace it. */
+    /* The clock for waiting_us and read_us, which tests replace. now_us would count a long round against a client. */
     int64_t (*clock_us)(void);
 
     int64_t now_us;        /* when the round began */

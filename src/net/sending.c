@@ -260,7 +260,7 @@ static int64_t idle_since_us(const struct connection *connection)
 {
     const struct connections *set = connection->set;
     if (headroom_is_below(set->settings.headroom, WATERMARK_LAST))
-        return CLOCK_NEVER; /* all count as idle */
+        return CLOCK_NEVER; /* later than any read, so all count as idle */
     bool is_reader = connection->sent_bytes > (size_t)connection->unread_bytes + READER_BYTES;
     return set->now_us - (is_reader && is_tight(set) ? READER_IDLE_US : IDLE_US);
 }

@@ -137,7 +137,7 @@ static bool all_are_short(struct cluster *cluster, void *context)
  * needs fewer blocks. WAIT prevents that. */
 Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
 {
-    struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":1048576,\"max_entry_bytes\":65536");
+    struct cluster *cluster = serving_new(3, SLOW_ELECTIONS ",\"segment_bytes\":1048576,\"max_entry_bytes\":65536");
     if (!mount_disks(cluster, "size=3200k")) { /* two files of the log, and never a third one */
         int why = errno;
         cluster_free(cluster);
@@ -192,7 +192,7 @@ static bool two_are_blocked(struct cluster *cluster, void *context)
 
 Test(disks, a_large_blocked_command_gets_its_element_or_times_out_while_the_disks_are_nearly_full)
 {
-    struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":1048576,\"max_entry_bytes\":262144");
+    struct cluster *cluster = serving_new(3, SLOW_ELECTIONS ",\"segment_bytes\":1048576,\"max_entry_bytes\":262144");
     if (!mount_disks(cluster, "size=3200k")) {
         int why = errno;
         cluster_free(cluster);

@@ -137,8 +137,8 @@ def together(count, work):
 
 
 def count_values(user, commands, size):
-    """Returns how many values of this size the commands get, or 0 after -OOM. They run in redis-cli, because a thread
-    may wait so long for Python's global lock that the node takes it for a client that does not read."""
+    """Returns how many values of this size the commands get, or 0 after -OOM. Uses redis-cli, because a Python
+    thread can pause so long that the node closes its connection."""
     port = user.connection_pool.connection_kwargs["port"]
     done = subprocess.run(["redis-cli", "-p", str(port)], input=commands, capture_output=True, timeout=WAIT_S)
     count = done.stdout.count(b"v" * size + b"\n")

@@ -13,7 +13,8 @@
 #define CLUSTER_TERMS_MAX 65536
 #define CLUSTER_PATH_MAX  256
 
-/* With the thread sanitizer, which check.h recognizes by its own runner, everything takes about ten times as long. */
+/* For tests that need the default disk_stall_ms. With the thread sanitizer, which check.h recognizes by its own runner,
+ * everything takes about ten times as long. */
 #ifdef CHECK_PLAIN_RUNNER
 #define SLOW_ELECTIONS "\"election_timeout_ms\":{\"min\":3000,\"max\":4000},\"heartbeat_ms\":100"
 #else
