@@ -281,7 +281,7 @@ $(B)/raft-alone: $(B)/libmailraft.a
 	$(call step,LD)echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
-# The wrapper of the clock is in test/unit/lib/desk.c.
+# The wrapper of the clock is in test/unit/lib/fake_clock.c.
 $(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
              $(filter-out %/stage.c %/counting.c,$(wildcard test/unit/lib/*.c))) $(LIBRARY) $(CHECK_O)
 	$(call step,LD)$(CC) $(LDFLAGS) -Wl,--wrap=clock_now_us -o $@ $^ $(LIBS) $(CHECK_L)

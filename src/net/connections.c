@@ -33,7 +33,6 @@ void connections_init(struct connections *connections, const struct clients_sett
     *connections = (struct connections){.settings = *settings, .calls = *calls, .log = log, .epoll = epoll};
     complaints_init(&connections->complaints, log);
     connections->scratch = memory_new(SCRATCH_BYTES);
-    connections->clock_us = clock_now_us;
     TAILQ_INIT(&connections->all);
     TAILQ_INIT(&connections->strangers);
     TAILQ_INIT(&connections->hellos);
@@ -110,14 +109,15 @@ bool connection_has_read_after(struct connection *connection, int64_t since_us)
 {
     int unread = count_unread(connection);
     if (unread < connection->unread_bytes)
-        connection->read_us = connection->set->clock_us();
+        connection->read_us = clock_now_us();
     connection->unread_bytes = unread;
     return connection->read_us > since_us;
 }
 
+/* Reads the clock, because the time since the start of the round must not count against the client. */
 void connection_begin_waiting(struct connection *connection, struct connection_list *list)
 {
-    connection->waiting_us = connection->read_us = connection->set->clock_us();
+    connection->waiting_us = connection->read_us = clock_now_us();
     connection->unread_bytes = count_unread(connection);
     TAILQ_INSERT_TAIL(list, connection, in_waiting);
 }
@@ -126,7 +126,7 @@ void connection_wait_anew(struct connection *connection, struct connection_list 
 {
     TAILQ_REMOVE(list, connection, in_waiting);
     TAILQ_INSERT_TAIL(list, connection, in_waiting);
-    connection->waiting_us = connection->set->clock_us();
+    connection->waiting_us = clock_now_us();
 }
 
 /* Takes the connection off the blocked or the leaving list. */

@@ -38,9 +38,6 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
-    /* The clock for waiting_us and read_us, which tests replace. now_us would count a long round against a client. */
-    int64_t (*clock_us)(void);
-
     int64_t now_us;        /* when the round began */
     bool reading_ended;    /* by connections_stop_reading() */
     int handshakes;        /* how many TLS handshakes were ready for a step in this round */

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/pile.h"
+#include "unit/lib/fake_clock.h"
 
 #define CLIENTS_MAX   640
 #define QUESTIONS_MAX 8192
@@ -42,21 +43,14 @@ static struct {
 /* ---- The clock ---- */
 
 /* The clock of the thread that has the desk open. It moves only when it is read, so nothing becomes due because the
- * machine is slow. 0: this thread has the real clock. */
+ * machine is slow. */
 static _Thread_local int64_t desk_now_us;
-
-/* The linker leads all calls of clock_now_us() to the second function, and the first is the original. */
-int64_t real_now_us(void) __asm__("__real_clock_now_us");
-int64_t wrapped_now_us(void) __asm__("__wrap_clock_now_us");
-
-int64_t wrapped_now_us(void)
-{
-    return desk_now_us != 0 ? desk_now_us++ : real_now_us();
-}
 
 void desk_use_clock(void)
 {
-    desk_now_us = real_now_us();
+    fake_clock_stop();
+    desk_now_us = clock_now_us();
+    fake_clock_start(&desk_now_us, 1);
 }
 
 /* ---- The connections ---- */
@@ -455,7 +449,7 @@ void desk_open_unconnected(void)
                                          .tracking_bytes_max = 4096,
                                          .connections_max = CLIENTS_MAX};
     char name[] = "/tmp/desk.XXXXXX";
-    desk_now_us = real_now_us();
+    desk_use_clock();
     desk.file = mkstemp(name);
     cr_assert_geq(desk.file, 0);
     unlink(name);
@@ -487,7 +481,7 @@ void desk_close(void)
         log_close(desk.log);
     close(desk.file);
     memset(&desk, 0, sizeof desk);
-    desk_now_us = 0;
+    fake_clock_stop();
 }
 
 struct sessions *desk_sessions(void)

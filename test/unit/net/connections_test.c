@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "sockets.h"
 #include "mailraftd/words.h"
+#include "unit/lib/fake_clock.h"
 
 #define CLIENTS_MAX 4
 #define MS          1000
@@ -99,11 +100,6 @@ static void on_closed(void *of)
     closed++;
 }
 
-static int64_t fake_clock_us(void)
-{
-    return now_us;
-}
-
 static void make_connections(void)
 {
     settings = (struct clients_settings){
@@ -119,8 +115,14 @@ static void make_connections(void)
     log_file = memfd_create("log", MFD_CLOEXEC);
     state_log = log_open(log_file, 1, LOG_DEBUG, &err);
     connections_init(&connections, &settings, &calls, epoll_create1(EPOLL_CLOEXEC), state_log);
-    connections.clock_us = fake_clock_us;
+    fake_clock_start(&now_us, 0);
     connections_begin(&connections, now_us);
+}
+
+static void close_log(void)
+{
+    fake_clock_stop(); /* the log waits for its thread by the real clock */
+    log_close(state_log);
 }
 
 static void free_connections(void)
@@ -134,7 +136,7 @@ static void free_connections(void)
     close(connections.epoll);
     connections_fini(&connections);
     if (state_log != NULL)
-        log_close(state_log);
+        close_log();
     close(log_file);
 }
 
@@ -240,7 +242,7 @@ static bool is_closed(int client)
 static void assert_logged(const char *line)
 {
     static char text[100000];
-    log_close(state_log);
+    close_log();
     state_log = NULL;
     ssize_t size = pread(log_file, text, sizeof text - 1, 0);
     text[size > 0 ? size : 0] = '\0';
