@@ -47,9 +47,9 @@ SLOW_CLUSTER_TESTS := $(filter-out %/redis_server_test.c %/allocator_test.c %/me
 SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*/\2/p' $(SLOW_CLUSTER_TESTS)))
 all_but         = !($(subst $() ,|,$(1)))/*
 # The commits that were released, oldest first. Tests run their real programs.
-RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7 9fef401d 5f9a9dd1
+RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7 9fef401d 5f9a9dd1 f7ae1d43
 RELEASE_SUITES := examples history moving release small_cluster tool_elsewhere
-LAST_RELEASE_TESTS := @(release|examples|small_cluster)/v1_0_*
+LAST_RELEASE_TESTS := @(release|examples|small_cluster)/v1_1_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
 CHECK_O  := $(if $(SANITIZE),$(B)/test/check.o)

@@ -240,15 +240,12 @@ static size_t at_least(size_t min, size_t number)
  * the way back to that release. */
 static uint32_t format_of_level(uint32_t level)
 {
-    if (level > FEATURE_LONG_SCRIPTS)
-        return FORMAT_HIGHEST;
-    if (level == FEATURE_LONG_SCRIPTS)
-        return FORMAT_SIZES;
-    if (level == FEATURE_EVICTION)
-        return FORMAT_READS;
-    if (level == FEATURE_QUIET)
-        return FORMAT_MARKS;
-    return level == FEATURE_ANSWERS ? FORMAT_HEALING : 0;
+    static const uint32_t RELEASED[] = {[FEATURE_ANSWERS] = FORMAT_HEALING,
+                                        [FEATURE_QUIET] = FORMAT_MARKS,
+                                        [FEATURE_EVICTION] = FORMAT_READS,
+                                        [FEATURE_LONG_SCRIPTS] = FORMAT_SIZES,
+                                        [FEATURE_ATOMICITY] = FORMAT_PAUSES};
+    return level < sizeof RELEASED / sizeof *RELEASED ? RELEASED[level] : FORMAT_HIGHEST;
 }
 
 /* Returns the timeouts of scripts. A script_timeout_ms that the user has set holds for every script. Otherwise a longer

@@ -179,9 +179,13 @@ def v1_0_has_built_a_program_that_runs_with_this_library():
     upgrade_the_counter(library_of("5f9a9dd1"))
 
 
-def go_back_and_restore(released, format_max):
+def v1_1_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("f7ae1d43"))
+
+
+def go_back_and_restore(released, **settings):
     build_with(released, released / "examples/kv.c", "kv")
-    configure(format_max=format_max)
+    configure(**settings)
     start("./kv", 1, 2, 3, library=released)
     assert [ask(id, "get key0") for id in programs] == [["key0 = (none)"]] * 3
     set_all(1, "saved")
@@ -203,11 +207,15 @@ def go_back_and_restore(released, format_max):
 
 
 def v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    go_back_and_restore(library_of("9fef401d"), 4)
+    go_back_and_restore(library_of("9fef401d"), format_max=4)
 
 
 def v1_0_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    go_back_and_restore(library_of("5f9a9dd1"), 5)
+    go_back_and_restore(library_of("5f9a9dd1"), format_max=5)
+
+
+def v1_1_comes_back_without_any_setting_and_its_backup_is_restored():
+    go_back_and_restore(library_of("f7ae1d43"))
 
 
 if __name__ == "__main__":

@@ -49,3 +49,8 @@ Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_0)
 {
     repack_and_read("MAILRAFTD_5f9a9dd1", 8);
 }
+
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_1)
+{
+    repack_and_read("MAILRAFTD_f7ae1d43", 9);
+}

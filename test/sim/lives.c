@@ -246,8 +246,10 @@ static uint32_t level_held(const struct sim *sim)
 
 static uint32_t format_of_level(uint32_t level)
 {
-    if (level > FEATURE_LONG_SCRIPTS)
+    if (level > FEATURE_ATOMICITY)
         return FORMAT_HIGHEST;
+    if (level == FEATURE_ATOMICITY)
+        return FORMAT_PAUSES;
     if (level == FEATURE_LONG_SCRIPTS)
         return FORMAT_SIZES;
     if (level == FEATURE_EVICTION)

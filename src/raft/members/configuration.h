@@ -42,7 +42,7 @@
 #define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
 #define FORMAT_READS   4 /* a follower asks for a read index, and answers queries itself (requests/barriers.h) */
 #define FORMAT_SIZES   5 /* members report their memory (repair/growth.h), and may agree on large entries */
-#define FORMAT_PAUSES  6 /* not released yet: a leader that was paused takes a voter's time (requests/downtime.h) */
+#define FORMAT_PAUSES  6 /* a leader that was paused takes a voter's time (requests/downtime.h) */
 #define FORMAT_JOINS   6 /* a forwarded command says whether it only joins a trial (machine/trials.h) */
 #define FORMAT_HIGHEST FORMAT_PAUSES
 

@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2317 # carry_over calls the functions of its caller
-# release.sh - the steps of release_test.c. Each test gets a release's mailraftd, its feature level, and today's.
+# release.sh - the steps of release_test.c. Each test gets a mailraftd and its feature level, and then the mailraftd
+# that takes over, and its level. One of the two is today's.
 
-# A crashed node of the release must go on with today's program. The caller defines `start`, which runs a mailraftd.
+# A crashed node of the first program must go on with the second. The caller defines `start`, which runs a mailraftd.
 carry_over() {
     start "$1" &
     soon says "raft_feature_level:$2" cli INFO raft
@@ -9,8 +10,8 @@ carry_over() {
     for count in 1 2; do
         kill -9 $!
         wait $! || :
-        start mailraftd &
-        soon says "raft_feature_level:$3" cli INFO raft
+        start "$3" &
+        soon says "raft_feature_level:$4" cli INFO raft
         [[ $(cli --user shop --pass k3 LRANGE list 0 -1 | xargs) == 'saved logged' && $(cli INCR count) == "$count" ]]
     done
 }
@@ -34,6 +35,30 @@ run_and_grow_the_folders_of_init() {
     sed -Ei "/peer/s/:[0-9]+/:${PORT[2]}/; /operator/s/:[0-9]+/:${PORT[3]}/; /admin/s/:[0-9]+/:${PORT[4]}/" \
         c/node1/mailraft.json
     carry_over "$@"
-    mailraft init --add 127.0.0.2 --dir c
-    mailraftd --check c/node2/mailraft.json
+    "${3%/*}/mailraft" init --add 127.0.0.2 --dir c
+    "$3" --check c/node2/mailraft.json
+}
+
+check_the_configs_of_init() {
+    init() { "${1%/*}/mailraft" init "${@:2}"; }
+    init "$1" --dir all --sentinel --cloud --queues --priorities 1,2,3 --zones a,b,c 127.0.0.{1,2,3}
+    init "$1" --dir all --add 127.0.0.4
+    init "$1" --dir all --replace 2 127.0.0.5
+    "$1" --port "${PORT[1]}" --maxmemory 64mb &
+    soon cli -e SET key value
+    init "$1" --dir grown --grow mailraft-data --url "redis://127.0.0.1:${PORT[1]}" "127.0.0.1:${PORT[1]}" 127.0.0.2
+    for config in all/node{1..5}/mailraft.json grown/node{1,2}/mailraft.json; do
+        "$3" --check "$config"
+    done
+}
+
+restore_a_backup() {
+    "$1" --port "${PORT[1]}" &
+    soon cli -e RPUSH list saved
+    "$1" --backup file --node "127.0.0.1:${PORT[1]}"
+    kill $!
+    wait $!
+    "$3" --restore file node1.json
+    "$3" node1.json &
+    soon says saved cli LRANGE list 0 -1
 }

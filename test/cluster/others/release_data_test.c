@@ -66,6 +66,16 @@ static const struct archive OF_5F9A9DD1 = {
     .last_logged = "2027-01-01T06:28:30.637621Z index=634 wrote db=0",
 };
 
+/* This one also has redeliver-pops, transactions that have joined a trial, and the file `memory`. */
+static const struct archive OF_F7AE1D43 = {
+    .path = "test/cluster/releases/f7ae1d43.tar.gz",
+    .level = FEATURE_ATOMICITY,
+    .rows = 72,
+    .voters = {1, 2, 3},
+    .first_logged = "2027-01-03T06:27:49.207304Z index=325 wrote db=0",
+    .last_logged = "2027-01-03T06:27:52.338113Z index=683 wrote db=0",
+};
+
 static const struct archive *archive; /* the one that this test has unpacked */
 
 /* ---- Nodes ---- */
@@ -365,6 +375,15 @@ Test(release_data, the_history_of_5f9a9dd1_reaches_back_behind_its_snapshot)
     cluster_free(cluster);
 }
 
+Test(release_data, the_history_of_f7ae1d43_reaches_back_behind_its_snapshot)
+{
+    struct cluster *cluster = unpack(&OF_F7AE1D43);
+    for (int id = 1; id <= VOTER_COUNT; id++)
+        check_change(cluster, id, "s:expired", "2027-01-03T06:27:46.270662Z index=6 expired db=0");
+    check_going_back(cluster, "324", 32, "23");
+    cluster_free(cluster);
+}
+
 /* In the end, a new snapshot has moved the release's own snapshot and log into the history. */
 Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_its_own_level_at_the_highest_and_after_restarts)
 {
@@ -398,6 +417,14 @@ Test(release_data, of_5f9a9dd1_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
+Test(release_data, of_f7ae1d43_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+{
+    struct cluster *cluster = unpack(&OF_F7AE1D43);
+    upgrade(cluster, check_rows_users_and_history);
+    check_going_back(cluster, "683", 64, "46");
+    cluster_free(cluster);
+}
+
 static void check_backup(const struct archive *chosen)
 {
     struct cluster *origin = unpack(chosen), *copy = restore(origin, "backup.snap");
@@ -425,4 +452,9 @@ Test(release_data, a_backup_of_9fef401d_is_restored_whole)
 Test(release_data, a_backup_of_5f9a9dd1_is_restored_whole)
 {
     check_backup(&OF_5F9A9DD1);
+}
+
+Test(release_data, a_backup_of_f7ae1d43_is_restored_whole)
+{
+    check_backup(&OF_F7AE1D43);
 }

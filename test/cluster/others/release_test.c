@@ -32,6 +32,7 @@ static const struct release V0_2 = {"MAILRAFTD_c5c7137e", FEATURE_ANSWERS, true}
 static const struct release V0_3 = {"MAILRAFTD_9e989cb7", FEATURE_QUIET, true};
 static const struct release V0_4 = {"MAILRAFTD_9fef401d", FEATURE_EVICTION, true};
 static const struct release V1_0 = {"MAILRAFTD_5f9a9dd1", FEATURE_LONG_SCRIPTS, true};
+static const struct release V1_1 = {"MAILRAFTD_f7ae1d43", FEATURE_ATOMICITY, true};
 
 static const struct release *old; /* the one that this test has started */
 
@@ -243,11 +244,9 @@ Test(release, v1_0_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     upgrade(&V1_0);
 }
 
-static void upgrade_and_go_back(const struct release *release)
+static void replace_all_twice(struct cluster *cluster)
 {
-    struct cluster *cluster = start_old_cluster(release);
     struct load *load = start_clients(cluster);
-    hold_level(cluster);
     for (int id = 1; id <= NODES; id++)
         replace(cluster, load, id, NEW);
     for (int id = 1; id <= NODES; id++) {
@@ -256,6 +255,13 @@ static void upgrade_and_go_back(const struct release *release)
         replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
+}
+
+static void upgrade_and_go_back(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    hold_level(cluster);
+    replace_all_twice(cluster);
 }
 
 Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
@@ -281,6 +287,11 @@ Test(release, v0_4_comes_back_node_by_node_while_one_node_holds_its_level)
 Test(release, v1_0_comes_back_node_by_node_while_one_node_holds_its_level)
 {
     upgrade_and_go_back(&V1_0);
+}
+
+Test(release, v1_1_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
+{
+    replace_all_twice(start_old_cluster(&V1_1));
 }
 
 /* A node sends only a few files at once, so each backup must free its place. */
@@ -317,16 +328,29 @@ Test(release, v1_0_makes_backups_in_a_row_from_a_node_of_today)
     make_backups_in_a_row(&V1_0);
 }
 
+Test(release, v1_1_makes_backups_in_a_row_from_a_node_of_today)
+{
+    make_backups_in_a_row(&V1_1);
+}
+
 /* ---- Folders that the programs have laid out ---- */
+
+static const struct release TODAY = {NEW, FEATURE_HIGHEST, true};
+
+static void carry_between(const struct release *from, const struct release *to, const char *function)
+{
+    char *first = realpath(find_program(from), NULL), *second = realpath(find_program(to), NULL);
+    struct cluster *cluster = serving_new(4, NULL); /* only for its folder and its ports */
+    cluster_shell(cluster, "test/cluster/others/release.sh", "%s %s %d %s %d", function, first, from->level, second,
+                  to->level);
+    cluster_free(cluster);
+    free(second);
+    free(first);
+}
 
 static void carry_over(const struct release *release, const char *function)
 {
-    char *program = realpath(find_program(release), NULL);
-    struct cluster *cluster = serving_new(4, NULL); /* only for its folder and its ports */
-    cluster_shell(cluster, "test/cluster/others/release.sh", "%s %s %d %d", function, program, release->level,
-                  FEATURE_HIGHEST);
-    cluster_free(cluster);
-    free(program);
+    carry_between(release, &TODAY, function);
 }
 
 Test(release, v0_3_has_left_the_folder_of_a_lone_node_that_opens_whole)
@@ -344,6 +368,11 @@ Test(release, v1_0_has_left_the_folder_of_a_lone_node_that_opens_whole)
     carry_over(&V1_0, "open_a_lone_node");
 }
 
+Test(release, v1_1_has_left_the_folder_of_a_lone_node_that_opens_whole)
+{
+    carry_over(&V1_1, "open_a_lone_node");
+}
+
 Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
 {
     carry_over(&V0_3, "run_and_grow_the_folders_of_init");
@@ -357,6 +386,31 @@ Test(release, v0_4_has_made_folders_with_init_that_run_and_grow)
 Test(release, v1_0_has_made_folders_with_init_that_run_and_grow)
 {
     carry_over(&V1_0, "run_and_grow_the_folders_of_init");
+}
+
+Test(release, v1_1_has_made_folders_with_init_that_run_and_grow)
+{
+    carry_over(&V1_1, "run_and_grow_the_folders_of_init");
+}
+
+Test(release, v1_1_opens_the_folder_of_a_lone_node_of_today)
+{
+    carry_between(&TODAY, &V1_1, "open_a_lone_node");
+}
+
+Test(release, v1_1_runs_and_grows_the_folders_of_todays_init)
+{
+    carry_between(&TODAY, &V1_1, "run_and_grow_the_folders_of_init");
+}
+
+Test(release, v1_1_knows_each_setting_that_todays_init_writes)
+{
+    carry_between(&TODAY, &V1_1, "check_the_configs_of_init");
+}
+
+Test(release, v1_1_restores_a_backup_of_today)
+{
+    carry_between(&TODAY, &V1_1, "restore_a_backup");
 }
 
 /* ---- Formats ---- */
@@ -631,6 +685,11 @@ Test(release, v0_4_has_stored_users_that_survive_the_upgrade_the_way_back_and_th
 Test(release, v1_0_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V1_0);
+}
+
+Test(release, v1_1_has_stored_users_that_survive_the_upgrade_and_the_way_back)
+{
+    carry_users(&V1_1);
 }
 
 Test(release, v1_0_has_left_an_outdated_dump_which_is_renewed_at_once)
