@@ -41,7 +41,8 @@ CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c))
 OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
 CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
 # make test leaves these suites to make test-all.
-SLOW_CLUSTER_TESTS := $(filter-out %/redis_server_test.c %/allocator_test.c %/memory_limits_test.c,$(OTHERS_TESTS)) \
+SLOW_CLUSTER_TESTS := $(filter-out $(patsubst %,test/cluster/others/%_test.c,allocator confined memory_limits \
+                        redis_server),$(OTHERS_TESTS)) \
                       $(patsubst %,test/cluster/%_test.c,borders crowd half_broken healing long_log \
                         network snapshots soak strangers)
 SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*/\2/p' $(SLOW_CLUSTER_TESTS)))
@@ -58,7 +59,7 @@ CHECK_L  := $(if $(SANITIZE),,-lcriterion)
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl git \
                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-predis python3-yaml \
-                 golang-go golang-github-gomodule-redigo-dev
+                 golang-go golang-github-gomodule-redigo-dev python3-seccomp
 RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev libhttp-parser-dev libsystemd-dev liblzf-dev
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript

@@ -3,13 +3,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/line.h"
+#include "mailraftd/lone/daemon.h"
 #include "rdb/rdb_writer.h"
 
 /* These are appended to the path of the data folder. */
@@ -91,10 +94,26 @@ bool dump_file_is_from_mailraft(const char *path)
     return strcmp(field, RDB_ORIGIN) == 0;
 }
 
+/* Returns whether this process survives a call of fchown(). The seccomp filter of Debian's redis-server.service kills
+ * the caller. A process cannot read its own filter, so a child tries the call. */
+static bool survives_fchown(void)
+{
+    if (prctl(PR_GET_SECCOMP) == 0)
+        return true;
+    signal(SIGCHLD, SIG_DFL); /* our own parent may have ignored it, and then the exit status would be lost */
+    pid_t child = fork();
+    if (child == 0) {
+        prctl(PR_SET_DUMPABLE, 0); /* its death must leave no core file */
+        _exit(fchown(-1, (uid_t)-1, (gid_t)-1) == -1 ? 0 : 1);
+    }
+    return child > 0 && daemon_await(child) == 0;
+}
+
 void dump_file_init(struct dump_file *file, const char *dir, const char *name, const char *data_dir)
 {
     char folder[DISK_PATH_MAX];
-    *file = (struct dump_file){.dir = dir, .name = name, .data_dir = data_dir, .fd = -1};
+    *file =
+        (struct dump_file){.dir = dir, .name = name, .data_dir = data_dir, .may_chown = survives_fchown(), .fd = -1};
     fingerprint_of(join(file->path, name[0] == '/' ? "" : join(folder, dir, "/"), name), file->found);
 }
 
@@ -151,6 +170,13 @@ static bool copy_acl(const struct dump_file *file)
     return size <= 0 || fsetxattr(file->fd, NAME, acl, (size_t)size, 0) == 0;
 }
 
+/* Tries to give the new dump an owner and a group, and otherwise only the group. Sets errno if that fails, too. */
+static bool change_owner(const struct dump_file *file, uid_t owner, gid_t group)
+{
+    errno = EPERM;
+    return file->may_chown && (fchown(file->fd, owner, group) == 0 || fchown(file->fd, (uid_t)-1, group) == 0);
+}
+
 /* Only root can keep the owner, and only a member the group. With a mode such as 600 or 644, the group is no loss. */
 static bool copy_rights(struct dump_file *file, struct mailraft_error *err)
 {
@@ -161,8 +187,7 @@ static bool copy_rights(struct dump_file *file, struct mailraft_error *err)
         return true;
     bool needs_group = (old->st_mode & S_IRWXG) >> 3 != (old->st_mode & S_IRWXO);
     bool is_known = fstat(file->fd, &status) == 0; /* some file systems refuse even a change to the same value */
-    bool has_group = fchown(file->fd, old->st_uid, old->st_gid) == 0 || fchown(file->fd, (uid_t)-1, old->st_gid) == 0 ||
-                     (is_known && status.st_gid == old->st_gid);
+    bool has_group = change_owner(file, old->st_uid, old->st_gid) || (is_known && status.st_gid == old->st_gid);
     bool has_mode = is_known && status.st_mode == old->st_mode;
     return ((has_group || !needs_group) && copy_acl(file) && (has_mode || fchmod(file->fd, old->st_mode & 0777) == 0) &&
             fsync(file->fd) == 0) ||

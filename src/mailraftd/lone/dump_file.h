@@ -25,9 +25,11 @@ struct dump_file {
     char path[DISK_PATH_MAX];
     char found[DUMP_FINGERPRINT_MAX]; /* the fingerprint of the dump at the node's start; empty: there was none */
     struct stat rights; /* of the last dump that was replaced, since a job may move each away; zeros: none */
+    bool may_chown;     /* false: a seccomp filter would kill the process for it */
     int fd;             /* of the new dump; -1: none is being written */
 };
 
+/* Call this before the data are loaded, because it may fork. Borrows the texts. */
 void dump_file_init(struct dump_file *file, const char *dir, const char *name, const char *data_dir);
 
 /* Refuses a dump that is no regular file directly in `dir`, or that another program has written since the start. */
