@@ -99,19 +99,20 @@ static uint64_t largest_memory(const struct config *config, const struct memory_
     return MAX(memory->bytes, saved != 0 ? saved : memory->visible_bytes);
 }
 
-static void fit_data(struct config *config, uint64_t largest, uint64_t available)
+static void fit_data(struct config *config, uint64_t available)
 {
     struct node_settings *node = &config->node;
     bool is_guarded = !config->memory.counts_addresses;
     if (node->memory_bytes_max == 0) {
-        node->memory_bytes_max = default_limit(config, largest, is_guarded);
+        node->memory_bytes_max = default_limit(config, available, is_guarded);
         node->unguarded_bytes_max = unguarded_limit(config, available);
+        config->largest_default = default_limit(config, node->sizing_bytes, is_guarded);
     }
     size_t limit = node->memory_bytes_max;
     config->service.sessions.memory_bytes_max = config->service.clients.output_excess_max = limit;
     config->memory_fits = limit <= fitting_limit(config, config->memory.bytes, is_guarded);
     config->service.sessions.capacity_max =
-        MAX(fitting_limit(config, largest, is_guarded), is_guarded ? largest / 2 : 0);
+        MAX(fitting_limit(config, available, is_guarded), is_guarded ? available / 2 : 0);
 }
 
 bool sizing_check_caches(const struct config *config, const struct memory_limit *memory, struct mailraft_error *err)
@@ -145,9 +146,9 @@ static bool takes_large_entries(const struct config *config, uint64_t available)
 void sizing_fit(struct config *config, const struct memory_limit *memory)
 {
     config->memory = *memory;
-    uint64_t largest = largest_memory(config, memory), available = MIN(largest, memory->visible_bytes);
-    config->node.sizing_bytes = largest;
-    fit_data(config, largest, available);
+    config->node.sizing_bytes = largest_memory(config, memory);
+    uint64_t available = MIN(config->node.sizing_bytes, memory->visible_bytes);
+    fit_data(config, available);
     fit_budgets(config, available);
     config->node.takes_large_entries = takes_large_entries(config, available);
     config->service.sessions.takes_large_requests =

@@ -63,7 +63,7 @@ struct node_settings {
     uint32_t format_allowed;    /* the highest format that the operator allows (configuration.h) */
     size_t memory_bytes_max;    /* of the state machine's state; the smallest of all members counts; 0: no limit */
     size_t unguarded_bytes_max; /* replaces memory_bytes_max below FORMAT_SIZES, unless it is 0 */
-    uint64_t sizing_bytes;      /* the memory that default sizes go by; the folder remembers it, unless it is 0 */
+    uint64_t sizing_bytes;      /* the most memory that the node has had; the folder remembers it, unless it is 0 */
     int64_t machine_stall_us;   /* a leader whose state machine makes no progress in a call for this long steps down */
 
     enum birth birth;
@@ -92,7 +92,7 @@ struct node_settings {
 
     int32_t pid;             /* named to another process that finds the data folder locked */
     const char *about;       /* key=value facts for the first line of the state log; borrowed */
-    const char *warnings[4]; /* the next lines of the state log; NULL: none */
+    const char *warnings[5]; /* the next lines of the state log; NULL: none */
 };
 
 /* Returns the bound of a queue on this node, given its usual one. */

@@ -7,7 +7,7 @@
  *     end_mark    how far the log reached (end_mark.h); made once all members know it
  *     snapshot/   the newest snapshot (snapshot.h)
  *     history/    older snapshots and segments, if the settings ask for them (archive.h)
- *     memory      the bytes of memory that default sizes go by, as a line of text (mailraftd/sizing.h); may be missing
+ *     memory      the most bytes of memory at any start, as a line of text (mailraftd/sizing.h); may be missing
  *     founding    marks a folder in which a new cluster is being founded; contains the next identity
  *     contradicted  an empty file: other members were rolled back (raft/repair/rollback.h)
  *     *.tmp       files that are being made

@@ -366,18 +366,38 @@ def the_guard_follows_a_resized_container():
     assert user.set("new", b"v" * MIB) and user.dbsize() == 21
 
 
-def the_default_limit_of_a_folder_never_falls():
-    def restart(mib):
-        kill(1)
-        run_limited({1: mib})
-        assert member(1).set("new", "v") and member(1).dbsize() == 31
-        return capacity()
+def restart_with(mib, limit_mib):
+    """Returns whether the node says that its limit has fallen."""
+    kill(1)
+    run_limited({1: mib})
+    wait_for(lambda: f"the limit to leave {capacity()}", lambda: capacity() == limit_mib * MIB)
+    return "max_memory_bytes has fallen" in Path("log1").read_text()
 
-    start(308, max_memory_policy="allkeys-lru", election_timeout_ms=None)
-    assert all(member(1).set(n, b"v" * MIB) for n in range(30))
-    assert [restart(mib) for mib in (128, 488, 308)] == [100 * MIB, 200 * MIB, 200 * MIB]
-    Path("data1/memory").unlink()
-    assert restart(308) == 100 * MIB
+
+def after_a_start_with_less_memory_a_cache_evicts_and_its_budget_still_starts():
+    start(308, cache_databases="1=75mb", election_timeout_ms=None)
+    assert member(1).set("kept", "v") and all(member(1, db=1).set(n, b"v" * MIB) for n in range(30))
+    for _ in range(2):
+        assert restart_with(128, 16)
+        wait_for("evictions", lambda: member(1).info("memory")["used_memory"] < 16 * MIB)
+        assert member(1, db=1).set("new", "v") and member(1, db=1).dbsize() > 5 and member(1).get("kept") == "v"
+    assert Path("data1/memory").read_text() == f"{308 * MIB}\n"
+    assert not restart_with(488, 200) and restart_with(308, 100)
+
+
+def after_a_start_with_less_memory_other_data_stay_whole_and_cannot_grow():
+    """A script that has begun with a deletion is not refused for short memory, so only the limit can stop it."""
+    def grows():
+        return succeeds(member(1).eval, "redis.call('DEL', 'none') redis.call('RPUSH', 'grown', ARGV[1])", 0, "v" * MIB)
+
+    start(308, election_timeout_ms=None)
+    user = member(1)
+    assert all(user.set(n, b"v" * MIB) for n in range(18)) and user.save()
+    assert user.rpush("jobs", *[b"j" * MIB] * 6) and user.copy("jobs", "copy") and len(user.lpop("copy", 5)) == 5
+    assert restart_with(128, 16)
+    assert [user.strlen(n) for n in range(18)] == [MIB] * 18 and user.llen("jobs") == 6 and user.llen("copy") == 1
+    assert error_of(user.set, "new", "v").startswith("OOM ") and user.lpop("jobs") and user.flushall()
+    run_watched(lambda: wait_for("-OOM", lambda: not grows()))
 
 
 def deletions_make_room_only_for_values_that_fill_their_gaps():

@@ -197,21 +197,52 @@ Test(config, the_table_of_sizes_in_the_manual_is_true)
     }
 }
 
+/* Makes or removes a file in the folder. text: NULL removes it. */
+static void put_file(const char *name, const char *text)
+{
+    char file_path[64];
+    snprintf(file_path, sizeof file_path, "%s/%s", folder, name);
+    FILE *file = text != NULL ? fopen(file_path, "w") : NULL;
+    cr_assert(text != NULL ? file != NULL && fputs(text, file) >= 0 && fclose(file) == 0 : remove(file_path) == 0);
+}
+
 Test(config, a_limit_out_of_sight_sizes_only_a_new_folder)
 {
     const struct memory_limit hidden = {.bytes = 488 * MIB, .visible_bytes = (128 + 3600) * MIB};
-    char identity[64];
-    snprintf(identity, sizeof identity, "%s/identity", folder);
     for (int has_data = 0; has_data <= 1; has_data++) {
         struct config *config = read_good(WITH(""), 0);
         strcpy(config->node.data_dir, folder);
         sizing_fit(config, &hidden);
         cr_assert_eq(config->node.memory_bytes_max, (has_data ? 2000 : 200) * MIB);
         cr_assert_eq(config->service.clients.output_total_max, (has_data ? 256 : 122) * MIB);
-        FILE *file = fopen(identity, "w");
-        cr_assert(file != NULL && fclose(file) == 0);
+        put_file("identity", "");
     }
-    cr_assert_eq(remove(identity), 0);
+    put_file("identity", NULL);
+}
+
+Test(config, the_memory_that_a_folder_remembers_counts_up_to_the_visible_limit)
+{
+    static const struct {
+        size_t bytes, visible_bytes, sized_by;
+    } STARTS[] = {{1028, 1028, 1028}, {488, 488, 488}, {308, 4096, 1028}, {308, 488, 488}};
+    put_file("identity", "");
+    put_file("memory", "1077936128\n"); /* 1028 MiB, for which the default limit is 500 MiB */
+    for (size_t i = 0; i < sizeof STARTS / sizeof *STARTS; i++) {
+        const struct memory_limit memory = {.bytes = STARTS[i].bytes * MIB,
+                                            .visible_bytes = STARTS[i].visible_bytes * MIB};
+        size_t capacity_max = fitted(WITH(""), STARTS[i].sized_by * MIB)->service.sessions.capacity_max;
+        struct mailraft_error err = {0};
+        struct config *config = read_good(WITH(",'cache_databases':'1=375mb'"), 0);
+        strcpy(config->node.data_dir, folder);
+        cr_assert(sizing_check_caches(config, &memory, &err), "%s", err.message);
+        sizing_fit(config, &memory);
+        cr_assert_eq(config->node.memory_bytes_max, (STARTS[i].sized_by - 128) * MIB * 10 / 18, "start %zu", i);
+        cr_assert_eq(config->service.sessions.capacity_max, capacity_max, "start %zu", i);
+        cr_assert_eq(config->largest_default, 500 * MIB);
+        cr_assert_eq(config->node.sizing_bytes, 1028 * MIB);
+    }
+    put_file("memory", NULL);
+    put_file("identity", NULL);
 }
 
 Test(config, only_the_budgets_that_a_config_does_not_name_follow_the_memory)
