@@ -48,7 +48,8 @@ struct config {
     /* sizing_fit() sets these. */
     struct memory_limit memory; /* of this process */
     bool memory_fits;           /* max_memory_bytes is not too high for that */
-    size_t largest_default;     /* of max_memory_bytes, with the most memory that the node has had; 0: it is named */
+    /* The default of max_memory_bytes for the most memory that the node has had. 0: the config sets the limit. */
+    size_t largest_default;
 
     /* credentials.h loads these, and points the settings above to the results. */
     struct tls_files tls_files; /* empty: there is no TLS */

@@ -230,15 +230,16 @@ static bool redirect(struct config *config, const struct program_options *option
     return true;
 }
 
-/* Warns if the default limit has fallen, and if the limit lets the data take more memory than there is. */
+/* Warns if the default limit has fallen, and if the limit lets the data take more memory than there is. A fall of up to
+ * 1 % does not count, because the memory that a machine reports varies with its kernel. */
 static void fit_memory(struct config *config, const struct memory_limit *memory)
 {
     static char fall[300], warning[sizeof memory->source + 200];
     sizing_fit(config, memory);
-    if (config->node.memory_bytes_max < config->largest_default) {
+    if (config->node.memory_bytes_max < config->largest_default / 100 * 99) {
         snprintf(fall, sizeof fall,
-                 "max_memory_bytes has fallen: its default is %zu bytes instead of %zu, because this node has less "
-                 "memory than at an earlier start. Above that limit, caches evict, and other writes get -OOM",
+                 "The default of max_memory_bytes has fallen: it is %zu bytes instead of %zu, because this node has "
+                 "less memory than at an earlier start. If the data do not fit, caches evict and other writes get -OOM",
                  config->node.memory_bytes_max, config->largest_default);
         config->node.warnings[4] = fall;
     }

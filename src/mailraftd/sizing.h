@@ -15,9 +15,9 @@
 /* Chooses the sizes that a config does not name. Call it once for a config. */
 void sizing_fit(struct config *config, const struct memory_limit *memory);
 
-/* Refuses cache_databases that are too large for the limit. For the default limit, it takes the most memory that the
- * node has had. So a start with less memory shrinks the budgets, and does not fail. Reading a config checks them only
- * against a max_memory_bytes that it names, because the reader may have other memory than the node. */
+/* Refuses cache_databases that are too large for the limit. Here the visible limit does not cap the folder's figure, so
+ * a start with less memory shrinks the budgets, and does not fail. Reading a config checks them only against a
+ * max_memory_bytes that it names, because the reader may have other memory than the node. */
 bool sizing_check_caches(const struct config *config, const struct memory_limit *memory, struct mailraft_error *err);
 
 #endif

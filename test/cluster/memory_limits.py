@@ -4,6 +4,7 @@ The limit of a node is only a file that it reads, so the test measures what the 
 memory, plus the buffers of its sockets. Each load prints the peaks of all nodes, in MiB."""
 import contextlib
 import itertools
+import os
 import re
 import socket
 import subprocess
@@ -14,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import redis
-from lib.daemon import MAILRAFTD, main
+from lib.daemon import MAILRAFTD, SOURCE, main
 from lib.memory import MIB, bytes_of
 from lib.nodes import configure, error_of, follower, kill, leader, member, metric, nodes
 from processes import WAIT_S, error_text, spawn, wait_for
@@ -31,13 +32,13 @@ serials = itertools.count(step=10000)
 
 # ---- Nodes ----
 
-def run_limited(mib_by_id):
+def run_limited(mib_by_id, program=MAILRAFTD):
     for id, mib in mib_by_id.items():
         limits[id] = mib * MIB
         Path(f"group{id}").mkdir(exist_ok=True)
         Path(f"group{id}/memory.max").write_text(str(limits[id]))
         enter = f'ln -sfn . group{id}/memory; mount --bind group{id} /sys/fs/cgroup; exec "$@"'  # for both versions
-        nodes[id] = spawn("unshare", "-m", "sh", "-ec", enter, "-", MAILRAFTD, f"{id}.json", log=f"log{id}")
+        nodes[id] = spawn("unshare", "-m", "sh", "-ec", enter, "-", program, f"{id}.json", log=f"log{id}")
     for id in mib_by_id:
         wait_for("a node", lambda id=id: member(id).dbsize() >= 0)
 
@@ -382,7 +383,18 @@ def after_a_start_with_less_memory_a_cache_evicts_and_its_budget_still_starts():
         wait_for("evictions", lambda: member(1).info("memory")["used_memory"] < 16 * MIB)
         assert member(1, db=1).set("new", "v") and member(1, db=1).dbsize() > 5 and member(1).get("kept") == "v"
     assert Path("data1/memory").read_text() == f"{308 * MIB}\n"
-    assert not restart_with(488, 200) and restart_with(308, 100)
+    assert not restart_with(1928, 1000) and not restart_with(1919, 995) and restart_with(308, 100)
+
+
+def v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk():
+    released = SOURCE / os.environ["MAILRAFTD_f7ae1d43"]
+    configure(3, max_memory_bytes=None, cache_databases="1=75mb")
+    run_limited(dict.fromkeys((1, 2, 3), 308), released)
+    for program, limit_mib in (released, 100), (MAILRAFTD, 16), (MAILRAFTD, 16), (released, 100):
+        kill(3)
+        run_limited({3: 128}, program)
+        wait_for(f"a limit of {limit_mib} MiB", lambda limit_mib=limit_mib: capacity() == limit_mib * MIB)
+        assert member(3, db=1).set("new", "v")
 
 
 def after_a_start_with_less_memory_other_data_stay_whole_and_cannot_grow():

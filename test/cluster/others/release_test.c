@@ -692,6 +692,12 @@ Test(release, v1_1_has_stored_users_that_survive_the_upgrade_and_the_way_back)
     carry_users(&V1_1);
 }
 
+Test(release, v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk)
+{
+    find_program(&V1_1);
+    isolated_run("test/cluster/memory_limits.py", "v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk");
+}
+
 Test(release, v1_0_has_left_an_outdated_dump_which_is_renewed_at_once)
 {
     isolated_run("test/cluster/dumps.py", "v1_0_has_left_an_outdated_dump_which_is_renewed_at_once");
