@@ -122,8 +122,12 @@ static bool shake_hands(struct transport *transport, struct mailraft_error *err)
     BIO_get_ssl(filter, &transport->session);
     if (strspn(host, "0123456789.") < strlen(host) && strchr(host, ':') == NULL) /* hosted services need the name */
         SSL_set_tlsext_host_name(transport->session, host);
-    return (SSL_set1_host(transport->session, host) == 1 && SSL_connect(transport->session) == 1) ||
-           fail(transport, err);
+    if (SSL_set1_host(transport->session, host) != 1)
+        return fail(transport, err);
+    for (errno = 0; SSL_connect(transport->session) != 1; errno = 0)
+        if (errno != EINTR) /* as in transport_write() */
+            return fail(transport, err);
+    return true;
 }
 
 static bool call(struct transport *transport, const struct address *address, int64_t wait_us,
