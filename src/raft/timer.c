@@ -1,7 +1,13 @@
 #include "raft/timer.h"
 
+#include <sys/param.h>
+
 #include "base/random.h"
 #include "raft/server.h"
+
+/* These are the defaults of election_timeout_ms. */
+#define FIRST_WAIT_MIN_US 150000
+#define FIRST_WAIT_MAX_US 300000
 
 static void set_deadline(struct server *server, int64_t wait_us)
 {
@@ -28,10 +34,21 @@ void timer_begin(struct server *server, int64_t promise_left_us)
         timer_restart(server);
 }
 
+/* A new cluster has no leader to wait for, so long timeouts need not delay its first election. With BIRTH_MAJORITY they
+ * must: two emptied nodes could otherwise found a cluster before they have met the third. */
+static int64_t draw_wait(const struct server *server)
+{
+    const struct node_settings *settings = &server->settings;
+    if (server->current_term > 0 || settings->birth != BIRTH_ALL)
+        return draw_timeout(server);
+    return random_between(MIN(settings->election_timeout_min_us, FIRST_WAIT_MIN_US),
+                          MIN(settings->election_timeout_max_us, FIRST_WAIT_MAX_US));
+}
+
 void timer_restart(struct server *server)
 {
     server->hint.has_given_way = server->hint.awaits_replay = false;
-    set_deadline(server, draw_timeout(server));
+    set_deadline(server, draw_wait(server));
 }
 
 /* Returns four times the cost of one step of an election. So the first candidate has mostly won before the second one

@@ -25,7 +25,7 @@ struct hint {
 /* Starts the first timeout. A lone node has no leader to wait for, so it stands as soon as its promise has ended. */
 void timer_begin(struct server *server, int64_t promise_left_us);
 
-/* Draws a timeout from [min, max), and starts it. */
+/* Draws a timeout from [min, max), and starts it. Before the first term of a cluster, the wait may be shorter. */
 void timer_restart(struct server *server);
 
 /* Logs how long this follower will wait for a leader. */
