@@ -2,7 +2,7 @@
 #
 #   make            builds bin/mailraftd, bin/mailraft, bin/mailraft-move, bin/mailraft-relay and the library
 #   make run        installs missing packages, builds, and starts three nodes on this machine
-#   make test       installs missing packages, builds, and runs the usual tests (see test/README.md)
+#   make test       installs missing packages, builds, and runs the quick tests (see test/README.md)
 #   make help       lists all other targets
 #
 # conf/install.mk has the targets that install, and test/tests.mk those that test and measure.
@@ -41,6 +41,9 @@ CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 # gcc optimises mailraftd as a whole when it links it. The objects also hold plain code, so that tests link quickly.
 LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
+# make run and make test set HASTY, which saves the half minute of that link. They leave the file mailraftd.hasty, so
+# that every other target links again.
+LINK_LTO := $(if $(HASTY),,$(LTO))
 LDFLAGS  += -fno-lto $(NO_FOLDER)
 PIC      := -fPIC -fno-semantic-interposition
 
@@ -122,7 +125,7 @@ endif
 
 run:
 	@bin/install-packages $(RUN_PACKAGES) redis-tools
-	@$(MAKE_ALL) $(JOBS) programs PROGRAMS='$(B)/mailraftd $(B)/mailraft-relay'
+	@$(MAKE_ALL) $(JOBS) HASTY=1 programs PROGRAMS='$(B)/mailraftd $(B)/mailraft-relay'
 	@MAILRAFTD=$(B)/mailraftd exec bin/cluster --conf conf
 
 $(B)/libmailraft.a: $(call objects,$(RAFT_C)) $(PROTO_O)
@@ -160,8 +163,11 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(if $(STATIC),$(B)/conf/archive/no_unwinder.o) $(NODE_A)
-	$(call step,LD)$(HERE) $(CC) $(if $(LTO),$(filter-out -fno-lto,$(LDFLAGS)) -flto=auto,$(LDFLAGS)) \
-	    -Wframe-larger-than=131072 -o $@ $^ $(MALLOC_LIBS) $(LIBS)
+	@touch $@.hasty
+	$(call step,LD)$(HERE) $(CC) $(if $(LINK_LTO),$(filter-out -fno-lto,$(LDFLAGS)) -flto=auto,$(LDFLAGS)) \
+	    -Wframe-larger-than=131072 -o $@ $(filter-out FORCE,$^) $(MALLOC_LIBS) $(LIBS)
+	$(if $(HASTY),,@rm $@.hasty)
+$(if $(HASTY),,$(basename $(wildcard $(B)/mailraftd.hasty))): FORCE
 
 $(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)

@@ -98,6 +98,8 @@ static struct check_options options_of(const struct check_entry *test)
             options.fini = suite->options.fini;
         if (options.timeout <= 0)
             options.timeout = suite->options.timeout;
+        if (options.description == NULL)
+            options.description = suite->options.description;
         options.disabled = options.disabled || suite->options.disabled;
     }
     if (options.timeout <= 0)
@@ -121,11 +123,13 @@ static void run_here(const struct check_entry *test, const struct check_options 
     dup2(output, STDOUT_FILENO);
     dup2(output, STDERR_FILENO);
     setitimer(ITIMER_REAL, &timer, NULL);
+    marks_begin(marks_is_quick(options->description));
     if (options->init != NULL)
         options->init();
     test->run();
     if (options->fini != NULL)
         options->fini();
+    marks_end(test->suite, test->name);
     exit(failed ? EXIT_FAILURE : EXIT_SUCCESS);
 }
 
@@ -237,7 +241,7 @@ static void run(struct runner *runner, const struct check_entry *test)
 {
     struct check_options options = options_of(test);
 
-    if (options.disabled)
+    if (options.disabled || !marks_choose(test->suite, test->name, options.description))
         return;
     while (runner->running >= runner->jobs_max)
         await_one(runner);

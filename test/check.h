@@ -9,6 +9,7 @@
 #ifndef TEST_CHECK_H
 #define TEST_CHECK_H
 
+#include "marks.h"
 #include "sanitizers.h"
 
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)

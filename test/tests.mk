@@ -2,8 +2,8 @@
 
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
-        soak sim sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator cluster-programs \
-        sim-programs test-alerts promised-programs test-promises run-unit run-unit_sim run-scenarios test-new-user \
+        soak sim sim-mutants lint test-release test-all quick-programs cluster-programs \
+        sim-programs test-alerts test-promises run-unit run-unit_sim run-scenarios test-new-user \
         test-workers test-model
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
@@ -40,26 +40,18 @@ CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c))
 # does that well enough. The two exceptions let our own code read foreign bytes.
 OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
 CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
-# make test leaves these suites to make test-all.
-SLOW_CLUSTER_TESTS := $(filter-out $(patsubst %,test/cluster/others/%_test.c,allocator confined memory_limits \
-                        redis_server),$(OTHERS_TESTS)) \
-                      $(patsubst %,test/cluster/%_test.c,borders crowd half_broken healing long_log \
-                        network snapshots soak strangers)
-SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^ *Test\(Suite\)\?.\([a-z_]*\),.*/\2/p' $(SLOW_CLUSTER_TESTS)))
-all_but         = !($(subst $() ,|,$(1)))/*
 # The commits that were released, oldest first. Tests run their real programs.
 RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7 9fef401d 5f9a9dd1 f7ae1d43
-RELEASE_SUITES := examples history moving release small_cluster tool_elsewhere
 LAST_RELEASE_TESTS := @(release|examples|small_cluster)/v1_1_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
-CHECK_O  := $(if $(SANITIZE),$(B)/test/check.o)
-CHECK_L  := $(if $(SANITIZE),,-lcriterion)
+CHECK_O  := $(call objects,test/marks.c $(if $(SANITIZE),test/check.c,test/criterion_hooks.c))
+CHECK_L  := $(if $(SANITIZE),,-lcriterion $(foreach step,setup teardown,-Wl$(comma)--wrap=criterion_internal_test_$(step)))
 
-TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
-                 python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl git \
-                 ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-predis python3-yaml \
-                 golang-go golang-github-gomodule-redigo-dev python3-seccomp
+QUICK_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis iproute2 openssl curl
+TEST_PACKAGES := $(QUICK_PACKAGES) nodejs npm g++ pkgconf python3-django-redis python3-dogpile.cache php-cli php-redis \
+                 iptables git ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-predis \
+                 python3-yaml golang-go golang-github-gomodule-redigo-dev python3-seccomp
 RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev libhttp-parser-dev libsystemd-dev liblzf-dev
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript
@@ -69,14 +61,13 @@ BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2
 # leaves out the faults that it lists (test/sim/faults/plan.h). UNTIL ends all faults at that simulated microsecond.
 SEEDS      ?= 1000
 FIRST_SEED ?= 0
-TEST_SEEDS ?= 150
-QUICK_SEEDS := 30
-# make check leaves out the suites of unit tests that take seconds, unless x.c, x.h or x_test.c of suite x has changed.
-CHECK_SEEDS  ?= $(QUICK_SEEDS)
-SLOW_SUITES  := crash interpreter recovery redis swarm work
+TEST_SEEDS ?= 170
+QUICK_SEEDS := 10
+# make check runs the quick unit tests, and also the marked ones of suite x if x.c or x_test.c has changed.
+CHECK_SEEDS  ?= 30
 CHANGED       = $(shell test/changed || echo unknown)
-CHECK_LEFT    = $(filter-out $(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))),$(SLOW_SUITES))
-CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '$(call all_but,$(or $(CHECK_LEFT),none))'
+CHECK_SUITES  = $(subst $() ,|,$(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))))
+check_with    = MARKS='$(1)' test/run "$(2), $(1)" $(B)/$(2).log $(B)/$(2) -j$$((2 * $$(nproc))) $(3)
 # How many tests with processes run at a time. They wait more than they compute.
 CLUSTER_JOBS ?= 4
 # make chaos SECONDS=n SEED=s
@@ -87,6 +78,7 @@ MINUTES ?= 30
 
 cluster-programs: programs $(addprefix $(B)/,cluster counterd old/mailraftd wrong/mailraftd preload.so)
 sim-programs: $(B)/sim $(B)/scenarios
+quick-programs: cluster-programs sim-programs $(addprefix $(B)/,unit unit_sim raft-alone)
 
 # The thread sanitizer can find races only in these programs, because the simulator has a single thread.
 tests-with-threads: cluster-programs $(B)/unit $(B)/chaos
@@ -100,54 +92,42 @@ packages:
 	    $(RELEASE_PACKAGES) ccache patch chromium)
 	@test/cluster/unpack-tools .build/tools
 
-# The tests with processes mostly wait, so the others run beside them, at a lower priority.
+# STALL=1 freezes the nodes again and again. FILTER selects some tests.
 test:
-	@bin/install-packages $(TEST_PACKAGES)
-	@$(MAKE_ALL) $(JOBS) tests
-	@$(MAKE_ALL) test-threads test-alerts
-	@$(MAKE_ALL) -j2 --output-sync=target quick-cluster quick-simulator
-	@echo 'Left to make test-all: old releases, the libraries of others, chaos, the chart, slow suites and more seeds'
-	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster)
+	@bin/install-packages $(QUICK_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) HASTY=1 quick-programs
+	@$(CLUSTER_PROGRAMS) FIRST_SEED=$(FIRST_SEED) test/quick $(B) $(QUICK_SEEDS)
 
 test-alerts:
 	@test/cluster/unpack-tools .build/tools
 	@echo '== alert rules'
 	@.build/tools/promtool test rules test/cluster/alerts_test.yml
 
-quick-cluster:
-	@test/cluster/clients/install .build/clients node_modules redis valkey
-	@test/cluster/unpack-tools .build/tools
-	@$(RUN_CLUSTER) -j6 --filter '$(call all_but,$(SLOW_CLUSTER_SUITES))'
-
-quick-simulator:
-	@nice test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim
-	@nice test/run "scenarios" $(B)/scenarios.log $(B)/scenarios
-	@nice test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(QUICK_SEEDS) --first-seed $(FIRST_SEED)
-
 test-release:
 	@bin/install-packages python3
 	@/usr/bin/python3 -B test/jobs/main.py release $(PART)
 
-test-all: test
-	@$(MAKE_ALL) test-rest
-
-test-rest:
-	@$(MAKE_ALL) test-cluster FILTER='@($(subst $() ,|,$(SLOW_CLUSTER_SUITES)))/*'
-	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $$(($(FIRST_SEED) + $(QUICK_SEEDS)))
+test-all:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) test
+	@$(MAKE_ALL) $(JOBS) tests
+	@$(MAKE_ALL) test-alerts
+	@$(MAKE_ALL) MARKS='slow timed needs' FIRST_SEED=$$(($(FIRST_SEED) + $(QUICK_SEEDS))) test-unit test-sim
+	@$(MAKE_ALL) MARKS='slow timed needs' test-cluster
 	@$(MAKE_ALL) test-chaos
 	@$(if $(SANITIZE),,$(MAKE_ALL) test-chart QUICK=1)
 	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with earlier releases or the chart or most libraries')
-	@test/skips $(patsubst %,$(B)/%.log,sim cluster chaos $(if $(SANITIZE),,chart))
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos $(if $(SANITIZE),,chart))
 
 # Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
 check:
-	@bin/install-packages $(TEST_PACKAGES)
-	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,unit unit_sim sim)
+	@bin/install-packages $(QUICK_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) HASTY=1 programs $(addprefix $(B)/,unit unit_sim sim)
 	@$(if $(CHANGED),$(MAKE_ALL) lint FILES='$(filter-out unknown,$(CHANGED))',echo 'No file has changed, so none is linted')
-	@test/run "unit tests" $(B)/unit.log $(B)/unit $(CHECK_OPTIONS)
-	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim $(CHECK_OPTIONS)
+	@$(foreach program,unit unit_sim,$(call check_with,quick,$(program)) && \
+	    $(call check_with,slow timed needs,$(program),--filter '@($(or $(CHECK_SUITES),none))/*') &&) true
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(CHECK_SEEDS) --first-seed $(FIRST_SEED)
-	@echo 'Left to make test: scenarios, tests with processes, and the slow suites [$(CHECK_LEFT)]'
+	@echo 'Left out: scenarios, tests with processes, and the marked tests of other modules'
 	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim sim)
 
 test-threads: $(B)/unit
@@ -161,30 +141,27 @@ test-sim: $(B)/scenarios $(B)/sim
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $(FIRST_SEED)
 
 run-unit run-unit_sim run-scenarios: run-%: $(B)/%
-	@test/run "$*" $(B)/$*.log $< $(if $(FILTER),--filter '$(FILTER)')
+	@test/run "$*" $(B)/$*.log $< $(CHOSEN)
 
 ISOLATED_PYTHON := unshare --map-root-user --net --pid --mount-proc --kill-child /usr/bin/python3 -B
 
-RUN_CLUSTER = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
-              MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
-              $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
-              MAILRAFT_TOOL=$(B)/mailraft MAILRAFT_MOVE=$(B)/mailraft-move \
-              MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients \
-              test/run "tests with processes" $(B)/cluster.log $(B)/cluster
+CLUSTER_PROGRAMS = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
+                   MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
+                   $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
+                   MAILRAFT_TOOL=$(B)/mailraft MAILRAFT_MOVE=$(B)/mailraft-move \
+                   MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients
+CHOSEN = $(if $(FILTER),--filter '$(FILTER)')
 
 test-cluster: cluster-programs
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
-	@$(if $(SANITIZE)$(filter-out $(RELEASE_SUITES:=/%) @%,$(FILTER)),,$(MAKE_ALL) release-program)
+	@+if LIST=1 $(B)/cluster $(CHOSEN) 2>/dev/null | grep -q ' needs .*release'; then $(MAKE_ALL) release-program; fi
 	@$(if $(SANITIZE),,rm -rf $(B)/prefix && $(MAKE_ALL) -s install-library DESTDIR= PREFIX="$(CURDIR)/$(B)/prefix" \
 	    LIBDIR="$(CURDIR)/$(B)/prefix/lib")
-	@$(RUN_CLUSTER) -j$(CLUSTER_JOBS) $(if $(FILTER),--filter '$(FILTER)')
+	@$(CLUSTER_PROGRAMS) test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) $(CHOSEN)
 
 # The data of every release, and the upgrade from the last one. Only the first release's own program can read its data.
 PROMISED := RELEASES='$(firstword $(RELEASES)) $(lastword $(RELEASES))'
-
-promised-programs:
-	@$(MAKE_ALL) $(PROMISED) release-program
 
 test-promises:
 	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='release_data/*'
@@ -305,7 +282,7 @@ $(B)/cluster: $(call objects,$(CLUSTER_TESTS)) $(LIBRARY) $(CHECK_O)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L) -lhiredis
 
 $(B)/chaos: $(CHAOS_O)
-	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ -lxxhash -lhiredis -lssl -lcrypto
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ -ljson-c -lxxhash -lhiredis -lssl -lcrypto
 
 $(B)/chaos_parts/%.o: %.c $(B)/flags
 	$(call compile,$(CC) $(CPPFLAGS) -DCHECK_PLAIN_RUNNER=1 $(CFLAGS) -Itest)
@@ -352,9 +329,7 @@ lint: $(B)/generated/raft_message.pb-c.c
 	@CPPFLAGS='$(subst ',,$(CPPFLAGS))' test/lint $(FILES)
 
 # A higher level would cost the tests' own code more time in the compiler than it saves.
-ifeq ($(filter -O0,$(CFLAGS)),)
-$(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += -Og
-endif
+$(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-Og,-O0 -g1)
 
 test-package: deb
 	@bin/install-packages debootstrap
@@ -393,7 +368,9 @@ help-tests:
 	@echo
 	@echo 'make check                lint what has changed, run the quick unit tests and $(CHECK_SEEDS) seeds'
 	@echo 'make test                 install missing packages, build, and run the quick tests, also with real clusters'
-	@echo 'make test-all             run make test, the rest of these four, and test-chart QUICK=1:'
+	@echo '                          FILTER="pile/*" selects some. STALL=1 freezes the nodes half of the time.'
+	@echo 'make test-all             run make test, the marked tests of these four, and test-chart QUICK=1.'
+	@echo '                          Alone, they run all their tests, or those with MARKS="quick slow timed needs":'
 	@echo 'make test-unit            run the unit tests'
 	@echo 'make test-sim             run the scenarios and simulate TEST_SEEDS=n clusters (default: $(TEST_SEEDS))'
 	@echo 'make test-cluster         run the tests with real processes. FILTER="elections/*" selects some.'

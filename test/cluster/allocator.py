@@ -9,7 +9,7 @@ from processes import wait_for
 
 
 def a_node_has_no_huge_pages_even_if_they_are_asked_for():
-    node = start("--port", "6379", MALLOC_CONF="thp:always")
+    node = start(MALLOC_CONF="thp:always")
     fill(client(), 10000, 2000)
     assert "THP_enabled:\t0" in Path(f"/proc/{node.pid}/status").read_text()
     assert bytes_of(node.pid, "AnonHugePages", "smaps_rollup") == 0
@@ -30,7 +30,7 @@ def an_idle_daemon_returns_the_gaps_between_its_values():
 
 
 def a_large_answer_takes_its_memory_only_once():
-    node, user = start("--port", "6379"), client()
+    node, user = start(), client()
     user.set("key", "v" * (MIB // 8))
     before = bytes_of(node.pid, "VmHWM")
     assert len(user.mget(["key"] * 800)) == 800
@@ -42,7 +42,7 @@ def a_large_value_reuses_the_pages_of_the_one_before():
     def touched_bytes():
         return int(Path(f"/proc/{node.pid}/stat").read_text().split()[9]) * resource.getpagesize()  # minor faults
 
-    node, user = start("--port", "6379"), client()
+    node, user = start(), client()
     resident, touched = bytes_of(node.pid, "RssAnon"), touched_bytes()
     transaction = user.pipeline()
     for _ in range(20):
@@ -55,7 +55,7 @@ def a_large_value_reuses_the_pages_of_the_one_before():
 
 def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
     resource.setrlimit(resource.RLIMIT_AS, (128 * MIB, resource.RLIM_INFINITY))
-    node, user = start("--port", "6379"), client()
+    node, user = start(), client()
     for size in 300, 4100, 70000, MIB:
         assert error_of(fill, user, 128 * MIB // size, size).startswith("OOM")
         assert None not in user.mget(range(4 * MIB // size))
@@ -65,7 +65,7 @@ def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
 
 
 def info_and_memory_stats_have_the_figures_of_jemalloc():
-    node, user = start("--port", "6379"), client()
+    node, user = start(), client()
     assert user.info()["mem_allocator"].startswith("jemalloc-5.") and user.info()["allocator_allocated"] < 30 * MIB
     fill(user, 50000, 1000)
     wait_for("new figures", lambda: user.info()["allocator_allocated"] > 50 * MIB)

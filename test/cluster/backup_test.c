@@ -26,8 +26,8 @@ static struct cluster *fill(struct cluster *cluster, int id)
     return cluster;
 }
 
-SHELL_TEST(backup, the_lines_of_the_manual_work_with_tls_and_a_password, serving_start_guarded(2))
-SHELL_TEST(backup, that_is_one_too_many_is_refused_and_the_others_go_on, fill(serving_start(1, STEADY), 1))
+SHELL_TEST(backup, the_lines_of_the_manual_work_with_tls_and_a_password, serving_start_guarded(2), IS_SLOW)
+SHELL_TEST(backup, that_is_one_too_many_is_refused_and_the_others_go_on, fill(serving_start(1, STEADY), 1), IS_SLOW)
 SHELL_TEST(backup, that_fails_leaves_the_last_one_and_the_metric_alone, fill(serving_start(1, STEADY), 1))
 SHELL_TEST(backup, wrong_arguments_are_named, cluster_new(1, NULL))
 SHELL_TEST(backup, the_history_lists_the_changes_of_a_key_and_holds_each_moment,

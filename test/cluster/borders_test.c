@@ -8,6 +8,8 @@
 #include "cluster/lib/serving.h"
 #include "storage/ballot.h"
 
+TestSuite(borders, IS_SLOW);
+
 /* Makes a stopped node believe that it has been in this term and has not voted. */
 static void set_term(const struct cluster *cluster, int id, uint64_t term)
 {
@@ -76,7 +78,7 @@ static void cross(struct cluster *cluster, uint64_t border, int round)
 Test(borders, terms_of_any_size_work_alike)
 {
     static const int BITS[] = {31, 32, 53, 62};
-    struct cluster *cluster = serving_new(3, STEADY);
+    struct cluster *cluster = serving_new(3, TOLERANT);
     for (int id = 1; id <= 3; id++)
         start(cluster, id);
     cluster_settle(cluster);

@@ -70,12 +70,30 @@ static void cache_through_a_failover(const char *library)
     cluster_free(cluster);
 }
 
-Test(caching, the_cache_of_node_redis_5_follows_all_changes_through_a_failover)
+/* Version 2 of the protocol sends invalidations as messages, to a second connection. */
+Test(caching, a_client_of_a_follower_hears_of_a_change_that_follows_a_failover)
+{
+    struct cluster *cluster = serving_start_upgraded(3, STEADY);
+    int old = cluster_settle(cluster), follower = old % 3 + 1;
+    redisContext *listener = serving_connect(cluster, follower), *reader = serving_connect(cluster, follower);
+    long id = strtol(serving_ask(listener, "CLIENT ID"), NULL, 10);
+    assert_answer(listener, "[\"subscribe\", \"__redis__:invalidate\", 1]", "SUBSCRIBE __redis__:invalidate");
+    assert_answer(reader, "OK", "CLIENT TRACKING ON REDIRECT %ld", id);
+    assert_answer(reader, "nil", "GET color");
+    cluster_kill(cluster, old);
+    assert_answer_of(cluster, follower % 3 + 1, "OK", "SET color red");
+    cr_assert_str_eq(serving_take(listener), "[\"message\", \"__redis__:invalidate\", [\"color\"]]");
+    redisFree(reader);
+    redisFree(listener);
+    cluster_free(cluster);
+}
+
+Test(caching, the_cache_of_node_redis_5_follows_all_changes_through_a_failover, NEEDS("npm"))
 {
     cache_through_a_failover("redis-5");
 }
 
-Test(caching, the_cache_of_node_redis_6_follows_all_changes_through_a_failover)
+Test(caching, the_cache_of_node_redis_6_follows_all_changes_through_a_failover, NEEDS("npm"))
 {
     cache_through_a_failover("redis-6");
 }

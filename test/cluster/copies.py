@@ -3,12 +3,11 @@ import shutil
 import signal
 from pathlib import Path
 
-from lib.daemon import MAILRAFTD, client, fails, main, run, start
+from lib.daemon import MAILRAFTD, client, fails, main, port_of, run, start
 from lib.nodes import await_agreement, configure, follower, kill, leader, member, metric, nodes, page, run_nodes
 from lib.tool import tool
 from processes import end, spawn, wait_for
 
-STEADY = {"election_timeout_ms": {"min": 2000, "max": 3000}}  # a further election could hide the rollback
 
 
 def status(id=1):
@@ -52,7 +51,7 @@ def put_back():
 
 def roll_back():
     """Leaves node 1 with the newer writes. The others have cut their log, so they can only send a snapshot."""
-    configure(3, client_timeout_ms=2000, log_keep_bytes=0, segment_bytes="1mb", max_entry_bytes="256kb", **STEADY)
+    configure(3, client_timeout_ms=2000, log_keep_bytes=0, segment_bytes="1mb", max_entry_bytes="256kb")
     run_nodes(1, 2, 3)
     await_agreement()
     for id in 2, 3:
@@ -105,7 +104,7 @@ def a_term_that_was_used_twice_shows_the_rollback():
         for _ in range(count):
             wait_for("a write", lambda: member(2).incr("count"))
 
-    configure(3, **STEADY)
+    configure(3)
     run_nodes(1, 2, 3)
     await_agreement()
     kill(1, 2, 3)
@@ -126,7 +125,9 @@ def a_backup_is_a_safe_copy_for_staging():
     run_nodes(1)
     member(1).set("owner", "production")
     tool("backup", "--config", "1.json", "copy.snap")
-    config = Path("1.json").read_text().replace(":7", ":8").replace("data1", "staging").replace('"cache"', '"staging"')
+    config = Path("1.json").read_text().replace("data1", "staging").replace('"cache"', '"staging"')
+    for port in 7001, 7101, 7201:
+        config = config.replace(f":{port_of(port)}", f":{port_of(port + 1000)}")
     Path("staging.json").write_text(config)
     tool("restore", "--config", "staging.json", "copy.snap")
     spawn(MAILRAFTD, "staging.json", log="out")

@@ -397,7 +397,7 @@ static void await_reason(int id, const char *event, const char *reason)
         cr_assert_lt(process_now_ms(), deadline_ms, "node %d never said: %s: %s", id, event, reason);
 }
 
-Test(credentials, a_peer_with_wrong_credentials_is_refused_and_both_ends_say_why)
+Test(credentials, a_peer_with_wrong_credentials_is_refused_and_both_ends_say_why, IS_SLOW)
 {
     for (const struct misfit *each = MISFITS; each < MISFITS + sizeof MISFITS / sizeof *MISFITS; each++) {
         cluster = cluster_new(2, NULL);
@@ -420,7 +420,7 @@ Test(credentials, a_peer_with_wrong_credentials_is_refused_and_both_ends_say_why
 }
 
 /* The clients of the load know no TLS, so the last step leaves their port open. */
-Test(credentials, three_rolling_steps_lead_from_plain_connections_to_tls_while_clients_write)
+Test(credentials, three_rolling_steps_lead_from_plain_connections_to_tls_while_clients_write, IS_SLOW)
 {
     static const char *const STEPS[] = {PATIENT WITH_TLS(",\"peers\":false,\"optional\":true"),
                                         PATIENT WITH_TLS(",\"optional\":true"), PATIENT ONLY_PEERS};
@@ -696,7 +696,7 @@ static void read_password(char password[65])
     cr_assert(file != NULL && fscanf(file, "%64s", password) == 1 && fclose(file) == 0);
 }
 
-Test(credentials, the_recipe_changes_password_and_secret_while_clients_write_and_nodes_restart)
+Test(credentials, the_recipe_changes_password_and_secret_while_clients_write_and_nodes_restart, IS_SLOW)
 {
     char password[65];
     prepare_mounts(3, STEADY "," MOUNTED_PASSWORD);

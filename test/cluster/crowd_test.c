@@ -12,6 +12,8 @@
 #include "check.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(crowd, IS_SLOW);
+
 #define IDLE_COUNT  10000
 #define OTHER_FILES 400 /* files of a test or a node, besides the connections */
 #define VALUE_BYTES 500000
@@ -83,7 +85,7 @@ static int count_answers(redisContext *context)
 
 Test(crowd, a_client_that_reads_no_replies_is_closed_and_one_that_is_silent_is_not)
 {
-    struct cluster *cluster = serving_start(3, "\"client_stall_ms\":1000,\"client_timeout_ms\":3600000," STEADY);
+    struct cluster *cluster = serving_start(3, "\"client_stall_ms\":1000,\"client_timeout_ms\":3600000," TOLERANT);
     set_big_value(cluster, 1, VALUE_BYTES);
     for (int id = 1; id <= 3; id++) {
         redisContext *silent = serving_connect(cluster, id);
@@ -137,7 +139,7 @@ static bool holds_answers(struct cluster *cluster, void *id)
 Test(crowd, a_client_that_reads_late_gets_far_more_than_client_output_bytes)
 {
     static char job[JOB_BYTES];
-    struct cluster *cluster = serving_start(3, "\"client_output_bytes\":1048576,\"client_timeout_ms\":60000," STEADY);
+    struct cluster *cluster = serving_start(3, "\"client_output_bytes\":1048576,\"client_timeout_ms\":60000," TOLERANT);
     int id = cluster_settle(cluster) % 3 + 1;
     redisContext *worker = serving_connect(cluster, id);
     for (int i = 0; i < JOBS; i++)
@@ -160,7 +162,7 @@ Test(crowd, a_client_that_reads_late_gets_far_more_than_client_output_bytes)
 
 Test(crowd, a_client_beyond_max_clients_gets_an_error)
 {
-    struct cluster *cluster = serving_start(3, "\"max_clients\":5," STEADY);
+    struct cluster *cluster = serving_start(3, "\"max_clients\":5," TOLERANT);
     redisContext *contexts[6];
     for (int i = 0; i < 5; i++) {
         contexts[i] = serving_connect(cluster, 1);
@@ -283,7 +285,7 @@ static void limit_files(struct cluster *cluster, int id, int more)
 Test(crowd, a_node_without_free_descriptors_serves_its_clients_and_later_the_others)
 {
     redisContext *contexts[CROWD];
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     int leader = cluster_settle(cluster), id = leader % 3 + 1;
     uint64_t term = cluster->leader_term;
     limit_files(cluster, id, CROWD / 2);
@@ -308,7 +310,7 @@ Test(crowd, a_node_without_free_descriptors_serves_its_clients_and_later_the_oth
 Test(crowd, a_node_without_free_descriptors_can_still_be_reached_by_its_peers)
 {
     redisContext *strangers[CROWD];
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     int leader = cluster_settle(cluster), id = leader % 3 + 1, other = id % 3 + 1;
     cluster_kill(cluster, other);
     limit_files(cluster, id, 5);
@@ -347,7 +349,7 @@ static void start_limited(struct cluster *cluster, char kind, int limit)
 Test(crowd, clients_cannot_take_the_descriptors_that_a_node_needs_for_its_peers)
 {
     static redisContext *contexts[FILES_ALLOWED];
-    struct cluster *cluster = serving_new(3, "\"client_timeout_ms\":3600000," STEADY);
+    struct cluster *cluster = serving_new(3, "\"client_timeout_ms\":3600000," TOLERANT);
     int served = 0;
     start_limited(cluster, 'n', FILES_ALLOWED);
     int leader = cluster_settle(cluster), id = leader % 3 + 1, other = id % 3 + 1;
@@ -391,7 +393,7 @@ static void fill(struct cluster *cluster, int id)
  * has, it would end all of them for good. */
 Test(crowd, a_client_cannot_use_up_the_memory_of_all_nodes)
 {
-    struct cluster *cluster = serving_new(3, "\"client_timeout_ms\":60000," STEADY);
+    struct cluster *cluster = serving_new(3, "\"client_timeout_ms\":60000," TOLERANT);
     start_limited(cluster, 'd', KIB_ALLOWED);
     fill(cluster, cluster_settle(cluster) % 3 + 1);
     for (int id = 1; id <= 3; id++)
@@ -423,7 +425,7 @@ Test(crowd, ten_thousand_connections_may_be_idle)
 {
     static redisContext *contexts[IDLE_COUNT];
     allow_files();
-    struct cluster *cluster = serving_start(3, "\"max_clients\":10100," STEADY);
+    struct cluster *cluster = serving_start(3, "\"max_clients\":10100," TOLERANT);
     int id = cluster_settle(cluster) % 3 + 1;
     for (int i = 0; i < IDLE_COUNT; i++)
         contexts[i] = serving_connect(cluster, id);

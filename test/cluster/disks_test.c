@@ -12,6 +12,13 @@
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
 
+static void use_a_real_disk(void)
+{
+    unsetenv("TMPDIR"); /* make test may have chosen a tmpfs */
+}
+
+TestSuite(disks, .init = use_a_real_disk);
+
 static struct bad_machine machines[3];
 
 /* Starts three nodes. The disk of each will have this trouble when the test arms it. */
@@ -59,7 +66,7 @@ static void fail_each(const char *trouble, const char *message)
 
 /* A sync fails, and the next one would succeed. But the data of the first one may be lost without any further error
  * (fsyncgate). */
-Test(disks, a_sync_that_fails_once_ends_the_node_at_once)
+Test(disks, a_sync_that_fails_once_ends_the_node_at_once, IS_SLOW)
 {
     fail_each("fail_once", "Input/output error");
 }
@@ -67,7 +74,7 @@ Test(disks, a_sync_that_fails_once_ends_the_node_at_once)
 /* The disks of a leader and of a follower are so full that not even files that have their space can be written, as on
  * a file system that copies on write (canonical/raft 314). For a node that votes, there is a test in
  * programs_test.c. */
-Test(disks, a_full_disk_ends_the_node_and_it_goes_on_when_there_is_room)
+Test(disks, a_full_disk_ends_the_node_and_it_goes_on_when_there_is_room, IS_SLOW)
 {
     fail_each("full", "No space left on device");
 }
@@ -135,7 +142,7 @@ static bool all_are_short(struct cluster *cluster, void *context)
 
 /* Equal logs fill equal disks at almost the same time. A follower that lags puts several entries into one frame, and so
  * needs fewer blocks. WAIT prevents that. */
-Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
+Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room, NEEDS("root"))
 {
     struct cluster *cluster = serving_new(3, SLOW_ELECTIONS ",\"segment_bytes\":1048576,\"max_entry_bytes\":65536");
     if (!mount_disks(cluster, "size=3200k")) { /* two files of the log, and never a third one */
@@ -190,7 +197,7 @@ static bool two_are_blocked(struct cluster *cluster, void *context)
     return strstr(serving_ask(context, "INFO clients"), "blocked_clients:2") != NULL;
 }
 
-Test(disks, a_large_blocked_command_gets_its_element_or_times_out_while_the_disks_are_nearly_full)
+Test(disks, a_large_blocked_command_gets_its_element_or_times_out_while_the_disks_are_nearly_full, NEEDS("root"))
 {
     struct cluster *cluster = serving_new(3, SLOW_ELECTIONS ",\"segment_bytes\":1048576,\"max_entry_bytes\":262144");
     if (!mount_disks(cluster, "size=3200k")) {

@@ -4,6 +4,6 @@
 
 TestSuite(downtime, .timeout = 600);
 
-#define SCRIPTED(Name) TEST_DOES(downtime, Name, isolated_run("test/cluster/downtime.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(downtime, "test/cluster/downtime.py", __VA_ARGS__)
 
 SCRIPTED(keys_expire_through_a_stop_and_a_restore_unless_that_is_turned_off)

@@ -9,8 +9,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from lib.daemon import (MAILRAFTD, REDIS_7, SOURCE, client, error_of, main, refused, run, start, start_redis, stop,
-                        stop_redis)
+from lib.daemon import (MAILRAFTD, REDIS_7, SOURCE, client, error_of, main, port_of, refused, run, start, start_redis,
+                        stop, stop_redis)
 from lib.memory import MIB, bytes_of
 from lib.tool import tool
 from processes import WAIT_S, end, spawn, wait_for
@@ -31,7 +31,7 @@ def restored(program=REDIS_7):
     """Returns the orders that a new server finds in a copy of the dump."""
     folder = tempfile.mkdtemp(dir=".")
     shutil.copy(DUMP, folder)
-    server = spawn(program, "--port", "7000", "--dir", folder, log="restored")
+    server = spawn(program, "--port", str(port_of(7000)), "--dir", folder, log="restored")
     wait_for("the copy", client(7000).ping)
     orders = int(client(7000).get("orders"))
     end(server)

@@ -290,7 +290,7 @@ static int hold_ipv6(int port)
     return fd;
 }
 
-Test(elections, nodes_find_each_other_over_ipv6)
+Test(elections, nodes_find_each_other_over_ipv6, NEEDS("IPv6"))
 {
     struct cluster *cluster = cluster_new(3, NULL);
     int holders[3];

@@ -306,7 +306,7 @@ static size_t heap_after_rounds(int count)
     return least;
 }
 
-Test(embedded, the_heap_levels_off_under_proposals_snapshots_and_restarts, .timeout = 300)
+Test(embedded, the_heap_levels_off_under_proposals_snapshots_and_restarts, IS_SLOW, .timeout = 300)
 {
     cluster = cluster_new(3, NULL);
     cluster_write_configs(cluster, STEADY ",\"log_cache_bytes\":65536,\"snapshot_log_bytes\":65536,"

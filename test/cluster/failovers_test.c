@@ -474,7 +474,7 @@ static void start_voters(struct cluster *cluster)
     cluster_await_birth(cluster);
 }
 
-Test(failovers, of_every_kind_are_only_pauses_for_the_clients_of_a_living_node)
+Test(failovers, of_every_kind_are_only_pauses_for_the_clients_of_a_living_node, IS_SLOW)
 {
     const char *wanted = getenv("KILLS");
     int kills = wanted != NULL ? atoi(wanted) : KILLS_PER_FAULT * OTHER_FAULT_COUNT;

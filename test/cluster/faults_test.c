@@ -10,9 +10,9 @@
 #include "check.h"
 #include "cluster/lib/proxy.h"
 
-Test(faults, a_leader_that_is_paused_is_replaced_and_its_return_deposes_nobody)
+Test(faults, a_leader_that_is_paused_is_replaced_and_its_return_deposes_nobody, IS_TIMED)
 {
-    struct cluster *cluster = cluster_start(3, STEADY);
+    struct cluster *cluster = cluster_start(3, TOLERANT);
     int paused = cluster_settle(cluster);
     cluster_pause(cluster, paused);
     int next = cluster_settle(cluster);
@@ -28,10 +28,10 @@ Test(faults, a_leader_that_is_paused_is_replaced_and_its_return_deposes_nobody)
 
 /* The log of a node that does not reach the leader shows how much time has passed. Together with the paused node, it is
  * no majority. */
-Test(faults, a_follower_that_was_paused_follows_again_and_deposes_nobody)
+Test(faults, a_follower_that_was_paused_follows_again_and_deposes_nobody, IS_TIMED)
 {
-    struct cluster *cluster = cluster_new(5, STEADY);
-    struct proxy *proxy = proxy_start(cluster, STEADY);
+    struct cluster *cluster = cluster_new(5, TOLERANT);
+    struct proxy *proxy = proxy_start(cluster, TOLERANT);
     for (int id = 1; id <= 5; id++)
         cluster_start_node(cluster, id, NULL);
     int leader = cluster_settle(cluster);
@@ -49,10 +49,10 @@ Test(faults, a_follower_that_was_paused_follows_again_and_deposes_nobody)
     proxy_stop(proxy);
 }
 
-Test(faults, a_leader_that_is_cut_off_is_replaced_and_its_return_deposes_nobody)
+Test(faults, a_leader_that_is_cut_off_is_replaced_and_its_return_deposes_nobody, IS_TIMED)
 {
-    struct cluster *cluster = cluster_new(3, STEADY);
-    struct proxy *proxy = proxy_start(cluster, STEADY);
+    struct cluster *cluster = cluster_new(3, TOLERANT);
+    struct proxy *proxy = proxy_start(cluster, TOLERANT);
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     int cut_off = cluster_settle(cluster);
@@ -70,10 +70,10 @@ Test(faults, a_leader_that_is_cut_off_is_replaced_and_its_return_deposes_nobody)
     proxy_stop(proxy);
 }
 
-Test(faults, a_follower_that_does_not_hear_the_leader_but_the_others_deposes_nobody)
+Test(faults, a_follower_that_does_not_hear_the_leader_but_the_others_deposes_nobody, IS_TIMED)
 {
-    struct cluster *cluster = cluster_new(3, STEADY);
-    struct proxy *proxy = proxy_start(cluster, STEADY);
+    struct cluster *cluster = cluster_new(3, TOLERANT);
+    struct proxy *proxy = proxy_start(cluster, TOLERANT);
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     int leader = cluster_settle(cluster);
@@ -186,7 +186,7 @@ static void rename_cluster(struct cluster *cluster, int id)
     cr_assert_eq(fclose(file), 0);
 }
 
-Test(faults, a_node_of_another_cluster_is_refused_and_reported)
+Test(faults, a_node_of_another_cluster_is_refused_and_reported, IS_SLOW)
 {
     struct cluster *cluster = cluster_new(3, STEADY);
     cluster->birth = "majority";

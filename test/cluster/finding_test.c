@@ -82,8 +82,9 @@ Test(finding, redis_cli_finds_a_sound_cluster_and_any_node_takes_any_keys)
     snprintf(address, sizeof address, "127.0.0.1:%d", cluster_node(cluster, follower)->client_port);
     process_run((const char *[]){"redis-cli", "--cluster", "check", address, NULL});
 
+    uint64_t term = cluster->leader_term; /* the kill may already read of the next leader */
     cluster_kill(cluster, leader);
-    leader = cluster_later_leader(cluster, cluster->leader_term);
+    leader = cluster_later_leader(cluster, term);
     assert_answer_of(cluster, leader, "[\"1\", \"2\"]", "MGET a b");
     snprintf(expected, sizeof expected, "[[0, 16383, [\"127.0.0.1\", %d, ", cluster_node(cluster, leader)->client_port);
     cr_assert_not_null(strstr(serving_ask_node(cluster, leader, "CLUSTER SLOTS"), expected));

@@ -1,19 +1,22 @@
 """habits.py TEST - the tools and habits that operators bring from Redis. It is run as lone.py is."""
 import json
+import os
 import re
 import signal
 import socket
+import ssl
+import subprocess
 import time
 from pathlib import Path
 
-from lib.daemon import MAILRAFT, MOVER, SOURCE, client, error_of, fails, listens, main, start
+from lib.daemon import MAILRAFT, MOVER, SOURCE, client, error_of, fails, listens, main, port_of, start
 from lib.nodes import configure, follower, kill, leader, member, page, run_nodes
 from lib.tool import tool
 from processes import WAIT_S, spawn, wait_for
 
 
 def connect(port=6379, sends=""):
-    connection = socket.create_connection(("127.0.0.1", port), WAIT_S).makefile("rwb", 0)
+    connection = socket.create_connection(("127.0.0.1", port_of(port)), WAIT_S).makefile("rwb", 0)
     connection.write(sends.encode())
     return connection
 
@@ -58,6 +61,23 @@ def our_tools_outlast_the_timeout():
     pause_while_it_writes(MOVER, "keys", "redis://127.0.0.1:6379")
     user.flushall()
     pause_while_it_writes(MAILRAFT, "undo", str(tool("undo")["flushes"][-1]["index"]), "--yes")
+
+
+def a_tool_that_is_paused_in_its_handshake_goes_on():
+    subprocess.run([SOURCE / "test/cluster/certificates", ".", "1"], check=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("node1.crt", "node1.key")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(WAIT_S)
+        url = f"rediss://127.0.0.1:{server.getsockname()[1]}"
+        process = spawn(MAILRAFT, "backup", "file", "--url", url, "--tls-ca", "ca.crt", log="tool")
+        connection = server.accept()[0]
+    assert connection.recv(1, socket.MSG_PEEK)
+    wait_for("its wait for the answer", lambda: "State:\tS" in Path(f"/proc/{process.pid}/status").read_text())
+    process.send_signal(signal.SIGSTOP)
+    os.waitpid(process.pid, os.WUNTRACED)
+    process.send_signal(signal.SIGCONT)
+    assert tls.wrap_socket(connection, server_side=True).recv(1) == b"*", Path("tool").read_text()
 
 
 def an_operator_gets_into_a_full_node():

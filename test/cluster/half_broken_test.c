@@ -2,6 +2,8 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
+TestSuite(half_broken, NEEDS("iptables"));
+
 /* The simulator runs the same code with the sanitizers (scenarios/links.c). */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
 

@@ -30,7 +30,7 @@
 
 enum { DAMAGED = 1, WHOLE = 2, BEHIND = 3 }; /* the ids of the nodes in prepare() */
 
-TestSuite(healing, .timeout = 600);
+TestSuite(healing, IS_SLOW, .timeout = 600);
 
 /* ---- Writing and reading ---- */
 
@@ -418,7 +418,7 @@ static bool leader_has_pipeline(struct cluster *cluster, void *context)
  * pieces, because a node accepts no more from a new client before it has answered. */
 Test(healing, nodes_that_are_damaged_in_different_blocks_of_the_same_frame_heal_one_another)
 {
-    struct cluster *cluster = serving_new(3, STEADY PATIENT ONE_FILE);
+    struct cluster *cluster = serving_new(3, TOLERANT PATIENT ONE_FILE);
     struct bad_machine disks[3];
     for (int id = 1; id <= 3; id++) {
         bad_machine_init(&disks[id - 1], cluster, cluster_node(cluster, id)->name, "stall");
@@ -482,7 +482,7 @@ Test(healing, an_entry_that_is_damaged_on_all_nodes_needs_an_operator)
 
 Test(healing, a_leader_replaces_a_damaged_entry_that_a_follower_needs_by_a_snapshot)
 {
-    struct cluster *cluster = start(3, STEADY PATIENT ONE_FILE ",\"log_cache_bytes\":65536");
+    struct cluster *cluster = start(3, TOLERANT PATIENT ONE_FILE ",\"log_cache_bytes\":65536");
     int leader = cluster_settle(cluster), behind = leader % 3 + 1;
     cluster_stop(cluster, behind);
     append(cluster, leader, 1, 100, 10);
@@ -536,7 +536,7 @@ Test(healing, a_cluster_of_one_refuses_a_lost_entry_and_changes_nothing)
     }
 }
 
-Test(healing, a_cluster_of_one_passes_over_damage_that_its_snapshot_holds)
+Test(healing, a_cluster_of_one_passes_over_damage_that_its_snapshot_holds, IS_QUICK)
 {
     struct cluster *cluster = prepare_one();
     damage_piece(cluster, 1, 2, DAMAGE_NOISE);
@@ -629,7 +629,7 @@ static long middle_frame(const char *path)
 /* Returns a cluster with this many pieces. *stopped: a follower that has them all, and is stopped. */
 static struct cluster *start_in_old_format(int pieces, int *stopped)
 {
-    struct cluster *cluster = serving_start(3, STEADY OLD_FORMAT);
+    struct cluster *cluster = serving_start(3, TOLERANT OLD_FORMAT);
     int leader = cluster_settle(cluster);
     *stopped = leader % 3 + 1;
     cluster_stop(cluster, *stopped % 3 + 1); /* so that no write succeeds without *stopped */

@@ -6,6 +6,7 @@
 #include "check.h"
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
+#include "store/feature.h"
 
 #define SETTINGS                                                                                                       \
     "\"history_ms\":3600000,\"segment_bytes\":65536,\"snapshot_log_bytes\":65536,\"log_keep_bytes\":0,"                \
@@ -13,15 +14,15 @@
 
 TestSuite(history, .timeout = 240);
 
-/* The node stays at the level of a release, so that program must be able to read its files. If it is not built, today's
- * program reads them. program: the environment variable with its path. */
+/* The node stays at the level of a release, so that program must be able to read its files.
+ * program: the environment variable with its path. */
 static void repack_and_read(const char *program, int level)
 {
     char settings[sizeof SETTINGS + 16];
     snprintf(settings, sizeof settings, SETTINGS, level);
     const char *reader = getenv(program);
     if (reader == NULL || access(reader, X_OK) != 0)
-        reader = getenv("MAILRAFTD");
+        cr_skip_test("skipped: the earlier release is not built (make release-program needs the git history)");
     struct cluster *cluster = serving_start(1, settings);
     serving_await_feature_level(cluster, level);
     char *path = realpath(reader, NULL);
@@ -30,27 +31,32 @@ static void repack_and_read(const char *program, int level)
     cluster_free(cluster);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_2)
+Test(history, holds_every_moment_while_its_files_are_repacked)
+{
+    repack_and_read("MAILRAFTD", FEATURE_HIGHEST);
+}
+
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_2, NEEDS("a release"))
 {
     repack_and_read("MAILRAFTD_c5c7137e", 5);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_3)
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_3, NEEDS("a release"))
 {
     repack_and_read("MAILRAFTD_9e989cb7", 6);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_4)
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_4, NEEDS("a release"))
 {
     repack_and_read("MAILRAFTD_9fef401d", 7);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_0)
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_0, NEEDS("a release"))
 {
     repack_and_read("MAILRAFTD_5f9a9dd1", 8);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_1)
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_1, NEEDS("a release"))
 {
     repack_and_read("MAILRAFTD_f7ae1d43", 9);
 }

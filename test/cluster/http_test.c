@@ -172,7 +172,7 @@ Test(http, pages_tell_leader_follower_and_a_lost_majority_apart)
     cluster_free(cluster);
 }
 
-Test(http, healthz_waits_for_a_lost_folder_while_the_others_stay_healthy)
+Test(http, healthz_waits_for_a_lost_folder_while_the_others_stay_healthy, IS_SLOW)
 {
     struct cluster *cluster = new_nodes(3, STEADY);
     int lost = start_nodes(cluster) % 3 + 1;
@@ -272,15 +272,15 @@ static bool has_passed(struct cluster *cluster, void *time_ms)
     return process_now_ms() > *(const int64_t *)time_ms;
 }
 
-Test(http, a_resumed_leader_does_not_claim_to_lead)
+Test(http, a_resumed_leader_does_not_claim_to_lead, IS_TIMED)
 {
-    struct cluster *cluster = new_nodes(3, STEADY);
+    struct cluster *cluster = new_nodes(3, TOLERANT);
     int old = start_nodes(cluster);
     uint64_t term = cluster->leader_term;
     await_page(cluster, old, "/leader", 200, "ok");
     cluster_pause(cluster, old);
     cr_assert_gt(waitpid(cluster_node(cluster, old)->process.pid, NULL, WUNTRACED), 0);
-    int64_t trusted_until_ms = process_now_ms() + atoi(strstr(STEADY, "max\":") + 5);
+    int64_t trusted_until_ms = process_now_ms() + atoi(strstr(TOLERANT, "max\":") + 5);
     await_page(cluster, cluster_later_leader(cluster, term), "/leader", 200, "ok");
     cluster_wait(cluster, "the longest election timeout", has_passed, &trusted_until_ms);
     int waiting = send_text(cluster, old, "GET /leader HTTP/1.0\r\n\r\n");
@@ -398,7 +398,7 @@ Test(http, idle_connections_and_slow_readers_take_no_room_from_probes_or_files)
 
 /* ---- Prometheus and HAProxy ---- */
 
-Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
+Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules, NEEDS("promtool"))
 {
     struct cluster *cluster =
         new_nodes(1, STEADY ",\"history_ms\":60000," WITH_TLS(",\"clients\":false,\"client_certificates\":true"));
@@ -443,7 +443,7 @@ static void await_health_checks(struct process *haproxy, const char *result)
 }
 
 /* By default, HAProxy spreads the first checks over the interval, which is an hour here. */
-Test(http, haproxy_checks_all_nodes_at_its_start)
+Test(http, haproxy_checks_all_nodes_at_its_start, NEEDS("HAProxy"))
 {
     struct cluster *cluster = new_nodes(3, STEADY);
     struct process haproxy = {0};
@@ -455,7 +455,7 @@ Test(http, haproxy_checks_all_nodes_at_its_start)
     cluster_free(cluster);
 }
 
-Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node)
+Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node, NEEDS("HAProxy"))
 {
     struct cluster *cluster = new_nodes(3, STEADY);
     int leader = start_nodes(cluster), holder, port = port_hold(&holder);
@@ -481,7 +481,7 @@ Test(http, haproxy_keeps_its_clients_at_a_transfer_and_avoids_a_dead_node)
     cluster_free(cluster);
 }
 
-Test(http, a_node_that_drains_is_not_ready_but_haproxy_keeps_its_clients)
+Test(http, a_node_that_drains_is_not_ready_but_haproxy_keeps_its_clients, NEEDS("HAProxy"))
 {
     struct cluster *cluster = new_nodes(3, STEADY);
     start_nodes(cluster);

@@ -85,7 +85,7 @@ static void assert_prints(const char *script, int first, int second, const char 
     process_fini(&sh);
 }
 
-Test(inspection, redis_exporter_and_redis_cli_report_true_values)
+Test(inspection, redis_exporter_and_redis_cli_report_true_values, NEEDS("redis_exporter"))
 {
     struct cluster *cluster = serving_start_upgraded(1, STEADY);
     int port = cluster_node(cluster, 1)->client_port, holder, web_port = port_hold(&holder);
@@ -127,7 +127,7 @@ Test(inspection, redis_exporter_and_redis_cli_report_true_values)
     cluster_free(cluster);
 }
 
-Test(inspection, bullmq_counts_the_workers_of_all_nodes)
+Test(inspection, bullmq_counts_the_workers_of_all_nodes, NEEDS("npm"))
 {
     char path[CLUSTER_PATH_MAX], ports[3][8];
     snprintf(path, sizeof path, "%s/node_modules/bullmq", getenv("CLIENTS"));

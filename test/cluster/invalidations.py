@@ -1,8 +1,8 @@
-"""invalidations.py TEST - compares the invalidations for drawn commands with those of Redis. It is run as lone.py is."""
+"""invalidations.py TEST - tests CLIENT TRACKING, also beside a real Redis. It is run as lone.py is."""
 import os
 import random
 
-from lib.daemon import CLIENTS, main, start_redis
+from lib.daemon import CLIENTS, main, port_of, start_redis
 from lib.nodes import configure, follower, leader, run_nodes
 from lib.talker import Talker
 
@@ -83,6 +83,17 @@ def are_those_of_redis_in_every_mode_and_at_every_node():
                 assert ours == real, f"mode {mode!r}, seed {seed}: {who} sends {step}\nRedis: {real}\nours:  {ours}"
                 pushes += len(real) - real.count(".")
             assert pushes > STEPS / 10
+
+
+def name_the_keys_that_each_mode_tracks():
+    configure(3)
+    run_nodes(1, 2, 3)
+    writer = Talker(port_of(7000 + leader()))
+    for mode, expected in ("", [b"a:read"]), ("BCAST PREFIX b:", [b"b:unread"]), ("OPTIN", []):
+        tracker = Talker(port_of(7000 + follower()))
+        tracker.ask(["CLIENT", "TRACKING", "ON", *mode.split()], ["GET", "a:read"])
+        writer.ask(["MSET", "a:read", "1", "b:unread", "1"])
+        assert tracker.ask(["DBSIZE"], ["PING"]) == [expected] * bool(expected) + [".", "."], mode
 
 
 if __name__ == "__main__":

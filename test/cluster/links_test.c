@@ -22,7 +22,7 @@ static struct cluster *start_linked_with(int count, const char *settings, struct
 
 static struct cluster *start_linked(int count, struct proxy **proxy)
 {
-    return start_linked_with(count, STEADY, proxy);
+    return start_linked_with(count, marks_test_is_quick() ? STEADY : TOLERANT, proxy); /* the others count timeouts */
 }
 
 /* Returns the id that is n steps after id. After the last node comes the first one. */
@@ -62,7 +62,7 @@ Test(links, the_death_of_a_leader_is_noticed_at_once_through_a_relay_too)
 
 /* Two pairs of nodes do not reach each other. A fifth node reaches all. The pair without the leader would have a
  * majority together with the fifth node. */
-Test(links, a_leader_on_one_side_of_a_bridge_stays)
+Test(links, a_leader_on_one_side_of_a_bridge_stays, IS_TIMED)
 {
     struct proxy *proxy;
     struct cluster *cluster = start_linked(5, &proxy);
@@ -83,7 +83,7 @@ Test(links, a_leader_on_one_side_of_a_bridge_stays)
 }
 
 /* Each node reaches only its two neighbours. So the leader has a majority of three. */
-Test(links, in_a_ring_of_five_the_leader_stays)
+Test(links, in_a_ring_of_five_the_leader_stays, IS_TIMED)
 {
     struct proxy *proxy;
     struct cluster *cluster = start_linked(5, &proxy);
@@ -100,7 +100,7 @@ Test(links, in_a_ring_of_five_the_leader_stays)
     end(cluster, proxy);
 }
 
-Test(links, delays_below_the_timeouts_slow_commands_and_depose_nobody)
+Test(links, delays_below_the_timeouts_slow_commands_and_depose_nobody, IS_TIMED)
 {
     struct proxy *proxy;
     struct cluster *cluster = start_linked(3, &proxy);
@@ -118,7 +118,7 @@ Test(links, delays_below_the_timeouts_slow_commands_and_depose_nobody)
     end(cluster, proxy);
 }
 
-Test(links, a_follower_whose_connections_stall_follows_again_and_deposes_nobody)
+Test(links, a_follower_whose_connections_stall_follows_again_and_deposes_nobody, IS_TIMED)
 {
     struct proxy *proxy;
     struct cluster *cluster = start_linked(3, &proxy);
@@ -186,11 +186,11 @@ static bool has_answer(const redisContext *context)
 #define LARGE_BYTES (5 * SLOW_BYTES)
 
 /* A value needs five seconds, over a link that also carries entries. Without a sign of life, clients wait for one. */
-Test(links, a_large_value_on_a_slow_link_arrives_and_delays_no_entry)
+Test(links, a_large_value_on_a_slow_link_arrives_and_delays_no_entry, IS_SLOW)
 {
     struct proxy *proxy;
     struct cluster *cluster = start_linked_with(
-        3, STEADY ",\"client_timeout_ms\":1000,\"max_entry_bytes\":8000000,\"max_request_bytes\":7000000", &proxy);
+        3, TOLERANT ",\"client_timeout_ms\":1000,\"max_entry_bytes\":8000000,\"max_request_bytes\":7000000", &proxy);
     int leader = cluster->leader, follower = other(cluster, leader, 1);
     uint64_t term = cluster->leader_term;
     redisContext *reader = serving_connect(cluster, follower), *writer = serving_connect(cluster, leader);

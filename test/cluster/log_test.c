@@ -235,7 +235,7 @@ static long long take_reply(struct cluster *cluster, int id, long long highest)
 }
 
 /* Kills all nodes while proposals are on their way. */
-Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once)
+Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once, IS_SLOW)
 {
     struct cluster *cluster = start(STEADY);
     int leader = cluster_settle(cluster);

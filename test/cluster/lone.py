@@ -11,7 +11,7 @@ import subprocess
 from pathlib import Path
 
 from lib.daemon import (CLIENTS, MAILRAFT, MAILRAFTD, OTHER_HOST, REDIS_7, SOURCE, client, error_of, fails, listens,
-                        main, meaning, refused, run, start, start_redis, stop, stop_by_pidfile)
+                        main, meaning, port_of, refused, run, start, start_redis, stop, stop_by_pidfile)
 from processes import WAIT_S, end, wait_for
 
 
@@ -78,7 +78,7 @@ def shutdown_stops_a_lone_node_for_those_who_may() -> None:
     assert "no permissions" in error_of(client(username="app", password="any"), "SHUTDOWN")
 
     for number, options in enumerate(("", "NOSAVE", "save now force"), 1):
-        with socket.create_connection(("127.0.0.1", 6379), WAIT_S) as connection:
+        with socket.create_connection(("127.0.0.1", port_of(6379)), WAIT_S) as connection:
             connection.sendall(f"INCR count\r\nSHUTDOWN {options}\r\nINCR count\r\n".encode())
             assert connection.makefile("rb").read() == b":%d\r\n" % number
             assert not listens("127.0.0.1") and not Path("socket").exists()
@@ -134,7 +134,7 @@ def a_flush_is_taken_back_after_the_log_has_dropped_it() -> None:
 # ---- Directives ----
 
 def memory_goes_back_to_the_system_after_a_flush() -> None:
-    node, user = start("--port", "6379"), client()
+    node, user = start(), client()
     empty = user.info()["used_memory_rss"]
     for batch in range(200):
         user.mset({f"{batch}:{key}": "v" * 2000 for key in range(500)})
@@ -147,9 +147,9 @@ def memory_goes_back_to_the_system_after_a_flush() -> None:
 
 
 def memory_goes_back_to_the_system_after_a_burst_of_requests() -> None:
-    node, user = start("--port", "6379"), client()
+    node, user = start(), client()
     empty, burst = user.info()["used_memory_rss"], 24 << 20
-    senders = [socket.create_connection(("127.0.0.1", 6379)) for _ in range(400)]
+    senders = [socket.create_connection(("127.0.0.1", port_of(6379))) for _ in range(400)]
     for sender in senders:  # the requests never end, and some stay between the others
         sender.sendall(b"*2\r\n$4\r\nECHO\r\n$%d\r\n" % (size := burst // len(senders)) + b"x" * size)
     wait_for("more resident memory", lambda: user.info()["used_memory_rss"] > empty + burst * 3 / 4)
@@ -163,7 +163,7 @@ def memory_goes_back_to_the_system_after_a_burst_of_requests() -> None:
 def a_process_that_ends_spends_no_time_on_freeing_its_keys() -> None:
     watched = {"LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "no_cleanup",
                "PRELOAD_ARMED": "out"}
-    node, user = start("--port", "6379", **watched), client()
+    node, user = start(**watched), client()
     for batch in range(20):
         user.mset({f"{batch}:{key}": "v" * 1000 for key in range(500)})
     user.save()

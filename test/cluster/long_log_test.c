@@ -7,6 +7,8 @@
 #include "check.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(long_log, IS_SLOW);
+
 #if defined(CHECK_PLAIN_RUNNER) || defined(CHECK_LEAKS)
 #define SANITIZED 1
 #else
@@ -14,7 +16,7 @@
 #endif
 
 /* No snapshot shortens the log, and a request outlasts a disk that stalls on a busy machine. */
-#define SETTINGS  STEADY ",\"snapshot_log_bytes\":1073741824,\"client_timeout_ms\":25000"
+#define SETTINGS  TOLERANT ",\"snapshot_log_bytes\":1073741824,\"client_timeout_ms\":25000"
 #define PIPELINED 1000
 #define KEY       "the-name-of-this-key-is-so-long-that-an-entry-has-100-bytes"
 

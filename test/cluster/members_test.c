@@ -103,7 +103,7 @@ static void assert_members(struct cluster *cluster, int id, const char *expected
 
 /* ---- Changes while clients write ---- */
 
-Test(members, grow_from_one_to_seven_and_shrink_to_one_without_an_error_at_any_client)
+Test(members, grow_from_one_to_seven_and_shrink_to_one_without_an_error_at_any_client, IS_SLOW)
 {
     chosen = LONG_LOG;
     struct cluster *cluster = found(1);
@@ -135,7 +135,7 @@ Test(members, grow_from_one_to_seven_and_shrink_to_one_without_an_error_at_any_c
 }
 
 /* The victim is killed when the leader logs the event. The change must be completed without it. */
-Test(members, are_replaced_in_turn_while_a_node_is_killed_at_each_step)
+Test(members, are_replaced_in_turn_while_a_node_is_killed_at_each_step, IS_SLOW)
 {
     static const struct turn {
         const char *command, *event, *members;
@@ -274,7 +274,7 @@ Test(members, with_a_mistyped_address_get_no_vote_and_can_be_taken_back)
     cluster_free(cluster);
 }
 
-Test(members, are_not_removed_if_too_few_of_the_others_answer)
+Test(members, are_not_removed_if_too_few_of_the_others_answer, IS_SLOW)
 {
     struct cluster *cluster = found(3);
     cluster_kill(cluster, 3);

@@ -4,10 +4,10 @@
 
 TestSuite(merging, .timeout = 300);
 
-#define SCRIPTED(Name) TEST_DOES(merging, Name, isolated_run("test/cluster/merging.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(merging, "test/cluster/merging.py", __VA_ARGS__)
 
 SCRIPTED(old_elements_join_the_new_ones_of_the_same_type)
-SCRIPTED(other_nodes_finish_an_interrupted_merge_and_add_nothing_twice)
+SCRIPTED(other_nodes_finish_an_interrupted_merge_and_add_nothing_twice, IS_SLOW)
 SCRIPTED(the_keys_of_a_plain_undo_are_skipped)
-SCRIPTED(the_user_decides_if_the_history_may_hide_a_plain_undo)
+SCRIPTED(the_user_decides_if_the_history_may_hide_a_plain_undo, IS_SLOW)
 SCRIPTED(a_job_is_back_before_its_id)

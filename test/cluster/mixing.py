@@ -3,7 +3,7 @@ import os
 
 import memory_limits
 import redis
-from lib.daemon import SOURCE, main
+from lib.daemon import SOURCE, main, port_of
 from lib.memory import MIB
 from lib.nodes import configure, follower, kill, leader, member, nodes, run_nodes
 from processes import WAIT_S, spawn, wait_for
@@ -13,7 +13,7 @@ ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"
 
 def connect(id):
     """Returns a connection whose answers have been small so far."""
-    connection = redis.Connection("127.0.0.1", 7000 + id, socket_timeout=WAIT_S)
+    connection = redis.Connection("127.0.0.1", port_of(7000 + id), socket_timeout=WAIT_S)
     send(connection, [("GET", "n")] * 100)
     take(connection, 100)
     return connection

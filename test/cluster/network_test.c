@@ -15,11 +15,13 @@
 #include "cluster/lib/proxy.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(network, IS_SLOW);
+
 /* Starts three nodes that are connected through a relay. */
 static struct cluster *start_with_proxy(struct proxy **proxy)
 {
-    struct cluster *cluster = serving_new(3, STEADY);
-    *proxy = proxy_start(cluster, STEADY);
+    struct cluster *cluster = serving_new(3, TOLERANT);
+    *proxy = proxy_start(cluster, TOLERANT);
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
@@ -57,7 +59,7 @@ static void assert_large_value_whole(struct cluster *cluster, int id)
 /* Reads and writes of sockets and files are cut short, and calls are interrupted. No byte may be lost or repeated. */
 Test(network, calls_that_are_cut_short_or_interrupted_lose_no_byte)
 {
-    struct cluster *cluster = serving_new(3, STEADY);
+    struct cluster *cluster = serving_new(3, TOLERANT);
     struct bad_machine bad;
     bad_machine_init(&bad, cluster, "armed", "short");
     bad_machine_arm(&bad);
@@ -190,7 +192,7 @@ static void start_with_ports_of(struct cluster *cluster, int id, struct cluster 
     int ports[3];
     for (int other = 1; other <= 3; other++)
         ports[other - 1] = cluster_node(other == id ? cluster : peers, other)->port;
-    cluster_write_config(cluster, id, ports, STEADY);
+    cluster_write_config(cluster, id, ports, TOLERANT);
     cluster_start_node(cluster, id, NULL);
 }
 
@@ -198,8 +200,8 @@ static void start_with_ports_of(struct cluster *cluster, int id, struct cluster 
  * votes. It must be refused, because the clusters have different uuids (swarmkit 1148, redisraft 2). */
 Test(network, a_node_of_another_cluster_of_the_same_name_is_refused_by_its_uuid)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
-    struct cluster *others = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
+    struct cluster *others = serving_start(3, TOLERANT);
     int leader_of_others = cluster_settle(others), id = leader_of_others % 3 + 1;
     uint64_t term_of_others = others->leader_term;
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET a 1");
@@ -230,13 +232,13 @@ Test(network, a_node_of_another_cluster_of_the_same_name_is_refused_by_its_uuid)
  * peer must be reached when its name is known. */
 Test(network, a_peer_whose_name_cannot_be_resolved_delays_nobody_and_is_reached_later)
 {
-    struct cluster *cluster = serving_new(3, STEADY);
+    struct cluster *cluster = serving_new(3, TOLERANT);
     struct bad_machine bad;
     bad_machine_init(&bad, cluster, "armed", "hang_names");
     bad_machine_arm(&bad);
     cluster_node(cluster, 3)->host = "localhost";
     cluster->birth = "majority";
-    cluster_write_configs(cluster, STEADY);
+    cluster_write_configs(cluster, TOLERANT);
     cluster_start_node(cluster, 1, bad.environment);
     cluster_start_node(cluster, 2, bad.environment);
     bad_machine_await(&bad, cluster);
@@ -255,12 +257,12 @@ Test(network, a_peer_whose_name_cannot_be_resolved_delays_nobody_and_is_reached_
 
 Test(network, a_node_that_is_told_to_stop_while_it_looks_up_its_own_name_stops)
 {
-    struct cluster *cluster = serving_new(1, STEADY);
+    struct cluster *cluster = serving_new(1, TOLERANT);
     struct bad_machine bad;
     bad_machine_init(&bad, cluster, "armed", "hang_names");
     bad_machine_arm(&bad);
     cluster_node(cluster, 1)->host = "localhost";
-    cluster_write_configs(cluster, STEADY);
+    cluster_write_configs(cluster, TOLERANT);
     cluster_start_node(cluster, 1, bad.environment);
     bad_machine_await(&bad, cluster);
     cluster_stop(cluster, 1);
@@ -271,7 +273,7 @@ Test(network, a_node_that_is_told_to_stop_while_it_looks_up_its_own_name_stops)
  * at once, and nothing may be lost. */
 Test(network, a_node_that_is_told_to_stop_during_an_election_stops)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     for (int round = 1; round <= 3; round++) {
         int leader = cluster_settle(cluster), other = leader % 3 + 1, third = other % 3 + 1;
         char value[20];

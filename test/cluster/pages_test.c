@@ -4,8 +4,8 @@
 
 TestSuite(pages, .timeout = 300);
 
-#define SCRIPTED(Name) TEST_DOES(pages, Name, isolated_run("test/cluster/pages.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(pages, "test/cluster/pages.py", __VA_ARGS__)
 
-SCRIPTED(the_readme_starts_three_nodes_and_follows_their_logs)
-SCRIPTED(the_outbox_has_an_event_for_each_change_through_failovers)
-SCRIPTED(a_timer_fires_once_after_an_outage_and_in_a_full_memory)
+SCRIPTED(the_readme_starts_three_nodes_and_follows_their_logs, NEEDS("namespaces"))
+SCRIPTED(the_outbox_has_an_event_for_each_change_through_failovers, IS_SLOW)
+SCRIPTED(a_timer_fires_once_after_an_outage_and_in_a_full_memory, IS_SLOW)

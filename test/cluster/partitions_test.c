@@ -7,12 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+TestSuite(partitions, IS_TIMED);
+
 static struct proxy *proxy;
 
 static struct cluster *open(int count)
 {
-    struct cluster *cluster = serving_new(count, STEADY);
-    proxy = proxy_start(cluster, STEADY);
+    struct cluster *cluster = serving_new(count, TOLERANT);
+    proxy = proxy_start(cluster, TOLERANT);
     for (int id = 1; id <= count; id++)
         cluster_start_node(cluster, id, NULL);
     int leader = cluster_settle(cluster);

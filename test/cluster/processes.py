@@ -1,4 +1,5 @@
 """Starts, awaits and ends processes, for all tests in Python."""
+import os
 import signal
 import subprocess
 import time
@@ -8,6 +9,7 @@ import redis
 WAIT_S = 120
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with the thread that has started it
 spawned = []
+logs = set()   # the paths of their outputs
 failures = []  # exceptions of other threads, which end the present wait
 
 
@@ -16,6 +18,7 @@ def spawn(*words, log=None, **options):
     if log is None:
         spawned.append(process := subprocess.Popen([*MORTAL, *words], **options))
         return process
+    logs.add(os.path.abspath(log))
     with open(log, "w") as file:
         return spawn(*words, stdout=file, stderr=file, **options)
 
@@ -47,12 +50,18 @@ def poll(holds, seconds, pause_s=0.01):
         time.sleep(pause_s)
 
 
+def quiet_s():
+    """Returns for how long no process has written to its log."""
+    return time.time() - max((os.path.getmtime(log) for log in list(logs) if os.path.exists(log)), default=0)
+
+
 def patient(seconds, pause_s=0.01, announce=str):
-    """Returns a wait_for() with this deadline."""
+    """Returns a wait_for() with this deadline. A new line in a log is progress, so the deadline then counts from that
+    line. It moves only once, because a node may log for ever."""
     def wait_for(what, holds):
         """Polls, and fails at the deadline. what: a text, or a function that describes the state then."""
         announce(f"await {what}")
-        result = poll(holds, seconds, pause_s)
+        result = poll(holds, seconds, pause_s) or poll(holds, seconds - quiet_s(), pause_s)
         assert result, f"waited in vain for {what() if callable(what) else what}"
         return result
     return wait_for

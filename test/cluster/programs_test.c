@@ -103,7 +103,7 @@ Test(programs, check_prints_the_settings_and_changes_nothing)
     cluster_free(cluster);
 }
 
-Test(programs, every_bad_config_is_told_in_one_line_with_status_2)
+Test(programs, every_bad_config_is_told_in_one_line_with_status_2, IS_SLOW)
 {
     struct cluster *cluster = cluster_new(1, NULL);
     char path[CLUSTER_PATH_MAX];
@@ -554,7 +554,7 @@ Test(programs, cluster_shows_the_logs_and_goes_on_when_its_input_ends)
 {
     struct process script = {0};
     START_SCRIPT(&script, "1");
-    process_expect(&script, "Logs and configs: /tmp/");
+    process_expect(&script, "Logs and configs: /");
     process_close_input(&script);
     process_expect(&script, "[1] ");
     process_expect(&script, EVENT_LEADER);
@@ -707,7 +707,7 @@ static int read_pid(const char *path)
     return pid;
 }
 
-Test(programs, cluster_quits_when_its_relay_ends_and_the_relay_ends_with_cluster)
+Test(programs, cluster_quits_when_its_relay_ends_and_the_relay_ends_with_cluster, IS_SLOW)
 {
     struct cluster *cluster = cluster_new(1, NULL);
     struct process script = {0};

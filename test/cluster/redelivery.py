@@ -5,7 +5,7 @@ import struct
 import subprocess
 from pathlib import Path
 
-from lib.daemon import client, error_of, fails, main, refused, start, stop
+from lib.daemon import client, error_of, fails, main, port_of, refused, start, stop
 from lib.nodes import configure, member, metric, run_nodes
 from lib.tool import config, init, run_nodes as run_nodes_of_init, tool
 from processes import WAIT_S, wait_for
@@ -14,7 +14,7 @@ POP, ANSWER = b"BLPOP celery 0\r\n", b"*2\r\n$6\r\ncelery\r\n$3\r\njob\r\n"
 
 
 def connect(port):
-    return socket.create_connection(("127.0.0.1", port), WAIT_S)
+    return socket.create_connection(("127.0.0.1", port_of(port)), WAIT_S)
 
 
 def pop_in_vain(user, worker):
@@ -79,7 +79,7 @@ def a_worker_that_stalls_never_gets_the_job_that_has_returned():
     wait_for("the level", lambda: user.config_set("redeliver-pops", "celery"))
     user.rpush("celery", "j" * 30000)
     worker.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    worker.connect(("127.0.0.1", 7001))
+    worker.connect(("127.0.0.1", port_of(7001)))
     worker.sendall(POP + b"QUIT\r\n")
     wait_for("the return", lambda: user.info()["returned_elements"] == 1)
     assert user.llen("celery") == 1 and fails(worker.makefile("rb").read)

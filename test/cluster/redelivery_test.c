@@ -4,12 +4,16 @@
 
 TestSuite(redelivery, .timeout = 300);
 
-#define TOOLS "iptables -A INPUT -p tcp --dport 1 -j DROP"
-#define SCRIPTED(Name)                                                                                                 \
-    TEST_DOES(redelivery, Name, isolated_run_with("test/cluster/redelivery.py", #Name, TOOLS, "iptables"))
+#define TOOLS         "iptables -A INPUT -p tcp --dport 1 -j DROP"
+#define SCRIPTED(...) ISOLATED_TEST(redelivery, "test/cluster/redelivery.py", __VA_ARGS__)
+#define DROPPING(Name)                                                                                                 \
+    Test(redelivery, Name, NEEDS("iptables"))                                                                          \
+    {                                                                                                                  \
+        isolated_run_with("test/cluster/redelivery.py", #Name, TOOLS, "iptables");                                     \
+    }
 
-SCRIPTED(only_a_job_that_has_not_arrived_returns)
-SCRIPTED(that_holds_with_tls_after_init_for_queues)
+DROPPING(only_a_job_that_has_not_arrived_returns)
+DROPPING(that_holds_with_tls_after_init_for_queues)
 SCRIPTED(a_worker_that_stalls_never_gets_the_job_that_has_returned)
 SCRIPTED(a_redis_conf_sets_it_but_does_not_undo_config_set)
 SCRIPTED(a_cluster_with_a_way_back_refuses_patterns)

@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 
 import redis
-from lib.daemon import CLIENTS, MAILRAFT, MAILRAFTD, client, error_of, listens, main
+from lib.daemon import CLIENTS, MAILRAFT, MAILRAFTD, client, error_of, listens, main, port_of
 from lib.nodes import configure, follower, kill, leader, member, nodes, run_nodes
 from processes import WAIT_S, error_text, spawn, wait_for
 
@@ -23,13 +23,13 @@ def start(**settings):
     configure(3, **settings)
     for id in 1, 2, 3:
         config = json.loads(Path(f"{id}.json").read_text())
-        config["cluster"]["members"][id - 1]["sentinel"] = f"127.0.0.1:{27000 + id}"
+        config["cluster"]["members"][id - 1]["sentinel"] = f"127.0.0.1:{port_of(27000 + id)}"
         Path(f"{id}.json").write_text(json.dumps(config))
     run_nodes(1, 2, 3)
 
 
 def connect(port):
-    return redis.Connection("127.0.0.1", port, decode_responses=True, socket_timeout=WAIT_S)
+    return redis.Connection("127.0.0.1", port_of(port), decode_responses=True, socket_timeout=WAIT_S)
 
 
 def converse(connection, *lines):
@@ -63,20 +63,20 @@ def stackexchange_redis_finds_all_sentinels_and_follows_the_master():
         sentinel, "SENTINEL MASTERS", "INFO replication", "INFO server", "PING")
     assert facts_of(masters[0])["name"] == NAME and "role:" not in replication and pong == "PONG"
     assert "redis_mode:sentinel\r\n" in server, server
-    others = {str(27000 + id) for id in nodes if id != asked}
+    others = {str(port_of(27000 + id)) for id in nodes if id != asked}
     wait_for("the other sentinels", lambda: others == {
         facts_of(each)["port"] for each in converse(sentinel, f"SENTINEL SENTINELS {NAME}")[0]})
-    assert master_port(sentinel) == 7000 + old
+    assert master_port(sentinel) == port_of(7000 + old)
     replicas = converse(sentinel, f"SENTINEL REPLICAS {NAME}")[0]
-    assert {int(facts_of(each)["port"]) for each in replicas} == {7000 + id for id in nodes if id != old}
+    assert {int(facts_of(each)["port"]) for each in replicas} == {port_of(7000 + id) for id in nodes if id != old}
     server, role = converse(connect(7000 + old), "INFO server", "ROLE")
     assert "redis_mode:standalone\r\n" in server and role[0] == "master"
 
     converse(listener, "SUBSCRIBE +switch-master")
     kill(old)
     port = int(reply_of(listener)[2].split()[4])
-    assert port != 7000 + old and client(port).set("a", 1)
-    assert master_port(sentinel) == 7000 + leader()
+    assert port != port_of(7000 + old) and client(port).set("a", 1)
+    assert master_port(sentinel) == port_of(7000 + leader())
 
 
 def jedis_lettuce_and_redisson_follow_the_master_at_both_kinds_of_address():
@@ -88,7 +88,7 @@ def jedis_lettuce_and_redisson_follow_the_master_at_both_kinds_of_address():
     for base in bases:
         *greetings, address = converse(connect(base + asked), "CLIENT SETINFO LIB-NAME jedis", "PING",
                                        f"SENTINEL get-master-addr-by-name {NAME}")
-        assert greetings == ["OK", "PONG"] and address == ["127.0.0.1", str(7000 + old)]
+        assert greetings == ["OK", "PONG"] and address == ["127.0.0.1", str(port_of(7000 + old))]
         for line in subscriptions:
             listeners.append(connect(base + asked))
             converse(listeners[-1], line)
@@ -101,7 +101,7 @@ def jedis_lettuce_and_redisson_follow_the_master_at_both_kinds_of_address():
     kill(old)
     for listener in listeners:
         *_, channel, news = reply_of(listener)
-        assert channel == "+switch-master" and news.startswith(f"{NAME} 127.0.0.1 {7000 + old} 127.0.0.1 ")
+        assert channel == "+switch-master" and news.startswith(f"{NAME} 127.0.0.1 {port_of(7000 + old)} 127.0.0.1 ")
         assert client(int(news.split()[4])).get("lock") == "1"
 
 
@@ -114,7 +114,7 @@ def rueidis_gets_the_answers_that_it_needs_without_a_leader():
     lines = ["HELLO 3", "CLIENT TRACKING ON OPTIN", "CLIENT SETINFO LIB-NAME rueidis", f"SUBSCRIBE {channels}",
              *(f"SENTINEL {word} {NAME}" for word in ("SENTINELS", "GET-MASTER-ADDR-BY-NAME", "REPLICAS")),
              f"UNSUBSCRIBE {channels}", "PING", "QUIT"]
-    for port, pong in (27000 + alone, r"\+PONG"), (7000 + alone, "-MASTERDOWN .*'ping'.*"):
+    for port, pong in (port_of(27000 + alone), r"\+PONG"), (port_of(7000 + alone), "-MASTERDOWN .*'ping'.*"):
         with socket.create_connection(("127.0.0.1", port), WAIT_S) as connection:  # this redis-py has no RESP3
             connection.sendall("".join(f"{line}\r\n" for line in lines).encode())
             heard = " ".join(re.sub(r"\$\d+\n", "", connection.makefile().read()).split())
@@ -168,7 +168,7 @@ def a_failover_needs_the_right_to_a_transfer():
     assert "raft|transfer" in str(converse(sentinel, "AUTH app a", failover)[1])
     member(old).execute_command(*"ACL SETUSER app +raft|transfer".split())
     wrong, right = converse(sentinel, "SENTINEL FAILOVER other", failover)
-    assert "No such master" in str(wrong) and right == "OK" and master_port(sentinel) != 7000 + old
+    assert "No such master" in str(wrong) and right == "OK" and master_port(sentinel) != port_of(7000 + old)
 
 
 # ---- A list of nodes ----
@@ -199,7 +199,7 @@ def the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard():
     for port in real[1:]:
         converse(connect(port), "CLUSTER MEET 127.0.0.1 6379")
         wait_for("a replica", lambda: converse(connect(port), f"CLUSTER REPLICATE {master}") == ["OK"])
-    ours = sorted((7000 + id for id in nodes), key=lambda port: port != 7000 + leader())
+    ours = sorted((port_of(7000 + id) for id in nodes), key=lambda port: port != port_of(7000 + leader()))
 
     def answers(ports):
         wait_for("all copies", lambda: client(ports[0]).set("a", 1) and all(client(port).dbsize() for port in ports))
@@ -221,15 +221,15 @@ def stackexchange_redis_finds_the_new_master_of_a_cluster():
 
     start(present_as="cluster")
     old, asked = leader(), follower()
-    wait_for("the master", lambda: master_of(asked) == [str(7000 + old)])
+    wait_for("the master", lambda: master_of(asked) == [str(port_of(7000 + old))])
     kill(old)
-    wait_for("the next master", lambda: master_of(asked) == [str(7000 + leader())])
+    wait_for("the next master", lambda: master_of(asked) == [str(port_of(7000 + leader()))])
 
 
 def redis_cli_backs_up_a_cluster_but_no_replica_is_fed():
     start(present_as="cluster")
     wait_for("the master", lambda: member(1).set("a", 1))
-    subprocess.run(["redis-cli", "--cluster", "backup", "127.0.0.1:7001", "."], check=True, timeout=WAIT_S)
+    subprocess.run(["redis-cli", "--cluster", "backup", f"127.0.0.1:{port_of(7001)}", "."], check=True, timeout=WAIT_S)
     assert b"1 keys read" in subprocess.check_output(["redis-check-rdb", *Path().glob("redis-node-*.rdb")])
     assert "feeds no replicas" in str(converse(connect(7001), "REPLCONF listening-port 1", "SYNC")[1])
 

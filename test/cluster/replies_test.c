@@ -2,7 +2,7 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(replies, .timeout = 300);
+TestSuite(replies, NEEDS("Redis 8"), .timeout = 300);
 
 #define SCRIPTED(Name)                                                                                                 \
     TEST_DOES(replies, Name,                                                                                           \

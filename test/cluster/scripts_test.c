@@ -41,7 +41,7 @@ static void take_count(redisContext *client, struct tally *tally)
 }
 
 /* Every tenth client uses INCR, so that trials conflict. Restarted nodes know the script only from their snapshots. */
-Test(scripts, count_exactly_for_200_clients_while_leaders_die)
+Test(scripts, count_exactly_for_200_clients_while_leaders_die, IS_SLOW)
 {
     static struct tally tally;
     char sha[41];
@@ -149,7 +149,7 @@ Test(scripts, functions_survive_a_restart_of_all_and_can_be_killed)
     cluster_free(cluster);
 }
 
-Test(scripts, may_change_more_than_an_entry_holds)
+Test(scripts, may_change_more_than_an_entry_holds, IS_SLOW)
 {
     const char *fill = "for i = 1, ARGV[1] do redis.call('RPUSH', 'jobs', string.rep('j', 10000)) end return 0";
     struct cluster *cluster = serving_start(3, PATIENT ",\"max_entry_bytes\":1048576,\"max_memory_bytes\":67108864");
@@ -167,7 +167,7 @@ Test(scripts, may_change_more_than_an_entry_holds)
     cluster_free(cluster);
 }
 
-Test(scripts, that_are_endless_time_out_and_delay_no_heartbeat)
+Test(scripts, that_are_endless_time_out_and_delay_no_heartbeat, IS_SLOW)
 {
     struct cluster *cluster = serving_start(3, STEADY);
     int leader = cluster_settle(cluster);

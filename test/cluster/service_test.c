@@ -193,7 +193,7 @@ Test(service, watch_outlives_the_death_of_the_leader)
 
 /* ---- Deaths ---- */
 
-Test(service, what_was_acknowledged_survives_the_death_of_each_node)
+Test(service, what_was_acknowledged_survives_the_death_of_each_node, IS_SLOW)
 {
     struct cluster *cluster = serving_start(3, STEADY);
     struct load *load = load_start(cluster, 6);
@@ -208,7 +208,7 @@ Test(service, what_was_acknowledged_survives_the_death_of_each_node)
     cluster_free(cluster);
 }
 
-Test(service, what_was_acknowledged_survives_the_death_of_the_leader_again_and_again)
+Test(service, what_was_acknowledged_survives_the_death_of_the_leader_again_and_again, IS_SLOW)
 {
     struct cluster *cluster = serving_start(3, STEADY);
     struct load *load = load_start(cluster, 6);
@@ -223,7 +223,7 @@ Test(service, what_was_acknowledged_survives_the_death_of_the_leader_again_and_a
     cluster_free(cluster);
 }
 
-Test(service, what_was_acknowledged_survives_the_death_of_all_nodes)
+Test(service, what_was_acknowledged_survives_the_death_of_all_nodes, IS_SLOW)
 {
     struct cluster *cluster = serving_start(3, STEADY);
     struct load *load = load_start(cluster, 6);
@@ -239,7 +239,7 @@ Test(service, what_was_acknowledged_survives_the_death_of_all_nodes)
     cluster_free(cluster);
 }
 
-Test(service, a_node_that_was_away_serves_what_was_written_meanwhile)
+Test(service, a_node_that_was_away_serves_what_was_written_meanwhile, IS_SLOW)
 {
     struct cluster *cluster = serving_start(3, STEADY);
     int away = a_follower(cluster);
@@ -278,7 +278,7 @@ static unsigned long long compare_applied(struct cluster *cluster, int id, struc
     return index;
 }
 
-Test(service, all_nodes_apply_the_same_entries_though_nodes_die)
+Test(service, all_nodes_apply_the_same_entries_though_nodes_die, IS_SLOW)
 {
     static struct applied known[APPLIED_MAX];
     struct cluster *cluster = serving_start(3, STEADY TRACE);
@@ -394,7 +394,7 @@ Test(service, a_leader_that_was_paused_does_not_answer_from_overwritten_data)
     cluster_free(cluster);
 }
 
-Test(service, what_was_acknowledged_survives_the_pause_of_the_leader)
+Test(service, what_was_acknowledged_survives_the_pause_of_the_leader, IS_SLOW)
 {
     struct cluster *cluster = serving_start(3, STEADY);
     struct load *load = load_start(cluster, 6);

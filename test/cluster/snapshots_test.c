@@ -16,6 +16,8 @@
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(snapshots, IS_SLOW);
+
 #define SMALL_LOG   ",\"segment_bytes\":65536,\"snapshot_log_bytes\":65536,\"log_keep_bytes\":0"
 #define VALUE_BYTES 15000
 
@@ -116,7 +118,7 @@ static bool is_folder_small(struct cluster *cluster, void *context)
 Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
 {
     char path[CLUSTER_PATH_MAX], data[CLUSTER_PATH_MAX];
-    struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
+    struct cluster *cluster = serving_start(3, TOLERANT SMALL_LOG);
     for (int round = 1; round <= 20; round++)
         fill(cluster, round % 3 + 1, 50, round);
     serving_await_applied(cluster);
@@ -156,7 +158,7 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
 Test(snapshots, that_a_client_asks_of_a_follower_hold_its_last_write)
 {
     char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     int follower = cluster_settle(cluster) % 3 + 1;
     redisContext *client = serving_connect(cluster, follower);
     assert_answer(client, "OK", "FLUSHALL");
@@ -168,10 +170,10 @@ Test(snapshots, that_a_client_asks_of_a_follower_hold_its_last_write)
     cluster_free(cluster);
 }
 
-Test(snapshots, of_another_cluster_are_refused_and_so_is_a_folder_without_its_ballot)
+Test(snapshots, of_another_cluster_are_refused_and_so_is_a_folder_without_its_ballot, IS_QUICK)
 {
     char path[CLUSTER_PATH_MAX], data[CLUSTER_PATH_MAX], moved[2 * CLUSTER_PATH_MAX];
-    struct cluster *ours = serving_start(1, STEADY), *other = serving_start(1, STEADY);
+    struct cluster *ours = serving_start(1, TOLERANT), *other = serving_start(1, TOLERANT);
     await_save(other, 1, "OK");
     cluster_stop(ours, 1);
     find_files(other, 1, "snapshot/*.snap", path);
@@ -199,7 +201,7 @@ static bool are_small(struct cluster *cluster, void *context)
 
 Test(snapshots, shrink_when_data_is_deleted_though_nothing_else_is_written)
 {
-    struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
+    struct cluster *cluster = serving_start(3, TOLERANT SMALL_LOG);
     fill(cluster, 1, 50, 1);
     serving_await_applied(cluster);
     for (int id = 1; id <= 3; id++)
@@ -212,7 +214,7 @@ Test(snapshots, shrink_when_data_is_deleted_though_nothing_else_is_written)
 /* The state has many parts, and clients write more meanwhile than the log keeps. */
 Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
 {
-    struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
+    struct cluster *cluster = serving_start(3, TOLERANT SMALL_LOG);
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
     cluster_kill(cluster, follower);
     cluster->wait_ms *= 3; /* the follower must fetch and load 15 MB while clients write */
@@ -276,7 +278,7 @@ static bool has_no_old_files(struct cluster *cluster, void *context)
 
 Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
 {
-    struct cluster *cluster = serving_new(3, STEADY SMALL_LOG);
+    struct cluster *cluster = serving_new(3, TOLERANT SMALL_LOG);
     char path[CLUSTER_PATH_MAX], ballast[CLUSTER_PATH_MAX];
     cluster_path(cluster, "data1", path);
     cluster_path(cluster, "data1/ballast", ballast);
@@ -323,7 +325,7 @@ static bool has_taken_all(struct cluster *cluster, void *context)
 
 Test(snapshots, are_written_early_if_the_log_fills_the_disk)
 {
-    struct cluster *cluster = serving_new(1, STEADY ",\"segment_bytes\":1048576");
+    struct cluster *cluster = serving_new(1, TOLERANT ",\"segment_bytes\":1048576");
     char path[CLUSTER_PATH_MAX];
     cluster_path(cluster, "data1", path);
     mount_disk(cluster, path);

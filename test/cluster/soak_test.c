@@ -2,7 +2,7 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(soak, .timeout = 300);
+TestSuite(soak, NEEDS("iptables"), .timeout = 300);
 
 #define TOOLS                                                                                                          \
     "PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && iptables -A INPUT -p tcp -j REJECT --reject-with tcp-reset"

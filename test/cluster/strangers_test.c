@@ -20,7 +20,7 @@
 #define FILLERS    CHECK_MANY(50000) /* keys, so that loading takes a while */
 #define PROBES_MAX 600
 
-TestSuite(strangers, .timeout = 240 * CHECK_PATIENCE);
+TestSuite(strangers, IS_SLOW, .timeout = 240 * CHECK_PATIENCE);
 
 /* ---- What a stranger sends ---- */
 

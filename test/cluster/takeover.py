@@ -13,8 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from lib.daemon import (CLIENTS, MAILRAFTD, REDIS_7, SOURCE, client, listens, main, meaning, refused, run, start,
-                        start_redis, stop, stop_redis)
+from lib.daemon import (CLIENTS, MAILRAFTD, REDIS_7, SOURCE, client, listens, main, meaning, port_of, refused, run,
+                        start, start_redis, stop, stop_redis)
 from processes import WAIT_S, end, spawn, wait_for
 
 NEWER_SERVERS = str(CLIENTS / "redis/bin/redis-server"), str(CLIENTS / "valkey/bin/valkey-server")
@@ -58,7 +58,7 @@ def launch(*arguments: str) -> subprocess.Popen[bytes]:
 
 def connect() -> Callable[[str], bytes]:
     """Returns a function that sends commands over one connection, and returns the first line of an answer."""
-    connection = socket.create_connection(("127.0.0.1", 6379), WAIT_S).makefile("rwb", 0)
+    connection = socket.create_connection(("127.0.0.1", port_of(6379)), WAIT_S).makefile("rwb", 0)
     return lambda lines: (connection.write(lines.encode() + b"\r\n" * bool(lines)), connection.readline())[1]
 
 

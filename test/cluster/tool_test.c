@@ -91,9 +91,9 @@ Test(tool, completes_commands_and_their_options)
 
 /* ---- status, why and doctor ---- */
 
-Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
+Test(tool, status_and_why_follow_the_cluster_until_it_is_down, IS_SLOW)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     serving_make_leader(cluster, 1);
     tool_expect(cluster, 0, "\n1     leader     ok ", "mailraft status --config node1.json " WAIT);
     tool_await(cluster, 0, "iB  " MAILRAFT_VERSION, "mailraft status --config node1.json"); /* the free disk */
@@ -112,9 +112,10 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
     cluster_free(cluster);
 }
 
-Test(tool, works_in_an_outage_of_a_node_that_disconnects_its_clients)
+Test(tool, works_in_an_outage_of_a_node_that_disconnects_its_clients, IS_SLOW)
 {
-    struct cluster *cluster = serving_start(2, STEADY ",\"disconnect_without_leader\":true,\"client_timeout_ms\":2000");
+    struct cluster *cluster =
+        serving_start(2, TOLERANT ",\"disconnect_without_leader\":true,\"client_timeout_ms\":2000");
     tool_expect(cluster, 0, "All is well", "mailraft status --config node1.json " WAIT);
     cluster_kill(cluster, 2);
     tool_await(cluster, 1, "closed the connection", "redis-cli -p %d PING", cluster_node(cluster, 1)->client_port);
@@ -198,9 +199,9 @@ static struct cluster *found(const char *settings)
     return cluster;
 }
 
-Test(tool, waits_for_a_new_node_and_goes_on_when_its_own_node_dies)
+Test(tool, waits_for_a_new_node_and_goes_on_when_its_own_node_dies, IS_SLOW)
 {
-    struct cluster *cluster = found(STEADY);
+    struct cluster *cluster = found(TOLERANT);
     struct process tool = {0};
     tool_start(cluster, &tool, "mailraft replace 1 4 --url redis://127.0.0.1:%d",
                cluster_node(cluster, 1)->client_port);
@@ -223,9 +224,9 @@ Test(tool, waits_for_a_new_node_and_goes_on_when_its_own_node_dies)
 
 /* Node 4 cannot save what it gets, so the change stays under way until the test lets it. It is a learner first, because
  * a node that cannot save the term does not answer at all. */
-Test(tool, learns_the_outcome_of_a_change_whose_answer_was_lost)
+Test(tool, learns_the_outcome_of_a_change_whose_answer_was_lost, IS_SLOW)
 {
-    struct cluster *cluster = found(STEADY);
+    struct cluster *cluster = found(TOLERANT);
     struct bad_machine bad;
     bad_machine_init(&bad, cluster, "armed", "stall");
     cluster_start_node(cluster, 4, bad.environment);

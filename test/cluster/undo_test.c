@@ -9,14 +9,14 @@
 
 TestSuite(undo, .timeout = 240);
 
-SHELL_TEST(undo, brings_back_every_kind_of_key_with_its_expiry, serving_start_upgraded(3, HISTORY))
+SHELL_TEST(undo, brings_back_every_kind_of_key_with_its_expiry, serving_start_upgraded(3, HISTORY), IS_SLOW)
 SHELL_TEST(undo, brings_back_only_what_that_entry_has_removed, serving_start_upgraded(1, HISTORY))
 SHELL_TEST(undo, asks_first_and_keeps_a_key_that_is_written_while_it_asks, serving_start_upgraded(1, HISTORY))
 
 /* This node has no history_ms, so its disk does not say that the last entry is committed. */
 SHELL_TEST(undo, leaves_what_has_changed_since_alone_unless_it_is_told_to_replace_it, serving_start_upgraded(1, STEADY))
 
-Test(undo, works_with_tls_a_user_and_a_password_from_a_pipe_and_is_repeated_after_a_failure)
+Test(undo, works_with_tls_a_user_and_a_password_from_a_pipe_and_is_repeated_after_a_failure, IS_SLOW)
 {
     struct cluster *cluster = serving_start_guarded(1);
     cluster_shell(cluster, SCRIPT, "undo_as_a_user %d", FEATURE_HIGHEST);

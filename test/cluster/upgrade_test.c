@@ -55,7 +55,7 @@ Test(upgrade, brings_new_commands_when_the_last_node_has_it)
     cluster_free(cluster);
 }
 
-Test(upgrade, can_be_taken_back_as_long_as_one_node_allows_only_the_old_level)
+Test(upgrade, can_be_taken_back_as_long_as_one_node_allows_only_the_old_level, IS_SLOW)
 {
     struct cluster *cluster = start_with("MAILRAFTD_OLD");
     struct load *load = load_start(cluster, CLIENTS);

@@ -289,7 +289,7 @@ static void assert_changes_are_small(struct cluster *cluster)
     cr_assert_leq(bytes, CHANGES * CHANGE_BYTES_MAX);
 }
 
-Test(users, ten_thousand_are_changed_by_small_entries_and_reach_a_restarted_and_a_new_node)
+Test(users, ten_thousand_are_changed_by_small_entries_and_reach_a_restarted_and_a_new_node, IS_SLOW)
 {
     struct cluster *cluster = serving_new(2, SHORT_LOG);
     cluster->nodes[0].admin_port = port_hold(&cluster->nodes[0].admin_port_holder);
@@ -404,12 +404,12 @@ Test(users, redis_py_may_ask_a_sentinel_before_the_first_leader_exists)
     connect_before_the_birth(NULL, "sentinel");
 }
 
-Test(users, ioredis_may_make_its_ready_check_before_the_first_leader_exists)
+Test(users, ioredis_may_make_its_ready_check_before_the_first_leader_exists, NEEDS("npm"))
 {
     connect_before_the_birth("ioredis-5", "plain");
 }
 
-Test(users, ioredis_may_ask_a_sentinel_before_the_first_leader_exists)
+Test(users, ioredis_may_ask_a_sentinel_before_the_first_leader_exists, NEEDS("npm"))
 {
     connect_before_the_birth("ioredis-5", "sentinel");
 }

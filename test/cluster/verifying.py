@@ -6,12 +6,12 @@ import signal
 import subprocess
 from pathlib import Path
 
-from lib.daemon import MAILRAFT, MAILRAFTD, REDIS_7, SOURCE, client, main
+from lib.daemon import MAILRAFT, MAILRAFTD, REDIS_7, SOURCE, client, main, port_of
 from lib.tool import config, init, kill, nodes, run_nodes, start_alone, tool
 from processes import WAIT_S, end, spawn, wait_for
 
 HOSTS = "127.0.0.1", "127.0.0.2", "127.0.0.3"
-MASTER, REPLICA = "redis://127.0.0.1:6379", "redis://127.0.0.1:6380"
+MASTER, REPLICA = f"redis://127.0.0.1:{port_of(6379)}", f"redis://127.0.0.1:{port_of(6380)}"
 KINDS = "lost_writes", "repeated_writes", "stale_reads", "half_transactions"
 FAULTS = 100 if "plain" in os.environ["MAILRAFTD"] else 20  # a sanitizer makes each restart take seconds
 
@@ -61,7 +61,7 @@ def user_of(id):
 
 
 def run_redis(port, *words):
-    server = spawn(REDIS_7, "--port", str(port), "--save", "", "--repl-diskless-sync-delay", "0", *words, log=str(port))
+    server = spawn(REDIS_7, "--port", str(port_of(port)), "--save", "", "--repl-diskless-sync-delay", "0", *words, log=str(port))
     wait_for("Redis", lambda: "Ready to accept" in Path(str(port)).read_text())
     return server
 

@@ -2,9 +2,9 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(volumes, .timeout = 600);
+TestSuite(volumes, NEEDS("namespaces"), .timeout = 600);
 
-#define SCRIPTED(Name) TEST_DOES(volumes, Name, isolated_run("test/cluster/volumes.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(volumes, "test/cluster/volumes.py", __VA_ARGS__)
 
 SCRIPTED(a_small_volume_keeps_taking_writes_of_all_sizes)
 SCRIPTED(a_volume_that_others_fill_keeps_taking_writes)

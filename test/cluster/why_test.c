@@ -13,6 +13,8 @@
 #include "cluster/lib/proxy.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(why, IS_TIMED);
+
 #define ATTEMPTS  4
 #define QUESTIONS 10 /* each waits for a second if a node does not answer */
 

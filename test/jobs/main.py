@@ -21,6 +21,12 @@ CI_DEADLINE_S = 2400                       # of each job. Those under nice get l
 VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined", "thread": "WERROR=1 SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
+# CI runs the marked tests of these suites with processes only if their files have changed. It runs all others always.
+COSTLY_SUITES = """borders client_table crowd examples first_pages half_broken healing installed kept_jobs large_memory
+    libraries long_log moving network real_clients recipes release release_data sharding slips small_cluster snapshots
+    soak status_page strangers tool_elsewhere""".split()
+PLAIN = ".build/gcc-plain"
+COSTS = f"{PLAIN}/quick/marked-costs"  # `make test` empties that folder
 FAULT_PARTS = 2
 ALL_CORES = f"-j{len(os.sched_getaffinity(0))}"
 
@@ -44,6 +50,10 @@ def only(suites: list[str]) -> str:
     return f"FILTER='{suites[0]}/*'" if len(suites) == 1 else f"FILTER='@({'|'.join(suites)})/*'"
 
 
+def all_but(suites: list[str]) -> str:
+    return f"FILTER='!({'|'.join(suites)})/*'"
+
+
 def variable(name: str, variant: str = "plain") -> list[str]:
     """Returns the words in a variable of the Makefile."""
     return subprocess.check_output(["make", "-s", *VARIANTS[variant].split(), f"print-{name}"], text=True).split()
@@ -51,6 +61,22 @@ def variable(name: str, variant: str = "plain") -> list[str]:
 
 def chaos(variant: str) -> Job:
     return test(variant, "chaos", f"test-chaos TEST_CHAOS_TLS={int(variant in SANITIZERS)}")
+
+
+def usual_tests() -> list[Job]:
+    """Returns `make test`, and the jobs with all marked tests outside COSTLY_SUITES."""
+    def marked(name: str, marks: str, arguments: str) -> Job:
+        return test("plain", name, f"MARKS='{marks}' COSTS=\"$PWD/{COSTS}\" {arguments}", "build-releases",
+                    "plain-test")
+
+    cluster = f"test-cluster CLUSTER_JOBS=6 {all_but(COSTLY_SUITES)}"
+    quick = test("plain", "test", "test")
+    jobs = [replace(quick, command=f"/usr/bin/python3 -B test/jobs/as_in_docker.py {quick.command}"),
+            marked("marked", "slow needs", "test-alerts test-unit test-sim FIRST_SEED=10 TEST_SEEDS=20"),
+            marked("marked-cluster", "slow needs", cluster),
+            replace(marked("timed", "timed", f"test-unit {cluster}"), is_exclusive=True)]
+    tiers = f"/usr/bin/python3 -B test/jobs/tiers.py {PLAIN} {PLAIN}/quick/costs {COSTS}"
+    return [*jobs, Job("tiers", tiers, tuple(job.name for job in jobs))]
 
 
 SETUP = [Job("packages", "make packages"), Job("clients", "test/cluster/clients/install .build/clients", ("packages",))]
@@ -64,7 +90,7 @@ FUZZ = test("plain", "fuzz", "fuzz-corpus")
 
 def optional_jobs() -> Iterator[tuple[Job, int, list[str]]]:
     """Yields each job that runs only after a change, with its estimate and its files."""
-    slow = variable("SLOW_CLUSTER_SUITES")
+    slow = COSTLY_SUITES
     for variant in VARIANTS:
         for file in map(Path, variable("CLUSTER_TESTS", variant)):
             for suite in changes.suites_in(file):
@@ -103,8 +129,8 @@ def run_ci() -> bool:
         background("planted-faults-apply", "test/sim/mutants/run --dry-run"),
         background("model-fits", "/usr/bin/python3 -B test/model/check.py --dry-run"),
         replace(build("plain", "tests"), is_background=False),  # the longest chain of jobs begins here
-        Job("build-releases", "make promised-programs", ("packages",)),
-        test("plain", "test", "test", "build-releases"),
+        RELEASES,
+        *usual_tests(),
         test("plain", "promises", "test-promises", "build-releases"),
         *(test(variant, "cluster", f"test-cluster {only(ALWAYS_SANITIZED)}") for variant in SANITIZERS),
         *(build(variant, "cluster-programs") for variant in SANITIZERS),
@@ -115,9 +141,8 @@ def run_ci() -> bool:
     if not Runner([replace(job, deadline_s=CI_DEADLINE_S) for job in jobs], LOGS / "ci", CHANGED_BUDGET_S).run():
         return False
     print("\nLeft to make test-release, unless the table has them:\n"
-          f"- the slow suites: {' '.join(variable('SLOW_CLUSTER_SUITES'))}\n"
+          f"- the marked tests of these suites: {' '.join(COSTLY_SUITES)}\n"
           f"- with sanitizers, all suites but these: {' '.join(ALWAYS_SANITIZED)}\n"
-          "- the real programs of the releases between the first and the last\n"
           "- chaos, the chart, fuzzing, the package, clang, more seeds, the model, and the search for planted faults")
     return True
 
@@ -125,9 +150,9 @@ def run_ci() -> bool:
 # ---- A release ----
 
 def release_parts() -> dict[str, list[Job]]:
-    slow = variable("SLOW_CLUSTER_SUITES")
+    slow = COSTLY_SUITES
     parts = {
-        "plain": [build("plain", "tests"), RELEASES, test("plain", "test", "test", "build-releases")],
+        "plain": [build("plain", "tests"), RELEASES, *usual_tests()],
         "slow": [build("plain", "cluster-programs library"), RELEASES,
                  test("plain", "cluster", f"test-cluster {only(sorted(set(slow) - {'large_memory'}))}",
                       "build-releases")],
@@ -141,7 +166,7 @@ def release_parts() -> dict[str, list[Job]]:
         "lint": [background("lint", "make lint"),
                  background("build-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests")],
         "thread": [build("thread", "tests-with-threads"), test("thread", "unit", "test-threads"),
-                   test("thread", "cluster", f"test-cluster FILTER='!({'|'.join(slow)})/*'")],
+                   test("thread", "cluster", f"test-cluster {all_but(slow)}")],
         "thread-slow": [build("thread", "cluster-programs"), test("thread", "cluster", f"test-cluster {only(slow)}")],
         "address": [build("address", "cluster-programs"), test("address", "cluster", "test-cluster")],
         "address-unit": [build("address", "tests"), test("address", "unit", "test-unit")],
@@ -179,7 +204,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # the jobs end with this process
     # Each job has its own settings. Inherited ones could make it test less.
     for inherited in ("MAKEFLAGS", "MAKELEVEL", "CC", "SANITIZE", "WERROR", "FILES", "FILTER", "SEED", "TARGET",
-                      "RELEASE", "ROUNDS"):
+                      "RELEASE", "ROUNDS", "MARKS", "LIST", "STALL", "HASTY"):
         os.environ.pop(inherited, None)
     os.environ["FORBID_SKIPS"] = "1"  # see test/run
     match sys.argv[1:]:

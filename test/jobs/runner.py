@@ -110,7 +110,7 @@ class Runner:
         job.state = {0: State.PASSED, deadline.TIMED_OUT: State.TIMED_OUT}.get(os.waitstatus_to_exitcode(status),
                                                                                State.FAILED)
         # An optional suite may be empty, because some tests are not built with each sanitizer.
-        if job.state is State.PASSED and "Synthesis: Tested: 0 " in job.output:
+        if job.state is State.PASSED and set(re.findall(r"Synthesis: Tested: (\d+) ", job.output)) == {"0"}:
             job.state = State.LEFT_OUT if job.estimate_s > 0 else State.FAILED
             job.output += "The filter matches no test\n"
         print(f"\n==== {job.name}: {job.command}\n{job.output}==== {job.name} {job.state.value}", flush=True)
@@ -120,6 +120,11 @@ class Runner:
     def count(self, result: str) -> int:
         return sum(int(number) for job in self.jobs.values()
                    for number in re.findall(rf"Synthesis:.*{result}: (\d+)", job.output))
+
+    def count_quick(self) -> int:
+        """Returns how many tests have passed in `make test`, which has a last line of its own."""
+        return sum(int(number) for job in self.jobs.values()
+                   for number in re.findall(r"(\d+) tests passed", job.output))
 
     def report(self, took_s: float) -> bool:
         jobs = [job for job in self.jobs.values() if job.state is not State.LEFT_OUT]
@@ -136,7 +141,8 @@ class Runner:
             if job.output:
                 print(f"==== why {job.name} failed\n{reason_of(job)}")
         print(f"Failed jobs: {', '.join(job.name for job in failed) or 'none'}")
-        print(f"{self.count('Passing')} passed, {self.count('Failing') + self.count('Crashing')} failed", flush=True)
+        passed = self.count("Passing") + self.count_quick()
+        print(f"{passed} passed, {self.count('Failing') + self.count('Crashing')} failed", flush=True)
         return not failed
 
 

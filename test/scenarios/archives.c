@@ -280,7 +280,7 @@ static struct sim *open_padded_history(void)
     return sim;
 }
 
-Test(archives, a_power_cut_at_any_step_of_repacking_loses_no_moment)
+Test(archives, a_power_cut_at_any_step_of_repacking_loses_no_moment, IS_SLOW)
 {
     bool is_done = false;
     for (uint64_t nth = 1; !is_done; nth++) {
@@ -447,7 +447,7 @@ Test(archives, snapshots_go_that_a_little_log_can_replace)
     sim_free(sim);
 }
 
-Test(archives, the_snapshot_behind_a_gap_stays)
+Test(archives, the_snapshot_behind_a_gap_stays, IS_SLOW)
 {
     struct sim *sim = open_with_much_data(3, HOUR);
     raft_id follower = sim_leader(sim) % 3 + 1;
@@ -498,7 +498,7 @@ Test(archives, the_snapshot_behind_a_damaged_one_stays)
     cr_assert_eq(counts[1], counts[0] + 1);
 }
 
-Test(archives, old_moments_still_go_while_snapshots_are_thinned_out)
+Test(archives, old_moments_still_go_while_snapshots_are_thinned_out, IS_SLOW)
 {
     struct sim *sim = open_with_much_data(1, 600 * SECOND);
     raft_index old = write_slowly(sim, 1);
@@ -590,7 +590,7 @@ static bool can_undo(struct sim *sim, raft_index index)
     return is_shown;
 }
 
-Test(archives, a_flush_outlasts_a_flood_and_a_crash_for_its_time_unless_it_is_of_a_cache)
+Test(archives, a_flush_outlasts_a_flood_and_a_crash_for_its_time_unless_it_is_of_a_cache, IS_SLOW)
 {
     struct sim *sim = open_cluster(1, 200 * SECOND, (uint64_t)20 * SEGMENT);
     raft_index flushes[3];
@@ -621,7 +621,7 @@ static void store_segments(struct sim *sim, int count)
     caller_close(caller);
 }
 
-Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_moments)
+Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_moments, IS_SLOW)
 {
     struct sim *sim = open_cluster(1, HOUR, (uint64_t)44 * SEGMENT);
     store_segments(sim, 8);
@@ -642,7 +642,7 @@ Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_momen
     sim_free(sim);
 }
 
-Test(archives, the_largest_flush_the_newest_and_the_newest_large_one_may_exceed_the_default_limit)
+Test(archives, the_largest_flush_the_newest_and_the_newest_large_one_may_exceed_the_default_limit, IS_SLOW)
 {
     struct sim *sim = open_limited(1, (struct archive_limits){HOUR, (uint64_t)3 * SEGMENT, .is_soft = true});
     raft_index flushes[4];
@@ -688,7 +688,7 @@ Test(archives, a_pin_without_a_size_outlasts_a_small_flush)
     sim_free(sim);
 }
 
-Test(archives, if_only_one_flush_fits_a_new_one_replaces_it_unless_it_is_much_smaller)
+Test(archives, if_only_one_flush_fits_a_new_one_replaces_it_unless_it_is_much_smaller, IS_SLOW)
 {
     struct sim *sim = open_cluster(1, HOUR, (uint64_t)25 * SEGMENT);
     raft_index flushes[3];
@@ -702,7 +702,7 @@ Test(archives, if_only_one_flush_fits_a_new_one_replaces_it_unless_it_is_much_sm
     sim_free(sim);
 }
 
-Test(archives, snapshots_come_early_enough_for_the_users_limit)
+Test(archives, snapshots_come_early_enough_for_the_users_limit, IS_SLOW)
 {
     struct sim *sim = open_cluster(1, HOUR, (uint64_t)16 * SEGMENT);
     sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)1000 * SEGMENT;

@@ -38,7 +38,7 @@ static void save_while_behind(uint64_t seed, const char *command)
     sim_free(sim);
 }
 
-Test(backups, a_follower_that_is_behind_saves_all_acknowledged_writes, .timeout = 120)
+Test(backups, a_follower_that_is_behind_saves_all_acknowledged_writes, IS_SLOW, .timeout = 120)
 {
     save_while_behind(1, "SAVE");
     save_while_behind(2, "BGSAVE");

@@ -79,7 +79,7 @@ static void repeat_until_done(uint64_t seed)
     sim_free(sim);
 }
 
-Test(clients, a_repeated_transaction_with_a_number_is_executed_once, .timeout = 120)
+Test(clients, a_repeated_transaction_with_a_number_is_executed_once, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 30; seed++)
         repeat_until_done(seed);
@@ -146,7 +146,7 @@ static bool forward_to_one_that_dies(uint64_t seed)
     return leads;
 }
 
-Test(clients, a_follower_that_becomes_the_leader_does_not_repeat_forwarded_commands, .timeout = 120)
+Test(clients, a_follower_that_becomes_the_leader_does_not_repeat_forwarded_commands, IS_SLOW, .timeout = 120)
 {
     int led = 0;
     for (uint64_t seed = 1; seed <= 30; seed++)
@@ -253,7 +253,7 @@ static void forward_for_many(uint64_t seed)
     sim_free(sim);
 }
 
-Test(clients, no_client_gets_the_answer_of_another_client_of_its_node, .timeout = 120)
+Test(clients, no_client_gets_the_answer_of_another_client_of_its_node, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 30; seed++)
         forward_for_many(seed);
@@ -309,7 +309,7 @@ static void transact_across_a_change(uint64_t seed)
     sim_free(sim);
 }
 
-Test(clients, a_transaction_is_executed_completely_or_not_at_all_when_the_leader_changes, .timeout = 120)
+Test(clients, a_transaction_is_executed_completely_or_not_at_all_when_the_leader_changes, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 40; seed++)
         transact_across_a_change(seed);
@@ -463,7 +463,7 @@ static void lose_leader(uint64_t seed, size_t which)
     sim_free(sim);
 }
 
-Test(clients, of_a_node_that_no_leader_answers_are_told_so_and_disconnected, .timeout = 120)
+Test(clients, of_a_node_that_no_leader_answers_are_told_so_and_disconnected, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 10; seed++)
         for (size_t which = 0; which < sizeof OUTAGES / sizeof OUTAGES[0]; which++)

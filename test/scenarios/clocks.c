@@ -39,7 +39,7 @@ Test(clocks, a_wall_clock_that_jumps_changes_neither_the_leader_nor_the_time_tha
 
 /* Without counts_downtime, the cluster's time goes on from the last entry in the log. So the leader
  * has to log entries even if nobody writes. */
-Test(clocks, a_restart_of_all_nodes_gives_keys_at_most_a_second_more)
+Test(clocks, a_restart_of_all_nodes_gives_keys_at_most_a_second_more, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct sim *sim = served_cluster(seed, 3);
@@ -65,7 +65,7 @@ Test(clocks, a_restart_of_all_nodes_gives_keys_at_most_a_second_more)
 
 /* A node that was paused for a second wakes up long after its deadline. The leader's messages wait in its sockets. The
  * node must read them before it starts an election. */
-Test(clocks, a_follower_that_was_paused_reads_its_mail_before_it_starts_an_election)
+Test(clocks, a_follower_that_was_paused_reads_its_mail_before_it_starts_an_election, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct sim *sim = served_cluster(seed, 3);

@@ -202,17 +202,17 @@ static void stop_under_load(int64_t sync_us)
     }
 }
 
-Test(drain, answers_all_that_it_executes)
+Test(drain, answers_all_that_it_executes, IS_SLOW)
 {
     stop_under_load(2 * MS);
 }
 
-Test(drain, answers_all_that_it_executes_although_commits_take_two_seconds)
+Test(drain, answers_all_that_it_executes_although_commits_take_two_seconds, IS_SLOW)
 {
     stop_under_load(2 * SECOND);
 }
 
-Test(drain, keeps_the_lead_although_its_own_disk_or_all_exceed_disk_stall_ms)
+Test(drain, keeps_the_lead_although_its_own_disk_or_all_exceed_disk_stall_ms, IS_SLOW)
 {
     for (int are_all_slow = 0; are_all_slow <= 1; are_all_slow++) {
         begin(1, 3);
@@ -274,7 +274,7 @@ Test(drain, executes_a_prefix_of_a_pipeline_that_would_take_too_long)
     finish();
 }
 
-Test(drain, comes_before_a_removal)
+Test(drain, comes_before_a_removal, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 4; seed++) {
         begin(seed, 3);

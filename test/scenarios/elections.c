@@ -280,7 +280,7 @@ Test(elections, the_only_node_with_the_whole_log_wins_though_its_term_is_lower)
 /* ClickHouse/NuRaft 134 granted pre-votes without comparing logs. So a node that could never win raised the term,
  * deposed the leader, lost, and tried again. Here, such a node gets heartbeats, but never an entry, while leaders
  * die. */
-Test(elections, a_node_that_lacks_entries_neither_raises_the_term_nor_deposes_the_leader)
+Test(elections, a_node_that_lacks_entries_neither_raises_the_term_nor_deposes_the_leader, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 5; seed++) {
         struct sim *sim = hands_open(seed, 5);
@@ -309,7 +309,7 @@ Test(elections, a_node_that_lacks_entries_neither_raises_the_term_nor_deposes_th
 /* ---- Nodes that were cut off, and partitions of all shapes ---- */
 
 /* etcd 14893. */
-Test(elections, a_follower_that_was_cut_off_for_a_minute_finds_the_same_leader_and_term)
+Test(elections, a_follower_that_was_cut_off_for_a_minute_finds_the_same_leader_and_term, IS_SLOW)
 {
     static const int COUNTS[] = {3, 4, 5};
     for (uint64_t seed = 0; seed < 6; seed++) {
@@ -407,7 +407,7 @@ static bool writes_again(struct sim *sim, int count)
 
 /* Cloudflare, "A Byzantine failure in the real world" (2020): two nodes did not reach each other, but both reached a
  * third one. etcd lost its leader again and again. */
-Test(elections, a_leader_that_reaches_a_majority_stays_and_serves_writes_in_every_partition, .timeout = 120)
+Test(elections, a_leader_that_reaches_a_majority_stays_and_serves_writes_in_every_partition, IS_SLOW, .timeout = 120)
 {
     for (size_t i = 0; i < sizeof SHAPES / sizeof *SHAPES; i++)
         for (int place = 0; place < SHAPES[i].count; place++) {
@@ -558,7 +558,7 @@ static void narrow(struct node_settings *settings)
 
 /* All timeouts are nearly equal. Only the random part, which each node draws anew for each attempt, can make them
  * differ. */
-Test(elections, nodes_with_nearly_equal_timeouts_elect_a_leader_within_twenty_timeouts)
+Test(elections, nodes_with_nearly_equal_timeouts_elect_a_leader_within_twenty_timeouts, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 30; seed++) {
         int count = seed % 3 == 0 ? 3 : seed % 3 == 1 ? 5 : 7;

@@ -82,7 +82,7 @@ static struct sim *open_programs(uint64_t seed)
     return sim;
 }
 
-Test(embedding, proposals_are_executed_once_and_reads_are_current_through_faults)
+Test(embedding, proposals_are_executed_once_and_reads_are_current_through_faults, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         struct sim *sim = open_programs(seed);

@@ -125,7 +125,7 @@ Test(evictions, an_evicted_stream_ends_a_blocked_xreadgroup)
     cr_assert_eq(caller_wait(client)[0], '-');
 }
 
-Test(evictions, a_node_that_needs_a_snapshot_goes_on_evicting_as_the_leader)
+Test(evictions, a_node_that_needs_a_snapshot_goes_on_evicting_as_the_leader, IS_SLOW)
 {
     raft_id late = follower % 3 + 1 != sim_leader(sim) ? follower % 3 + 1 : sim_leader(sim) % 3 + 1;
     sim_log_keep(sim);
@@ -176,7 +176,7 @@ Test(evictions, a_flood_waits_for_the_leaders_victims_so_that_keys_in_use_stay)
     cr_assert_geq(left, 48, "only %d keys in use are left", left);
 }
 
-Test(evictions, a_pipeline_that_waits_for_evictions_keeps_no_reader_waiting)
+Test(evictions, a_pipeline_that_waits_for_evictions_keeps_no_reader_waiting, IS_SLOW)
 {
     set_policy();
     int64_t began_us = sim_now_us(sim);
@@ -215,13 +215,13 @@ static void assert_those_keys_outlast_idle_ones(void)
         cr_assert_str_eq(caller_ask(client, "EXISTS old%d new%d", i, i), "2", "a key was evicted before idle ones");
 }
 
-Test(evictions, lru_counts_a_single_read_at_a_follower)
+Test(evictions, lru_counts_a_single_read_at_a_follower, IS_SLOW)
 {
     use_oldest_keys_last();
     assert_those_keys_outlast_idle_ones();
 }
 
-Test(evictions, a_new_leader_knows_the_last_uses_at_other_nodes)
+Test(evictions, a_new_leader_knows_the_last_uses_at_other_nodes, IS_SLOW)
 {
     use_oldest_keys_last();
     cr_assert_str_eq(caller_ask(admin, "RAFT TRANSFER %d", follower % 3 + 1), "OK");
@@ -268,7 +268,7 @@ static int64_t time_jobs_and_reads(void)
     return sim_now_us(sim) - began_us;
 }
 
-Test(evictions, many_writers_of_a_cache_keep_neither_jobs_nor_its_readers_waiting)
+Test(evictions, many_writers_of_a_cache_keep_neither_jobs_nor_its_readers_waiting, IS_SLOW)
 {
     struct caller *writers[WRITERS];
     select_cache(3000);

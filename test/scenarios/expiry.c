@@ -183,7 +183,7 @@ Test(expiry, a_leader_that_cannot_commit_returns_the_read_to_its_node)
 }
 
 /* The entries for the time alone would need 400 ms. The simulator compares the digests after each entry. */
-Test(expiry, each_leader_sets_the_pace_for_many_keys_that_expire_together)
+Test(expiry, each_leader_sets_the_pace_for_many_keys_that_expire_together, IS_SLOW)
 {
     struct sim *sim = served_cluster(1, 3);
     raft_id leader = sim_leader(sim);

@@ -136,37 +136,37 @@ static void count_through(fault_function *fault, bool is_at_leader)
     }
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_dies)
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_dies, IS_SLOW)
 {
     count_through(kill_leader, false);
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_is_paused)
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_is_paused, IS_SLOW)
 {
     count_through(pause_leader, false);
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_is_cut_off)
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_is_cut_off, IS_SLOW)
 {
     count_through(cut_leader_off, false);
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_its_own_node_is_deposed)
+Test(failovers, a_pipeline_gets_its_true_answers_if_its_own_node_is_deposed, IS_SLOW)
 {
     count_through(cut_leader_off, true);
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_the_connection_for_requests_breaks)
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_connection_for_requests_breaks, IS_SLOW)
 {
     count_through(break_requests, false);
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_the_connection_for_answers_breaks)
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_connection_for_answers_breaks, IS_SLOW)
 {
     count_through(break_answers, false);
 }
 
-Test(failovers, a_pipeline_gets_its_true_answers_if_requests_arrive_after_their_connection_was_replaced)
+Test(failovers, a_pipeline_gets_its_true_answers_if_requests_arrive_after_their_connection_was_replaced, IS_SLOW)
 {
     count_through(delay_requests, false);
 }
@@ -174,7 +174,7 @@ Test(failovers, a_pipeline_gets_its_true_answers_if_requests_arrive_after_their_
 /* ---- Requests that leave no entry ---- */
 
 /* The second script comes so late that the first one has had a trial of its own. */
-Test(failovers, a_script_that_only_reads_never_sees_a_later_script)
+Test(failovers, a_script_that_only_reads_never_sees_a_later_script, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct scene scene = scene_open(seed, false);
@@ -276,7 +276,7 @@ Test(failovers, a_blocked_reader_gets_an_entry_that_the_next_script_deletes)
 /* ---- Large answers ---- */
 
 /* DBSIZE makes the trial conflict with any entry that the store gets in between. */
-Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader)
+Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader, IS_SLOW)
 {
     static fault_function *const FAULTS[] = {kill_leader, break_answers, lose_answers_and_leader};
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -298,7 +298,7 @@ Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader)
     }
 }
 
-Test(failovers, a_script_whose_answer_is_too_large_for_the_log_is_refused_and_has_no_effect)
+Test(failovers, a_script_whose_answer_is_too_large_for_the_log_is_refused_and_has_no_effect, IS_SLOW)
 {
     static fault_function *const FAULTS[] = {kill_leader, break_answers, lose_answers_and_leader, pause_leader};
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -334,7 +334,7 @@ Test(failovers, a_pop_behind_a_script_gets_an_answer_that_is_too_large_for_the_l
     sim_free(scene.sim);
 }
 
-Test(failovers, a_script_that_only_reads_runs_again_if_its_huge_answer_is_lost)
+Test(failovers, a_script_that_only_reads_runs_again_if_its_huge_answer_is_lost, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct scene scene = scene_open(seed, false);

@@ -78,7 +78,7 @@ static void fail_over(uint64_t seed)
     sim_free(sim);
 }
 
-Test(finding, a_failover_moves_the_master_and_refuses_nobody)
+Test(finding, a_failover_moves_the_master_and_refuses_nobody, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 100; seed++)
         fail_over(seed);

@@ -472,7 +472,7 @@ static raft_index debt_at_start(struct trio *trio, raft_id id)
     return index;
 }
 
-Test(healing, a_node_that_has_lost_the_end_of_its_log_elects_no_leader_that_lacks_it)
+Test(healing, a_node_that_has_lost_the_end_of_its_log_elects_no_leader_that_lacks_it, IS_SLOW)
 {
     for (int way = 0; way < 2 * LOSS_COUNT; way++) {
         bool is_clean = way < LOSS_COUNT;
@@ -504,7 +504,7 @@ Test(healing, two_nodes_that_have_lost_their_ends_after_a_clean_stop_elect_the_t
     hands_close(trio.sim);
 }
 
-Test(healing, a_start_that_loses_power_at_any_call_does_not_forget_where_the_log_ended)
+Test(healing, a_start_that_loses_power_at_any_call_does_not_forget_where_the_log_ended, IS_SLOW)
 {
     for (uint64_t call = 1, calls = 1; call <= calls; call++) {
         struct trio trio = trio_open(22, 3, with_small_files);

@@ -152,14 +152,14 @@ static void break_half_everywhere(channel_set channels, size_t bytes)
         break_half(seed, seed % 2 == 0, seed / 2 % 2 == 0, channels, bytes);
 }
 
-Test(links, the_others_write_again_if_one_node_loses_its_large_messages)
+Test(links, the_others_write_again_if_one_node_loses_its_large_messages, IS_SLOW)
 {
     break_half_everywhere(EVERY, MTU_BYTES);
     break_half_everywhere(channels_of(CHANNEL_BULK), MTU_BYTES);
     break_half_everywhere(channels_of(CHANNEL_CLIENTS), MTU_BYTES);
 }
 
-Test(links, the_others_write_again_if_one_or_two_channels_of_one_node_carry_nothing)
+Test(links, the_others_write_again_if_one_or_two_channels_of_one_node_carry_nothing, IS_SLOW)
 {
     for (channel_set channels = 1; channels < EVERY; channels++)
         break_half_everywhere(channels, 0);
@@ -230,7 +230,7 @@ static raft_term break_two_of_five(bool is_leaders_fault)
     return term;
 }
 
-Test(links, a_leader_with_a_majority_hands_over_once_if_several_voters_have_stuck_links_with_it)
+Test(links, a_leader_with_a_majority_hands_over_once_if_several_voters_have_stuck_links_with_it, IS_SLOW)
 {
     cr_assert_eq(break_two_of_five(true), 1U);
     cr_assert_leq(break_two_of_five(false), 3U);
@@ -330,7 +330,7 @@ Test(links, terms_do_not_race_if_all_links_are_stuck_and_the_cluster_recovers_wi
 
 #define LOSSY_SPEED 30000 /* bytes a second that TCP still gets through */
 
-Test(links, a_leader_whose_links_lose_packets_hands_over_and_names_them)
+Test(links, a_leader_whose_links_lose_packets_hands_over_and_names_them, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 4; seed++) {
         struct scene scene = open_scene(seed);
@@ -391,7 +391,7 @@ Test(links, a_leader_with_a_lossy_link_stays_if_nobody_could_be_elected_without_
 }
 
 /* As behind a policer, which lets the probes pass and drops a part of the load. */
-Test(links, hand_overs_become_rare_if_each_leader_loses_packets_only_while_it_leads)
+Test(links, hand_overs_become_rare_if_each_leader_loses_packets_only_while_it_leads, IS_SLOW)
 {
     struct scene scene = open_scene(2);
     struct caller *caller = NULL;
@@ -428,7 +428,7 @@ Test(links, a_link_that_is_only_slow_is_not_stuck)
     sim_free(scene.sim);
 }
 
-Test(links, entries_fill_a_slow_link_which_is_neither_stuck_nor_lossy)
+Test(links, entries_fill_a_slow_link_which_is_neither_stuck_nor_lossy, IS_SLOW)
 {
     static const int64_t SPEEDS[] = {125000, 1250000, 12500000};
     for (size_t i = 0; i < sizeof SPEEDS / sizeof *SPEEDS; i++) {

@@ -351,7 +351,7 @@ static bool has_caught_up(struct sim *sim, void *follower)
     return commit_index(sim, id) == commit_index(sim, sim_leader(sim));
 }
 
-Test(log, a_follower_that_missed_100000_entries_catches_up_without_disturbing_the_leader, .timeout = 120)
+Test(log, a_follower_that_missed_100000_entries_catches_up_without_disturbing_the_leader, IS_SLOW, .timeout = 120)
 {
     struct sim *sim = hands_open(6, 3);
     raft_id leader = sim_leader(sim), asleep = hands_next(leader, 1, 3);

@@ -69,7 +69,7 @@ static void run_healthy(int64_t us)
 /* ---- One long command ---- */
 
 /* Clients come in each stage: during the trial, while all apply its effects, and while only the followers do. */
-Test(long_work, a_script_is_only_a_pause_also_at_followers_that_take_twice_as_long_for_its_effects)
+Test(long_work, a_script_is_only_a_pause_also_at_followers_that_take_twice_as_long_for_its_effects, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         begin(seed);
@@ -99,7 +99,7 @@ Test(long_work, a_script_is_only_a_pause_also_at_followers_that_take_twice_as_lo
     }
 }
 
-Test(long_work, a_script_has_its_effect_once_whenever_the_leader_dies)
+Test(long_work, a_script_has_its_effect_once_whenever_the_leader_dies, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 9; seed++) {
         begin(seed);

@@ -194,7 +194,7 @@ static void race_through_a_fault(struct sim *sim, int round, struct caller *firs
     }
 }
 
-Test(messages, a_publish_does_not_overtake_a_subscribe_at_the_same_node)
+Test(messages, a_publish_does_not_overtake_a_subscribe_at_the_same_node, IS_SLOW)
 {
     for (int round = 0; round < 60; round++) {
         struct sim *sim = served_cluster_patient((uint64_t)round + 1, 3, 5 * SECOND);
@@ -232,7 +232,7 @@ Test(messages, a_publish_does_not_overtake_a_subscribe_at_a_node_that_does_not_k
     finish(sim, publisher, subscriber);
 }
 
-Test(messages, an_xadd_does_not_overtake_a_read_from_now_on_at_the_same_node)
+Test(messages, an_xadd_does_not_overtake_a_read_from_now_on_at_the_same_node, IS_SLOW)
 {
     for (int round = 0; round < 60; round++) {
         struct sim *sim = served_cluster_patient((uint64_t)round + 1, 3, 5 * SECOND);
@@ -307,7 +307,7 @@ Test(messages, the_subscribers_of_a_dead_node_count_for_two_seconds)
 
 /* ---- Gaps ---- */
 
-Test(messages, no_subscriber_is_left_in_silence)
+Test(messages, no_subscriber_is_left_in_silence, IS_SLOW)
 {
     for (int is_cut_off = 0; is_cut_off <= 1; is_cut_off++) {
         struct sim *sim = served_cluster(1, 3);

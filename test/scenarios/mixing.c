@@ -101,7 +101,7 @@ Test(mixing, reads_are_not_logged_without_memory_for_large_answers)
     end();
 }
 
-Test(mixing, each_request_runs_once_and_in_order_through_a_failover)
+Test(mixing, each_request_runs_once_and_in_order_through_a_failover, IS_SLOW)
 {
     for (int seed = 1; seed <= 20; seed++) {
         begin((uint64_t)seed, 3);

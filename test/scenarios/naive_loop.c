@@ -91,7 +91,7 @@ static int count_candidates(struct sim *sim)
 
 /* The winner reports at once that it leads. The loser does not have to wait for the next heartbeat, which comes 50 ms
  * later. */
-Test(naive_loop, a_candidate_that_lost_follows_within_a_round_trip_and_two_syncs)
+Test(naive_loop, a_candidate_that_lost_follows_within_a_round_trip_and_two_syncs, IS_SLOW)
 {
     int losers = 0;
     for (uint64_t seed = 0; seed < 60; seed++) {
@@ -159,7 +159,7 @@ static void measure_election(struct sim *sim, struct outages *outages)
 /* If followers restarted their timeout for every vote request, the requests of a node that cannot win would keep them
  * from standing. With three nodes, the cluster would then be without a leader for 767 ms on average, and for up to 5.4
  * s. */
-Test(naive_loop, a_hurried_candidate_that_cannot_win_does_not_keep_others_from_leading, .timeout = 300)
+Test(naive_loop, a_hurried_candidate_that_cannot_win_does_not_keep_others_from_leading, IS_SLOW, .timeout = 300)
 {
     for (int count = 3; count <= 5; count += 2) {
         struct outages outages = {0, 0, 0};

@@ -89,7 +89,7 @@ static unsigned draw_nodes(int count)
 }
 
 /* All clocks are wrong from the start. In two of three seeds, those of a minority also jump during each outage. */
-Test(outages, drawn_outages_let_no_key_expire_early_and_none_late_unless_a_clock_jumps)
+Test(outages, drawn_outages_let_no_key_expire_early_and_none_late_unless_a_clock_jumps, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= CHECK_MANY(60); seed++) {
         int count = 1 + (int)(seed % 5);

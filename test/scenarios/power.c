@@ -59,7 +59,7 @@ static void cut_power_again_and_again(uint64_t seed, int times)
     sim_free(sim);
 }
 
-Test(power, a_cluster_starts_by_itself_after_each_of_1000_power_cuts_in_the_middle_of_writes, .timeout = 120)
+Test(power, a_cluster_starts_by_itself_after_each_of_1000_power_cuts_in_the_middle_of_writes, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 10; seed++)
         cut_power_again_and_again(seed, 100);
@@ -89,7 +89,7 @@ static void cut_power_at_each_call_of_a_start(uint64_t seed)
 }
 
 /* Chance decides whether a cut garbles a block, so one seed is not enough. */
-Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame)
+Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 8; seed++)
         cut_power_at_each_call_of_a_start(seed);

@@ -72,7 +72,7 @@ static void assert_leader_stays(struct sim *sim, int64_t us)
 
 /* ---- Standing ---- */
 
-Test(priorities, the_higher_priority_wins_after_a_kill_and_after_a_silence)
+Test(priorities, the_higher_priority_wins_after_a_kill_and_after_a_silence, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 100; seed++) {
         struct sim *sim = open_scene(seed, 100, 60, 40);
@@ -99,7 +99,7 @@ Test(priorities, priority_0_leads_if_only_it_has_the_log_and_gives_way_at_once)
     sim_free(sim);
 }
 
-Test(priorities, a_leader_that_stops_chooses_the_higher_priority)
+Test(priorities, a_leader_that_stops_chooses_the_higher_priority, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct sim *sim = open_scene(seed, 100, seed % 2 == 0 ? 60 : 30, 40);
@@ -122,7 +122,7 @@ Test(priorities, equal_priorities_move_nothing)
 
 /* ---- Giving way ---- */
 
-Test(priorities, the_lead_returns_after_the_wait_and_no_client_notices)
+Test(priorities, the_lead_returns_after_the_wait_and_no_client_notices, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 3; seed++) {
         struct sim *sim = open_scene(seed, 100, 50, 0);
@@ -206,7 +206,7 @@ static int64_t fail_as_leader(struct sim *sim)
     return sim_now_us(sim) - began_us;
 }
 
-Test(priorities, each_failure_doubles_the_wait_and_leading_well_shortens_it_again)
+Test(priorities, each_failure_doubles_the_wait_and_leading_well_shortens_it_again, IS_SLOW)
 {
     static const int OTHERS[] = {50, 0};
     for (size_t i = 0; i < sizeof OTHERS / sizeof *OTHERS; i++) {
@@ -266,7 +266,7 @@ Test(priorities, a_voter_whose_disk_is_short_of_room_gets_no_lead)
 }
 
 /* The fault begins when the connections are open, and no large message would show it. */
-Test(priorities, a_voter_gets_no_lead_while_large_messages_fail_on_one_of_its_links)
+Test(priorities, a_voter_gets_no_lead_while_large_messages_fail_on_one_of_its_links, IS_SLOW)
 {
     for (int fault = 0; fault < 8; fault++) {
         struct sim *sim = open_scene(1, 100, 50, 0);
@@ -410,7 +410,7 @@ static raft_id lose_packets(struct sim *sim)
     return sim_leader(sim);
 }
 
-Test(priorities, lossy_links_move_the_lead_to_the_next_priority_and_it_does_not_come_back)
+Test(priorities, lossy_links_move_the_lead_to_the_next_priority_and_it_does_not_come_back, IS_SLOW)
 {
     for (raft_id second = 2; second <= 3; second++) {
         struct sim *sim = open_scene(1, 100, second == 2 ? 60 : 30, 40);
@@ -428,7 +428,7 @@ static void fill_disk(struct sim *sim, raft_id id)
     sim_run_us(sim, SECOND);
 }
 
-Test(priorities, room_on_the_disk_counts_before_the_priority_whatever_the_reason)
+Test(priorities, room_on_the_disk_counts_before_the_priority_whatever_the_reason, IS_SLOW)
 {
     for (int reason = 0; reason < 3; reason++) {
         struct sim *sim = open_scene(1, 100, 60, 40);
@@ -446,7 +446,7 @@ Test(priorities, room_on_the_disk_counts_before_the_priority_whatever_the_reason
     }
 }
 
-Test(priorities, an_urgent_hand_over_does_not_wait_for_the_back_off_of_a_preferred_voter)
+Test(priorities, an_urgent_hand_over_does_not_wait_for_the_back_off_of_a_preferred_voter, IS_SLOW)
 {
     for (int reason = 0; reason < 3; reason++) {
         struct sim *sim = open_scene(1, 100, 50, 0);

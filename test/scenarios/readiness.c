@@ -212,7 +212,7 @@ static void join(struct sim *sim, raft_id id, raft_id founder)
     cr_assert(is_ready(sim, id));
 }
 
-Test(namesakes, one_of_three_founders_serves_whenever_they_start)
+Test(namesakes, one_of_three_founders_serves_whenever_they_start, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= 60; seed++) {
         struct sim *sim = refound(seed, 3);

@@ -66,7 +66,7 @@ static void read_from_one_that_is_cut_off(uint64_t seed, enum cut_shape shape)
     sim_free(sim);
 }
 
-Test(reads, a_leader_that_is_cut_off_answers_no_reads_while_the_others_write, .timeout = 120)
+Test(reads, a_leader_that_is_cut_off_answers_no_reads_while_the_others_write, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 8; seed++)
         for (int shape = 0; shape < CUT_SHAPES; shape++)

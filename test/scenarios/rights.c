@@ -47,7 +47,7 @@ static void restart_all(struct sim *sim)
     served_settle(sim);
 }
 
-Test(rights, a_user_counts_at_once_at_every_node_and_survives_a_flush_a_snapshot_and_a_restart)
+Test(rights, a_user_counts_at_once_at_every_node_and_survives_a_flush_a_snapshot_and_a_restart, IS_SLOW)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct sim *sim = open_with_bob(seed);

@@ -128,10 +128,25 @@ static void check_row(int count, enum place place, int write, int read, int read
 
 TestSuite(round_trips, .timeout = 120);
 
-TEST_DOES(round_trips, at_the_leader, check_row(3, AT_LEADER, 1, 1, 0))
-TEST_DOES(round_trips, at_another_one_of_three_voters, check_row(3, AT_VOTER, 2, 1, 1))
-TEST_DOES(round_trips, at_another_one_of_five_voters, check_row(5, AT_VOTER, 2, 2, 1))
-TEST_DOES(round_trips, at_a_learner, check_row(4, AT_LEARNER, 2, 2, 1))
+Test(round_trips, at_the_leader, IS_SLOW)
+{
+    check_row(3, AT_LEADER, 1, 1, 0);
+}
+
+Test(round_trips, at_another_one_of_three_voters, IS_SLOW)
+{
+    check_row(3, AT_VOTER, 2, 1, 1);
+}
+
+Test(round_trips, at_another_one_of_five_voters, IS_SLOW)
+{
+    check_row(5, AT_VOTER, 2, 2, 1);
+}
+
+Test(round_trips, at_a_learner, IS_SLOW)
+{
+    check_row(4, AT_LEARNER, 2, 2, 1);
+}
 
 /* ---- What overlapping must not cost ---- */
 

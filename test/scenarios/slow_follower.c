@@ -113,7 +113,7 @@ static uint64_t usual_log_bytes(void)
     return leader()->machine.bytes / 2 + 2 * SEGMENT_BYTES;
 }
 
-Test(slow_follower, catches_up_with_one_snapshot_if_its_link_is_twice_as_fast_as_the_writes)
+Test(slow_follower, catches_up_with_one_snapshot_if_its_link_is_twice_as_fast_as_the_writes, IS_SLOW)
 {
     begin(500000);
     for (int seconds = 0; !server_keeps_up(leader(), server_find(leader(), scene.follower)); seconds++) {
@@ -128,7 +128,7 @@ Test(slow_follower, catches_up_with_one_snapshot_if_its_link_is_twice_as_fast_as
 }
 
 /* Each write takes a block of the log, so the files grow much faster than the link is. */
-Test(slow_follower, catches_up_with_one_snapshot_although_small_writes_are_mostly_padding)
+Test(slow_follower, catches_up_with_one_snapshot_although_small_writes_are_mostly_padding, IS_SLOW)
 {
     begin(300000);
     scene.write_bytes = 100;
@@ -143,7 +143,7 @@ Test(slow_follower, catches_up_with_one_snapshot_although_small_writes_are_mostl
     end();
 }
 
-Test(slow_follower, holds_only_so_much_of_the_log_if_its_link_is_slower_than_the_writes)
+Test(slow_follower, holds_only_so_much_of_the_log_if_its_link_is_slower_than_the_writes, IS_SLOW)
 {
     begin(100000);
     int64_t rate = 400000, written = 0;
@@ -197,7 +197,7 @@ static bool has_snapshot(struct sim *sim, void *context)
     return sim_log_has(sim, scene.follower, "Got a snapshot");
 }
 
-Test(slow_follower, gets_its_snapshot_at_once_when_a_stuck_link_is_repaired)
+Test(slow_follower, gets_its_snapshot_at_once_when_a_stuck_link_is_repaired, IS_SLOW)
 {
     for (int seconds = 4; seconds <= 40; seconds += 9) {
         begin(0);

@@ -104,7 +104,7 @@ static void pass_barriers(struct program *program)
         program->outcomes[mailraft_node_barrier(program->node, timeout_ms, &err)]++;
 }
 
-Test(slow_machine, a_first_burst_gets_certain_answers_and_later_ones_are_held_back)
+Test(slow_machine, a_first_burst_gets_certain_answers_and_later_ones_are_held_back, IS_SLOW)
 {
     open_programs(5 * MS, false);
     const int *outcomes = run(follower, import, 5 * MS);
@@ -132,7 +132,7 @@ static void set_syncs(int64_t us)
         sim_disk_sync_us(sim, id, us, us);
 }
 
-Test(slow_machine, slow_commits_hold_no_burst_back)
+Test(slow_machine, slow_commits_hold_no_burst_back, IS_SLOW)
 {
     open_programs(0, false);
     set_syncs(200 * MS);
@@ -170,7 +170,7 @@ Test(slow_machine, a_stall_of_the_disks_is_forgotten_in_a_pause)
     cr_assert_eq(run(leader, import, 5 * MS)[MAILRAFT_OUTCOME_DONE], MAILRAFT_SUBMITTED_MAX);
 }
 
-Test(slow_machine, two_nodes_share_it)
+Test(slow_machine, two_nodes_share_it, IS_SLOW)
 {
     open_programs(20 * MS, false);
     timeout_ms = 5000;

@@ -212,7 +212,7 @@ Test(snapshots, parts_do_not_pile_up_at_a_follower_whose_disk_hangs)
 }
 
 /* The leader's log moves on meanwhile, so the follower is first sent entries, and later a snapshot. */
-Test(snapshots, nothing_piles_up_anywhere_while_clients_write_and_the_disk_of_a_follower_hangs, .timeout = 120)
+Test(snapshots, nothing_piles_up_anywhere_while_clients_write_and_the_disk_of_a_follower_hangs, IS_SLOW, .timeout = 120)
 {
     struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
     raft_id leader = sim_leader(sim), hung = hands_next(leader, 1, 3), ids[] = {leader, hung};

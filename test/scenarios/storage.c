@@ -52,7 +52,7 @@ static void cut_power_of_all(uint64_t seed)
     sim_free(sim);
 }
 
-Test(storage, nothing_acknowledged_is_lost_when_all_nodes_lose_power_at_once, .timeout = 120)
+Test(storage, nothing_acknowledged_is_lost_when_all_nodes_lose_power_at_once, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 40; seed++)
         cut_power_of_all(seed);
@@ -85,7 +85,7 @@ static void count_up(struct sim *sim, raft_id node, int first, int last)
 
 /* Syncs on all nodes take up to one and a half election timeouts. Heartbeats do not wait for the disk, so the leader
  * must stay, and commands must be answered. */
-Test(storage, slow_disks_do_not_depose_the_leader, .timeout = 120)
+Test(storage, slow_disks_do_not_depose_the_leader, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct sim *sim = served_cluster_patient(seed, 3, 20 * SECOND);
@@ -258,7 +258,7 @@ static void fill_disks_of_all(uint64_t seed)
     sim_free(sim);
 }
 
-Test(storage, full_disks_of_all_nodes_stop_writes_but_neither_queries_nor_elections, .timeout = 120)
+Test(storage, full_disks_of_all_nodes_stop_writes_but_neither_queries_nor_elections, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 10; seed++)
         fill_disks_of_all(seed);
@@ -393,7 +393,7 @@ static void use_up_the_last_room(uint64_t seed)
     sim_free(sim);
 }
 
-Test(storage, a_cluster_without_any_room_works_again_when_there_is_some, .timeout = 120)
+Test(storage, a_cluster_without_any_room_works_again_when_there_is_some, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 10; seed++)
         use_up_the_last_room(seed);
@@ -416,7 +416,7 @@ static void fill_disk_of_one(uint64_t seed, bool of_leader)
     sim_free(sim);
 }
 
-Test(storage, one_full_disk_disturbs_no_client_and_its_node_catches_up_later, .timeout = 120)
+Test(storage, one_full_disk_disturbs_no_client_and_its_node_catches_up_later, IS_SLOW, .timeout = 120)
 {
     for (uint64_t seed = 1; seed <= 10; seed++)
         fill_disk_of_one(seed, seed % 2 == 0);

@@ -58,7 +58,7 @@ static bool has_committed(struct sim *sim, void *context)
 }
 
 /* Node 1 leads, and is among those that fail. Some followers miss the last entry. */
-Test(tolerance, is_survived_whichever_links_are_cut, .timeout = 120)
+Test(tolerance, is_survived_whichever_links_are_cut, IS_SLOW, .timeout = 120)
 {
     int seen[4] = {0};
     for (uint64_t seed = 1; seed <= 40; seed++) {

@@ -138,7 +138,7 @@ static void read_by_lease(struct node_settings *settings)
     settings->lease_us = 100 * MS;
 }
 
-Test(waiting, causes_no_entries_with_reads_by_lease)
+Test(waiting, causes_no_entries_with_reads_by_lease, IS_SLOW)
 {
     wait_through_a_failover(read_by_lease);
 }

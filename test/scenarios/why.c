@@ -176,7 +176,7 @@ static bool provoke(enum fault fault, int seed)
     return exact;
 }
 
-Test(why, never_names_a_wrong_cause, .timeout = 120)
+Test(why, never_names_a_wrong_cause, IS_SLOW, .timeout = 120)
 {
     const int seeds = 16;
     for (enum fault fault = 0; fault < FAULT_COUNT; fault++) {
@@ -188,7 +188,7 @@ Test(why, never_names_a_wrong_cause, .timeout = 120)
 }
 
 /* In some runs, the old leader asks for pre-votes before its successor has missed it. */
-Test(why, a_link_that_is_cut_one_way_is_named_whoever_stands_first)
+Test(why, a_link_that_is_cut_one_way_is_named_whoever_stands_first, IS_SLOW)
 {
     for (int seed = 2; seed <= 120; seed += 2)
         cr_assert(provoke(DEAF, seed), "seed %d", seed);

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ftw.h>
+#include <json-c/json.h>
 #include <netinet/in.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -70,6 +71,28 @@ static void write_member(FILE *file, const struct cluster_node *node, int port, 
     fputc('}', file);
 }
 
+/* Writes a comma and the settings, with those of steady.json in place of STEADY. A node without clients may be one of
+ * the library, which would warn of their timeout. */
+static void write_settings(FILE *file, const char *settings, bool has_clients)
+{
+    const char *steady = strstr(settings, STEADY), *comma = "";
+    fprintf(file, ",%.*s", steady != NULL ? (int)(steady - settings) : (int)strlen(settings), settings);
+    if (steady == NULL)
+        return;
+    json_object *all = json_object_from_file("test/cluster/lib/steady.json");
+    cr_assert_not_null(all);
+    struct json_object_iter each;
+    json_object_object_foreachC(all, each)
+    {
+        if (strstr(settings, each.key) != NULL || (!has_clients && strcmp(each.key, "client_timeout_ms") == 0))
+            continue;
+        fprintf(file, "%s\"%s\":%s", comma, each.key, json_object_to_json_string_ext(each.val, JSON_C_TO_STRING_PLAIN));
+        comma = ",";
+    }
+    json_object_put(all);
+    fputs(steady + strlen(STEADY), file);
+}
+
 void cluster_write_config(struct cluster *cluster, int id, const int *ports, const char *settings)
 {
     char path[CLUSTER_PATH_MAX];
@@ -82,8 +105,10 @@ void cluster_write_config(struct cluster *cluster, int id, const int *ports, con
     fputc(']', file);
     if (cluster->secret != NULL)
         fprintf(file, cluster->secret[0] == '{' ? ",\"secret\":%s" : ",\"secret\":\"%s\"", cluster->secret);
-    fprintf(file, ",\"birth\":\"%s\"}%s%s}\n", cluster->birth, settings != NULL ? "," : "",
-            settings != NULL ? settings : "");
+    fprintf(file, ",\"birth\":\"%s\"}", cluster->birth);
+    if (settings != NULL)
+        write_settings(file, settings, cluster->nodes[id - 1].client_port != 0);
+    fputs("}\n", file);
     cr_assert_eq(fclose(file), 0);
 }
 
@@ -123,7 +148,9 @@ struct cluster *cluster_new(int count, const char *settings)
     cluster->program = "MAILRAFTD";
     cluster->birth = "all";
     cluster->wait_ms = PROCESS_WAIT_MS;
-    strcpy(cluster->folder, "/tmp/mailraft-test-XXXXXX");
+    const char *top = getenv("TMPDIR"); /* a long one would leave no room for the paths of Unix sockets */
+    snprintf(cluster->folder, sizeof cluster->folder, "%s/mailraft-test-XXXXXX",
+             top != NULL && top[0] == '/' && strlen(top) < 20 ? top : "/tmp");
     cr_assert_not_null(mkdtemp(cluster->folder));
     for (int i = 0; i < count; i++) {
         struct cluster_node *node = &cluster->nodes[i];
@@ -265,10 +292,10 @@ void cluster_print_logs(const struct cluster *cluster)
 void cluster_wait(struct cluster *cluster, const char *what, bool (*holds)(struct cluster *cluster, void *context),
                   void *context)
 {
-    int64_t deadline_ms = process_now_ms() + cluster->wait_ms;
+    struct process_wait wait = {.patience_ms = cluster->wait_ms};
     read_lines(cluster, 0);
     while (!holds(cluster, context)) {
-        if (process_now_ms() >= deadline_ms) {
+        if (process_is_overdue(&wait)) {
             cluster_print_logs(cluster);
             cr_assert_fail("timed out waiting for %s", what);
         }

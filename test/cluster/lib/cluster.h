@@ -1,7 +1,7 @@
 /* cluster.h - starts real nodes on 127.0.0.1, and follows what they do by their state logs.
  *
  * Checks:  each line that is read is checked. The test fails if a term has two leaders.
- * Files:   configs and data are in a temporary folder. It is kept if the test fails. */
+ * Files:   configs and data are in a new folder in $TMPDIR or /tmp. It is kept if the test fails. */
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
@@ -21,8 +21,12 @@
 #define SLOW_ELECTIONS "\"election_timeout_ms\":{\"min\":1000,\"max\":2000},\"heartbeat_ms\":100"
 #endif
 
-/* With these settings, the leader changes only if the test causes it, even if the processors and the disk are busy. */
-#define STEADY SLOW_ELECTIONS ",\"disk_stall_ms\":60000"
+/* For tests that wait for election timeouts, that run an earlier release, or that are never quick. */
+#define TOLERANT SLOW_ELECTIONS ",\"disk_stall_ms\":60000"
+
+/* Stands for the settings in steady.json, except those that the test names itself. With them, the leader changes only
+ * if the test causes it, even if the nodes are frozen for seconds. */
+#define STEADY "STEADY"
 
 /* The settings for the files of cluster_make_certificates(). More: "", or further members of "tls" after a comma. */
 #define WITH_TLS(More)                                                                                                 \
@@ -55,7 +59,7 @@ struct cluster {
     const char *birth;   /* for configs that are written from now on; default: "all" */
     const char *secret;  /* cluster.secret in those configs: a text or {...}; default: NULL, none */
     int listed;          /* those configs list the nodes 1 to this one; default: all */
-    int64_t wait_ms;     /* deadline for everything that the test waits for; default: PROCESS_WAIT_MS */
+    int64_t wait_ms;     /* how long a wait may see no progress; default: PROCESS_WAIT_MS */
     char folder[64];
     struct cluster_node nodes[CLUSTER_NODES_MAX]; /* node N is at N - 1 */
     uint64_t first_term;                          /* a test with large terms sets this, because ... */

@@ -21,6 +21,25 @@ MOVER = str(SOURCE / os.environ["MAILRAFT_MOVE"])
 CLIENTS = SOURCE / os.environ["CLIENTS"]
 REDIS_7 = "./redis-server"  # a link to redis-check-rdb, which is the same program
 OTHER_HOST = "192.0.2.1"    # an address of this machine that is not a loopback address
+SHARES_NETWORK = "SHARES_NETWORK" in os.environ  # a quick test has no namespaces: see isolated.h
+USUAL_PORTS_END = 32768     # the kernel chooses no port below this one
+holders = {}                # the socket that reserves a port, by the usual port that it replaces
+
+
+def port_of(usual: int) -> int:
+    """Returns the port itself in a network of the test's own, and otherwise a reserved one that always replaces it."""
+    if not SHARES_NETWORK or usual >= USUAL_PORTS_END:
+        return usual
+    if usual not in holders:  # as port_hold() in cluster.c does it
+        holders[usual] = socket.socket()
+        holders[usual].bind(("127.0.0.1", 0))
+        holders[usual].setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    return holders[usual].getsockname()[1]
+
+
+def with_port(arguments: tuple[str, ...]) -> tuple[str, ...]:
+    """Moves a server away from its default port if the network is shared."""
+    return (*arguments, "--port", str(port_of(6379))) if SHARES_NETWORK and "--port" not in arguments else arguments
 
 
 def run(*arguments: str, text: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
@@ -45,7 +64,7 @@ def meaning(*arguments: str, text: str = "", **variables: str) -> dict[str, Any]
 
 def start(*arguments: str, **variables: str) -> subprocess.Popen[bytes]:
     """Starts a lone node, and waits until it is ready. Its log goes to the file `out`."""
-    node = spawn(MAILRAFTD, *arguments, env=os.environ | variables, log="out")
+    node = spawn(MAILRAFTD, *with_port(arguments), env=os.environ | variables, log="out")
     wait_for("the node", lambda: "Ready to accept connections" in Path("out").read_text() or node.poll() is not None)
     assert node.poll() is None, Path("out").read_text()
     return node
@@ -63,7 +82,7 @@ def stop_by_pidfile(path: str) -> None:
 
 
 def client(port: int = 6379, host: str = "127.0.0.1", **options: Any) -> redis.Redis:
-    return redis.Redis(host, port, decode_responses=True, socket_timeout=WAIT_S, **options)
+    return redis.Redis(host, port_of(port), decode_responses=True, socket_timeout=WAIT_S, **options)
 
 
 def fails(call: Callable[[], Any]) -> bool:
@@ -82,11 +101,11 @@ def error_of(user: redis.Redis, *words: str) -> str:
 
 
 def listens(host: str, port: int = 6379) -> bool:
-    return not fails(lambda: socket.create_connection((host, port)).close())
+    return not fails(lambda: socket.create_connection((host, port_of(port))).close())
 
 
 def start_redis(*arguments: str, program: str = REDIS_7) -> subprocess.Popen[bytes]:
-    server = subprocess.Popen([program, *arguments], stdout=subprocess.DEVNULL)
+    server = spawn(program, *with_port(arguments), stdout=subprocess.DEVNULL)
     wait_for("Redis", client().ping)
     return server
 
@@ -97,7 +116,10 @@ def stop_redis(server: subprocess.Popen[bytes]) -> None:
 
 
 def main(tests: dict[str, Any]) -> None:
-    subprocess.run(f"ip link set lo up && ip address add {OTHER_HOST} dev lo", shell=True, check=True)
+    if SHARES_NETWORK:
+        os.environ["MAILRAFT_URL"] = f"redis://127.0.0.1:{port_of(6379)}"
+    else:
+        subprocess.run(f"ip link set lo up && ip address add {OTHER_HOST} dev lo", shell=True, check=True)
     folder = tempfile.mkdtemp(prefix="mailraft-test-")
     os.chdir(folder)
     os.symlink(shutil.which("redis-check-rdb"), REDIS_7)

@@ -6,12 +6,13 @@ import urllib.request
 from pathlib import Path
 
 import redis
-from lib.daemon import MAILRAFTD, MOVER, client, start_redis
+from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, port_of, start_redis
 from processes import WAIT_S, end, error_text, spawn, wait_for
 
 LIMIT = 2 << 20
 VALUE = "v" * 1000
-SOURCE_URL = "redis://127.0.0.1:6379"
+SOURCE_URL = f"redis://127.0.0.1:{port_of(6379)}"
+STEADY = json.loads((SOURCE / "test/cluster/lib/steady.json").read_text())
 BOOKMARK = "mailraft-move:bookmark"
 serials = itertools.count()
 nodes = {}
@@ -52,16 +53,17 @@ def member(id, **options):
 
 
 def url(id):
-    return f"redis://127.0.0.1:{7000 + id}"
+    return f"redis://127.0.0.1:{port_of(7000 + id)}"
 
 
 def configure(count, **settings):
-    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}",
-                "admin": f"127.0.0.1:{7200 + id}"} for id in range(1, count + 1)]
+    members = [{"id": id, "peer": f"127.0.0.1:{port_of(7100 + id)}",
+                "client": f"127.0.0.1:{port_of(7000 + id)}", "admin": f"127.0.0.1:{port_of(7200 + id)}"}
+               for id in range(1, count + 1)]
     for id in range(1, count + 1):
-        config = {
-            "id": id, "data_dir": f"data{id}", "max_memory_bytes": LIMIT, "disk_stall_ms": 60000, "busy_poll_us": 0,
-            "client_timeout_ms": 60000, "election_timeout_ms": {"min": 500, "max": 900},
+        config = STEADY | {
+            "id": id, "data_dir": f"data{id}", "max_memory_bytes": LIMIT, "client_timeout_ms": 60000,
+            "heartbeat_ms": None,  # the default also fits the short elections that some tests choose
             "cluster": {"name": "cache", "secret": "a secret of this cluster", "members": members}} | settings
         Path(f"{id}.json").write_text(json.dumps({key: value for key, value in config.items() if value is not None}))
 
@@ -92,7 +94,7 @@ def follower():
 
 def page(id, path):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{7200 + id}/{path}", timeout=WAIT_S) as answer:
+    with opener.open(f"http://127.0.0.1:{port_of(7200 + id)}/{path}", timeout=WAIT_S) as answer:
         return answer.read().decode()
 
 

@@ -24,6 +24,18 @@ int64_t process_now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
+static int64_t output_ms; /* when a program last printed something */
+
+bool process_is_overdue(struct process_wait *wait)
+{
+    int64_t now_ms = process_now_ms();
+    if (wait->began_ms == 0)
+        wait->began_ms = now_ms;
+    int64_t waited_ms = now_ms - wait->began_ms;
+    return waited_ms >= wait->patience_ms &&
+           (now_ms - output_ms >= wait->patience_ms || waited_ms / 3 >= wait->patience_ms);
+}
+
 /* Runs in the child process, and becomes the program. */
 static void become(const char *const *arguments, const char *const *environment, const int ends[3], pid_t parent)
 {
@@ -105,6 +117,7 @@ static void read_output(struct process *process, int which)
         process->outputs[which] = -1;
         got = 0;
     }
+    output_ms = process_now_ms();
     printed->size += (size_t)got;
     printed->text[printed->size] = '\0';
 }
@@ -136,9 +149,9 @@ static void fail_waiting(const struct process *process, const char *what)
 
 static void await_closing(struct process *process, int which)
 {
-    int64_t deadline_ms = process_now_ms() + PROCESS_WAIT_MS;
+    struct process_wait wait = {.patience_ms = PROCESS_WAIT_MS};
     while (process->outputs[which] >= 0) {
-        if (process_now_ms() >= deadline_ms)
+        if (process_is_overdue(&wait))
             fail_waiting(process, "its end");
         process_read(&process, 1, 100);
     }
@@ -197,12 +210,12 @@ static const char *find_line(struct printed *printed, const char *text)
 
 static const char *expect(struct process *process, int which, const char *text)
 {
-    int64_t deadline_ms = process_now_ms() + PROCESS_WAIT_MS;
+    struct process_wait wait = {.patience_ms = PROCESS_WAIT_MS};
     for (;;) {
         const char *line = find_line(&process->printed[which], text);
         if (line != NULL)
             return line;
-        if (process_now_ms() >= deadline_ms || process->outputs[which] < 0)
+        if (process_is_overdue(&wait) || process->outputs[which] < 0)
             fail_waiting(process, text);
         process_read(&process, 1, 100);
     }

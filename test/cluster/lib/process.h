@@ -1,7 +1,7 @@
 /* process.h - programs that a test starts, and their output.
  *
  * Threads:   call these functions only from the test's thread. Output is read while they wait.
- * Deadlines: functions that wait fail the test after PROCESS_WAIT_MS, and print the program's output.
+ * Deadlines: functions that wait fail the test after PROCESS_WAIT_MS without progress, and print the program's output.
  * Ends:      the kernel kills the programs when the test ends, in whatever way (PR_SET_PDEATHSIG). */
 #ifndef CLUSTER_PROCESS_H
 #define CLUSTER_PROCESS_H
@@ -63,5 +63,14 @@ const char *process_next_line(struct process *process);
 void process_fini(struct process *process);
 
 int64_t process_now_ms(void); /* a clock for deadlines */
+
+struct process_wait {
+    int64_t patience_ms;
+    int64_t began_ms; /* 0 at first */
+};
+
+/* Returns whether a wait has lasted too long. Its patience counts from the last output of any program, because that is
+ * progress. A program may also print for ever, so the whole wait may take at most three times as long. */
+bool process_is_overdue(struct process_wait *wait);
 
 #endif

@@ -26,7 +26,8 @@ void cluster_shell(const struct cluster *cluster, const char *script, const char
                   (const char *[]){"bash", "test/cluster/lib/shell.sh", cluster->folder, script,
                                    (const char *)ports.bytes, (const char *)pids.bytes, call, NULL},
                   NULL);
-    for (int64_t end_ms = process_now_ms() + SCRIPT_WAIT_MS; bash.outputs[1] >= 0 && process_now_ms() < end_ms;)
+    for (struct process_wait wait = {.patience_ms = SCRIPT_WAIT_MS};
+         bash.outputs[1] >= 0 && !process_is_overdue(&wait);)
         process_read((struct process *[]){&bash}, 1, 100);
     int status = process_await_end(&bash);
     cr_assert_eq(status, 0, "%s", bash.printed[1].text);

@@ -9,9 +9,11 @@
 void cluster_shell(const struct cluster *cluster, const char *script, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Defines a test that starts a cluster, and calls the function with the test's name in the script SCRIPT. */
-#define SHELL_TEST(Suite, Name, Start)                                                                                 \
-    Test(Suite, Name)                                                                                                  \
+/* Defines a test that starts a cluster, and calls the function with the test's name in the script SCRIPT. A mark may
+ * follow Start. */
+#define SHELL_TEST(...) SHELL_TEST_WITH(__VA_ARGS__, .disabled = false)
+#define SHELL_TEST_WITH(Suite, Name, Start, ...)                                                                       \
+    Test(Suite, Name, __VA_ARGS__)                                                                                     \
     {                                                                                                                  \
         struct cluster *cluster = Start;                                                                               \
         cluster_shell(cluster, SCRIPT, #Name);                                                                         \

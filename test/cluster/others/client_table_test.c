@@ -7,7 +7,7 @@
 #include "check.h"
 #include "cluster/lib/cluster.h"
 
-TestSuite(client_table, .timeout = 300);
+TestSuite(client_table, NEEDS("client libraries"), .timeout = 300);
 
 static void skip_without(const char *part)
 {

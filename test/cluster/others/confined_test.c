@@ -7,9 +7,9 @@
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
 
-TestSuite(confined, .timeout = 300);
+TestSuite(confined, NEEDS("namespaces and systemd-analyze"), .timeout = 300);
 
-#define SCRIPTED(Name) TEST_DOES(confined, Name, isolated_run("test/cluster/confined.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(confined, "test/cluster/confined.py", __VA_ARGS__)
 
 SCRIPTED(a_lone_node_lives_under_the_filter_of_debians_redis)
 SCRIPTED(a_cluster_lives_under_the_filter_of_our_unit)

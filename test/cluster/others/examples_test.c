@@ -2,9 +2,9 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(examples, .timeout = 300);
+TestSuite(examples, NEEDS("earlier releases"), .timeout = 300);
 
-#define SCRIPTED(Name) TEST_DOES(examples, Name, isolated_run("test/cluster/examples.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(examples, "test/cluster/examples.py", __VA_ARGS__)
 
 SCRIPTED(the_store_lasts_through_a_failover_a_restart_a_lost_majority_and_a_restore)
 SCRIPTED(v0_3_has_built_a_program_that_runs_with_this_library)

@@ -5,7 +5,7 @@
 
 #define UNSHARE "/usr/bin/env", "unshare", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"
 
-TestSuite(first_pages, .timeout = 300);
+TestSuite(first_pages, NEEDS("root"), .timeout = 300);
 
 static void follow(const char *recipe)
 {

@@ -8,6 +8,8 @@
 
 #include "cluster/lib/cluster.h"
 
+TestSuite(installed, NEEDS("the installed library"));
+
 #define NODES 4
 #define ADDS  300 /* at each node that survives */
 
@@ -24,7 +26,7 @@ static const char *prefix(void)
 /* Starts the builds of an example. file: its second argument, in the cluster's folder; NULL: none. */
 static struct cluster *start(const char *example, const char *file)
 {
-    struct cluster *cluster = cluster_new(NODES, STEADY);
+    struct cluster *cluster = cluster_new(NODES, TOLERANT);
     process_run((const char *[]){"test/cluster/build-examples", prefix(), cluster->folder, example, NULL});
     for (int i = 0; i < NODES; i++) {
         char program[CLUSTER_PATH_MAX], name[32], config[CLUSTER_PATH_MAX], path[CLUSTER_PATH_MAX];

@@ -2,7 +2,7 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(kept_jobs, .timeout = 300);
+TestSuite(kept_jobs, NEEDS("BullMQ"), .timeout = 300);
 
 #define SCRIPTED(Name)                                                                                                 \
     TEST_DOES(                                                                                                         \

@@ -2,7 +2,7 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(large_memory, .timeout = 1500);
+TestSuite(large_memory, IS_SLOW, .timeout = 1500);
 
 Test(large_memory, no_load_takes_more_than_1_gib)
 {

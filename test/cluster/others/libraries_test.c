@@ -16,6 +16,8 @@
 #include "check.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(libraries, NEEDS("client libraries"));
+
 /* Builds with sanitizers leave these tests out, because most of their time would go into other people's code. */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
 
@@ -255,7 +257,7 @@ static void count_without_a_leader(const struct language *language)
 {
     struct process client = {0};
     skip_without(language, "django_redis");
-    struct cluster *cluster = serving_start(2, STEADY ",\"client_timeout_ms\":2000");
+    struct cluster *cluster = serving_start(2, TOLERANT ",\"client_timeout_ms\":2000");
     int leader = cluster_settle(cluster), follower = 3 - leader;
     start_client(&client, "django", language, SOURCES "readme_incr.py", "conf/manual/client-libraries.md",
                  cluster_node(cluster, follower), NULL, NULL);
@@ -281,7 +283,8 @@ Test(libraries, django_redis_raises_without_these_lines_if_its_node_disconnects)
 {
     struct process client = {0};
     skip_without(&PYTHON, "django_redis");
-    struct cluster *cluster = serving_start(2, STEADY ",\"client_timeout_ms\":2000,\"disconnect_without_leader\":true");
+    struct cluster *cluster =
+        serving_start(2, TOLERANT ",\"client_timeout_ms\":2000,\"disconnect_without_leader\":true");
     int leader = cluster_settle(cluster), follower = 3 - leader;
     start_client(&client, "django", &PYTHON, SOURCES "readme_incr.py", "", cluster_node(cluster, follower), NULL, NULL);
     assert_incr(&client, "returned 1");
@@ -398,7 +401,7 @@ static void run_jobs(const struct language *language, const char *library, int c
     struct jobs jobs = {.promise = promise, .count = count};
     skip_without(language, library);
     /* A slow election must not disconnect the clients, because that would be like the death of their node. */
-    struct cluster *cluster = serving_start(3, STEADY ",\"client_timeout_ms\":60000");
+    struct cluster *cluster = serving_start(3, TOLERANT ",\"client_timeout_ms\":60000");
     start_role(&jobs.worker, "worker", language, library, cluster_node(cluster, 1), promise);
     start_role(&jobs.producer, "producer", language, library, cluster_node(cluster, 2), promise);
     for (int round = 0; round < KILLS; round++) {
@@ -526,7 +529,7 @@ static struct cluster *start_with_budget(int count)
     char settings[256];
     for (size_t i = 0; i < QUEUE_COUNT; i++)
         skip_without(QUEUES[i].language, QUEUES[i].name);
-    snprintf(settings, sizeof settings, STEADY ",\"client_timeout_ms\":60000,\"max_memory_bytes\":%d", MEMORY_BYTES);
+    snprintf(settings, sizeof settings, TOLERANT ",\"client_timeout_ms\":60000,\"max_memory_bytes\":%d", MEMORY_BYTES);
     struct cluster *cluster = serving_start(count, settings);
     assert_answer_of(cluster, 1, "OK", "CONFIG SET cache-databases 1=%d", BUDGET_BYTES);
     return cluster;

@@ -3,9 +3,9 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(memory_limits, .timeout = 900);
+TestSuite(memory_limits, NEEDS("namespaces"), .timeout = 900);
 
-#define SCRIPTED(Name) TEST_DOES(memory_limits, Name, isolated_run("test/cluster/memory_limits.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(memory_limits, "test/cluster/memory_limits.py", __VA_ARGS__)
 
 SCRIPTED(no_load_takes_more_than_128_mib)
 SCRIPTED(a_node_keeps_no_large_buffer_for_a_former_leader)
@@ -15,7 +15,7 @@ SCRIPTED(after_a_start_with_less_memory_a_cache_evicts_and_its_budget_still_star
 SCRIPTED(after_a_start_with_less_memory_other_data_stay_whole_and_cannot_grow)
 SCRIPTED(deletions_make_room_only_for_values_that_fill_their_gaps)
 
-#define UNDOING(Name) TEST_DOES(memory_limits, Name, isolated_run("test/cluster/undo_sizes.py", #Name))
+#define UNDOING(...) ISOLATED_TEST(memory_limits, "test/cluster/undo_sizes.py", __VA_ARGS__)
 
 UNDOING(a_flush_of_all_data_is_undone_although_they_do_not_fit_twice)
 UNDOING(beside_too_much_other_data_undo_names_a_way_that_works)
@@ -26,6 +26,6 @@ SCRIPTED(requests_of_32_mib_need_the_memory_of_all_members)
 SCRIPTED(a_small_disk_takes_no_requests_of_32_mib)
 SCRIPTED(a_cluster_with_a_way_back_keeps_the_former_limits)
 
-#define MIXING(Name) TEST_DOES(memory_limits, Name, isolated_run("test/cluster/mixing.py", #Name))
+#define MIXING(...) ISOLATED_TEST(memory_limits, "test/cluster/mixing.py", __VA_ARGS__)
 
 MIXING(large_answers_fit_into_a_full_node_of_128_mib)

@@ -13,7 +13,7 @@
 
 #define SPARE_PORTS 8
 
-TestSuite(moving, .timeout = 300);
+TestSuite(moving, NEEDS("Redis, Valkey and the first release"), .timeout = 300);
 
 static void restart(struct cluster *cluster, int id, struct process *script)
 {
@@ -25,7 +25,7 @@ static void restart(struct cluster *cluster, int id, struct process *script)
 
 static void run_script(const char *path, const char *test, int node_count)
 {
-    struct cluster *cluster = serving_start(node_count, STEADY);
+    struct cluster *cluster = serving_start(node_count, TOLERANT);
     struct process script = {0};
     char ports[1 + SPARE_PORTS][8];
     const char *arguments[7 + SPARE_PORTS] = {"/usr/bin/python3", "-B", path, test, cluster->folder};
@@ -53,9 +53,13 @@ static void run_script(const char *path, const char *test, int node_count)
 #define OF_TROUBLE(Name, Needs)      IN_SCRIPT("test/cluster/moving_trouble.py", Name, 1, Needs)
 #define LIVE(Name)                   IN_SCRIPT("test/cluster/moving_live.py", Name, 1, need_servers())
 
+Test(moving, a_backup_is_a_source_and_a_damaged_file_is_none, IS_QUICK)
+{
+    run_script("test/cluster/moving.py", "a_backup_is_a_source_and_a_damaged_file_is_none", 1);
+}
+
 SCRIPTED(data_of_redis_7_goes_there_and_back, 1, )
 SCRIPTED(keys_are_chosen_kept_and_compared, 1, )
-SCRIPTED(a_backup_is_a_source_and_a_damaged_file_is_none, 1, )
 SCRIPTED(libraries_travel_in_every_way, 1, )
 SCRIPTED(libraries_are_followed, 1, )
 SCRIPTED(a_source_that_delays_its_snapshot_is_followed, 1, )

@@ -11,6 +11,8 @@
 #include "cluster/lib/proxy.h"
 #include "cluster/lib/serving.h"
 
+TestSuite(real_clients, NEEDS("client libraries"));
+
 #define PORT_TEXT 8
 
 static const char *printed(const struct process *process, int which)
@@ -49,7 +51,7 @@ static void assert_cli(struct cluster *cluster, int id, const char *input, const
 
 Test(real_clients, redis_cli_takes_commands_from_its_arguments)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     for (int id = 1; id <= 3; id++) {
         ASSERT_CLI(cluster, id, NULL, "PONG\n", "PING");
         ASSERT_CLI(cluster, id, NULL, "OK\n", "SET", "a b", "one two");
@@ -68,7 +70,7 @@ Test(real_clients, redis_cli_takes_commands_from_its_input)
 {
     static const char INPUT[] =
         "set a 1\nincr a\nmulti\nincr a\nget \"a\"\nexec\nget 'no such'\nnosuch\necho \"a\\x41\"\n";
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     for (int id = 1; id <= 3; id++)
         ASSERT_CLI(
             cluster, id, INPUT,
@@ -79,7 +81,7 @@ Test(real_clients, redis_cli_takes_commands_from_its_input)
 
 Test(real_clients, redis_cli_uses_the_database_of_its_arguments)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     ASSERT_CLI(cluster, 1, NULL, "OK\n", "SET", "lock", "others");
     for (int id = 1; id <= 3; id++) {
         ASSERT_CLI(cluster, id, NULL, "OK\n", "-n", "1", "SET", "lock", "ours");
@@ -92,7 +94,7 @@ Test(real_clients, redis_cli_uses_the_database_of_its_arguments)
 
 Test(real_clients, redis_cli_speaks_resp3)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     for (int id = 1; id <= 3; id++) {
         ASSERT_CLI(cluster, id, NULL, "OK\n", "-3", "SET", "a", "1");
         ASSERT_CLI(cluster, id, NULL, "(nil)\n", "-3", "--no-raw", "GET", "absent");
@@ -108,7 +110,7 @@ Test(real_clients, redis_cli_speaks_resp3)
 
 Test(real_clients, redis_benchmark_runs_through_every_node)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, TOLERANT);
     for (int id = 1; id <= 3; id++) {
         struct process process = {0};
         char port[PORT_TEXT];
@@ -242,7 +244,7 @@ static void run_at_follower(const struct library *library, struct cluster *clust
 
 static void run_plain(const struct library *library)
 {
-    run_at_follower(library, serving_start(3, STEADY));
+    run_at_follower(library, serving_start(3, TOLERANT));
 }
 
 /* Libraries without a mode for Sentinels try TLS and a password here. */
@@ -278,7 +280,7 @@ static void run_sentinel(const struct library *library)
 /* The leader is cut off from the other nodes, but the program still reaches it, and asks it first for the leader. */
 static void run_cut_off(const struct library *library)
 {
-    static const char SETTINGS[] = "\"client_timeout_ms\":1000," STEADY;
+    static const char SETTINGS[] = "\"client_timeout_ms\":1000," TOLERANT;
     struct cluster *cluster = serving_new(3, SETTINGS);
     struct proxy *proxy = proxy_start(cluster, SETTINGS);
     struct process process = {0};

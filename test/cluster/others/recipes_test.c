@@ -8,7 +8,7 @@
 
 #define PORT_COUNT 24 /* four for each of six machines */
 
-TestSuite(recipes, .timeout = 300);
+TestSuite(recipes, NEEDS("root"), .timeout = 300);
 
 static void follow(const char *recipe)
 {

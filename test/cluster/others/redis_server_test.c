@@ -1,5 +1,5 @@
 /* Tests of mailraftd in place of redis-server. lone.py, takeover.py and dumps.py have a function for each test.
- * Each runs with a network and processes of its own, because it uses port 6379 and leaves nodes in the background. */
+ * A marked one has a network and processes of its own, so it may use port 6379 and leave nodes in the background. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,17 +9,16 @@
 
 TestSuite(redis_server, .timeout = 300);
 
-#define IN_SCRIPT(Script, Name, Needs) TEST_DOES(redis_server, Name, Needs; isolated_run(Script, #Name))
-#define SCRIPTED(Name, Needs)          IN_SCRIPT("test/cluster/lone.py", Name, Needs)
-#define TAKEOVER(Name, Needs)          IN_SCRIPT("test/cluster/takeover.py", Name, Needs)
-#define DUMPS(Name)                    IN_SCRIPT("test/cluster/dumps.py", Name, )
+#define SCRIPTED(...) ISOLATED_TEST(redis_server, "test/cluster/lone.py", __VA_ARGS__)
+#define TAKEOVER(...) ISOLATED_TEST(redis_server, "test/cluster/takeover.py", __VA_ARGS__)
+#define DUMPS(...)    ISOLATED_TEST(redis_server, "test/cluster/dumps.py", __VA_ARGS__)
 
-SCRIPTED(a_node_starts_with_one_word_and_keeps_its_data_with_other_flags, )
-SCRIPTED(a_node_in_the_background_is_ready_when_the_command_returns, )
-TAKEOVER(a_dump_is_taken_over_whole_or_not_at_all, )
-TAKEOVER(servers_that_share_a_folder_get_their_own_keys, )
-TAKEOVER(a_takeover_answers_loading_and_can_be_stopped, )
-DUMPS(a_backup_job_gets_current_data)
+SCRIPTED(a_node_starts_with_one_word_and_keeps_its_data_with_other_flags, NEEDS("namespaces"))
+SCRIPTED(a_node_in_the_background_is_ready_when_the_command_returns, NEEDS("namespaces"))
+TAKEOVER(a_dump_is_taken_over_whole_or_not_at_all, NEEDS("namespaces"))
+TAKEOVER(servers_that_share_a_folder_get_their_own_keys, IS_SLOW)
+TAKEOVER(a_takeover_answers_loading_and_can_be_stopped, NEEDS("namespaces"))
+DUMPS(a_backup_job_gets_current_data, IS_SLOW)
 
 /* The others run once, without a sanitizer. */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
@@ -33,43 +32,50 @@ static void need_newer_servers(void)
         cr_skip_test("skipped: this needs Redis and Valkey from conda-forge");
 }
 
-SCRIPTED(a_flush_is_taken_back_after_the_log_has_dropped_it, )
-SCRIPTED(memory_goes_back_to_the_system_after_a_flush, )
-SCRIPTED(memory_goes_back_to_the_system_after_a_burst_of_requests, )
-SCRIPTED(a_process_that_ends_spends_no_time_on_freeing_its_keys, )
-TAKEOVER(small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over, )
-SCRIPTED(files_and_flags_mean_the_same_in_each_spelling, )
-SCRIPTED(a_config_may_come_from_a_pipe, )
-SCRIPTED(includes_are_read_in_their_order_with_a_small_stack, )
-SCRIPTED(a_value_that_has_another_effect_gets_a_warning, )
-SCRIPTED(a_printed_config_with_a_password_is_told_to_get_a_secret, )
-SCRIPTED(a_command_with_the_empty_name_is_unknown_everywhere, )
-SCRIPTED(shutdown_stops_a_lone_node_for_those_who_may, )
-SCRIPTED(a_variable_opens_the_node_or_lets_it_say_why_not, )
-SCRIPTED(what_cannot_be_honoured_is_refused_by_name, )
-SCRIPTED(a_missing_or_broken_json_config_starts_no_lone_node, )
-SCRIPTED(other_machines_need_a_password_or_the_users_word, )
-SCRIPTED(each_port_and_socket_takes_only_its_own_clients, )
-SCRIPTED(a_lone_node_grows_with_the_config_that_it_prints, )
-SCRIPTED(the_stock_files_and_the_defaults_of_three_servers_start_it, need_newer_servers())
-SCRIPTED(a_file_that_redis_has_rewritten_starts_it_unless_it_has_users, need_newer_servers())
-TAKEOVER(append_only_data_is_taken_over_if_the_node_is_told_so, )
-TAKEOVER(the_append_only_data_of_newer_servers_is_taken_over, need_newer_servers())
-TAKEOVER(each_option_in_an_advice_is_one_of_mailraftd_and_helps, )
-TAKEOVER(a_printed_config_takes_over_the_same_data, )
-TAKEOVER(new_servers_that_start_together_get_a_folder_each, )
-TAKEOVER(a_folder_without_an_owner_belongs_to_the_next_node, )
-TAKEOVER(data_that_changes_while_it_is_read_is_refused, )
-TAKEOVER(a_restart_says_pong_only_when_it_serves, )
-TAKEOVER(the_manuals_way_back_gives_redis_the_latest_data, )
-TAKEOVER(the_way_back_works_with_newer_servers, need_newer_servers())
+#define WITH_NEWER_SERVERS(Script, Name)                                                                               \
+    Test(redis_server, Name, NEEDS("Redis 8 and Valkey"))                                                              \
+    {                                                                                                                  \
+        need_newer_servers();                                                                                          \
+        isolated_run(Script, #Name);                                                                                   \
+    }
+
+SCRIPTED(a_flush_is_taken_back_after_the_log_has_dropped_it, IS_SLOW)
+SCRIPTED(memory_goes_back_to_the_system_after_a_flush, IS_SLOW)
+SCRIPTED(memory_goes_back_to_the_system_after_a_burst_of_requests)
+SCRIPTED(a_process_that_ends_spends_no_time_on_freeing_its_keys)
+TAKEOVER(small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over, IS_SLOW)
+SCRIPTED(files_and_flags_mean_the_same_in_each_spelling)
+SCRIPTED(a_config_may_come_from_a_pipe)
+SCRIPTED(includes_are_read_in_their_order_with_a_small_stack)
+SCRIPTED(a_value_that_has_another_effect_gets_a_warning)
+SCRIPTED(a_printed_config_with_a_password_is_told_to_get_a_secret)
+SCRIPTED(a_command_with_the_empty_name_is_unknown_everywhere)
+SCRIPTED(shutdown_stops_a_lone_node_for_those_who_may, NEEDS("namespaces"))
+SCRIPTED(a_variable_opens_the_node_or_lets_it_say_why_not, NEEDS("namespaces"))
+SCRIPTED(what_cannot_be_honoured_is_refused_by_name)
+SCRIPTED(a_missing_or_broken_json_config_starts_no_lone_node)
+SCRIPTED(other_machines_need_a_password_or_the_users_word, NEEDS("namespaces"))
+SCRIPTED(each_port_and_socket_takes_only_its_own_clients, NEEDS("namespaces"))
+SCRIPTED(a_lone_node_grows_with_the_config_that_it_prints, NEEDS("namespaces"))
+WITH_NEWER_SERVERS("test/cluster/lone.py", the_stock_files_and_the_defaults_of_three_servers_start_it)
+WITH_NEWER_SERVERS("test/cluster/lone.py", a_file_that_redis_has_rewritten_starts_it_unless_it_has_users)
+TAKEOVER(append_only_data_is_taken_over_if_the_node_is_told_so, NEEDS("namespaces"))
+WITH_NEWER_SERVERS("test/cluster/takeover.py", the_append_only_data_of_newer_servers_is_taken_over)
+TAKEOVER(each_option_in_an_advice_is_one_of_mailraftd_and_helps, NEEDS("namespaces"))
+TAKEOVER(a_printed_config_takes_over_the_same_data, NEEDS("namespaces"))
+TAKEOVER(new_servers_that_start_together_get_a_folder_each, NEEDS("namespaces"))
+TAKEOVER(a_folder_without_an_owner_belongs_to_the_next_node, NEEDS("namespaces"))
+TAKEOVER(data_that_changes_while_it_is_read_is_refused, NEEDS("namespaces"))
+TAKEOVER(a_restart_says_pong_only_when_it_serves, IS_SLOW)
+TAKEOVER(the_manuals_way_back_gives_redis_the_latest_data, NEEDS("namespaces"))
+WITH_NEWER_SERVERS("test/cluster/takeover.py", the_way_back_works_with_newer_servers)
 DUMPS(save_says_whether_a_missing_dump_is_made)
 DUMPS(a_dump_is_renewed_after_an_hour)
 DUMPS(no_dump_of_the_user_is_lost)
-DUMPS(only_a_regular_file_in_dir_is_written)
-DUMPS(a_kill_within_a_dump_leaves_the_one_before)
-DUMPS(a_dump_leaves_the_disk_to_the_log)
-DUMPS(a_full_node_writes_its_dump_unless_one_key_is_too_large)
-DUMPS(files_that_nobody_renews_are_named)
+DUMPS(only_a_regular_file_in_dir_is_written, NEEDS("namespaces"))
+DUMPS(a_kill_within_a_dump_leaves_the_one_before, IS_SLOW)
+DUMPS(a_dump_leaves_the_disk_to_the_log, IS_SLOW)
+DUMPS(a_full_node_writes_its_dump_unless_one_key_is_too_large, IS_SLOW)
+DUMPS(files_that_nobody_renews_are_named, NEEDS("namespaces"))
 
 #endif

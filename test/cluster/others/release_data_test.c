@@ -10,6 +10,8 @@
 #include "cluster/lib/serving.h"
 #include "store/feature.h"
 
+TestSuite(release_data, IS_SLOW);
+
 #define VOTER_COUNT 3
 #define WORDS_MAX   16
 
@@ -314,7 +316,7 @@ static void check_rows_users_and_history(struct cluster *cluster)
 static struct cluster *restore(const struct cluster *origin, const char *name)
 {
     char backup[CLUSTER_PATH_MAX], config[CLUSTER_PATH_MAX];
-    struct cluster *copy = serving_new(1, STEADY);
+    struct cluster *copy = serving_new(1, TOLERANT);
     cluster_path(origin, name, backup);
     cluster_path(copy, "node1.json", config);
     process_run((const char *[]){getenv("MAILRAFTD"), "--verify", backup, NULL});
@@ -454,7 +456,7 @@ Test(release_data, a_backup_of_5f9a9dd1_is_restored_whole)
     check_backup(&OF_5F9A9DD1);
 }
 
-Test(release_data, a_backup_of_f7ae1d43_is_restored_whole)
+Test(release_data, a_backup_of_f7ae1d43_is_restored_whole, IS_QUICK)
 {
     check_backup(&OF_F7AE1D43);
 }

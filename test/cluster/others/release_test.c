@@ -12,14 +12,16 @@
 #include "cluster/lib/shell.h"
 #include "store/feature.h"
 
+TestSuite(release, NEEDS("earlier releases"));
+
 #define NEW   "MAILRAFTD"
 #define NODES 3
 
 /* The log is short, so that a node that was away needs a snapshot. No client is sent away during an election. */
 #define SEGMENT_BYTES 65536
 #define SETTINGS                                                                                                       \
-    STEADY ",\"segment_bytes\":65536,\"snapshot_log_bytes\":1000000000,\"log_keep_bytes\":0,\"client_timeout_ms\":"    \
-           "60000"
+    TOLERANT ",\"segment_bytes\":65536,\"snapshot_log_bytes\":1000000000,\"log_keep_bytes\":0,\"client_timeout_ms\":"  \
+             "60000"
 
 struct release {
     const char *program; /* the environment variable with its path */
@@ -299,7 +301,7 @@ static void make_backups_in_a_row(const struct release *release)
 {
     char config[CLUSTER_PATH_MAX], file[CLUSTER_PATH_MAX];
     const char *program = find_program(release);
-    struct cluster *cluster = serving_start(1, STEADY);
+    struct cluster *cluster = serving_start(1, TOLERANT);
     cluster_path(cluster, "node1.json", config);
     cluster_path(cluster, "backup.snap", file);
     for (int i = 0; i < 20; i++)

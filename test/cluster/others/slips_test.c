@@ -2,9 +2,9 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(slips, .timeout = 300);
+TestSuite(slips, IS_SLOW, .timeout = 300);
 
-#define SCRIPTED(Name) TEST_DOES(slips, Name, isolated_run("test/cluster/slips.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(slips, "test/cluster/slips.py", __VA_ARGS__)
 
 SCRIPTED(no_command_takes_a_redis_for_mailraft)
 SCRIPTED(a_backup_replaces_only_a_backup_or_an_empty_file)

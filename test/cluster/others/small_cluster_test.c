@@ -2,9 +2,9 @@
 #include "check.h"
 #include "cluster/lib/isolated.h"
 
-TestSuite(small_cluster, .timeout = 600);
+TestSuite(small_cluster, NEEDS("the last release"), .timeout = 600);
 
-#define SCRIPTED(Name) TEST_DOES(small_cluster, Name, isolated_run("test/cluster/small_cluster.py", #Name))
+#define SCRIPTED(...) ISOLATED_TEST(small_cluster, "test/cluster/small_cluster.py", __VA_ARGS__)
 
 SCRIPTED(v1_1_and_the_recipes_with_three_quarters_of_the_data)
 SCRIPTED(v1_1_and_the_recipes_with_a_full_cache)

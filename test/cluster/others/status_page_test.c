@@ -4,6 +4,8 @@
 #include "check.h"
 #include "cluster/lib/process.h"
 
+TestSuite(status_page, NEEDS("Chromium"));
+
 /* Tests with further programs run once, without a sanitizer. */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
 

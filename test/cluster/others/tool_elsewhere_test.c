@@ -5,9 +5,11 @@
 #include "cluster/lib/serving.h"
 #include "cluster/lib/tool_run.h"
 
+TestSuite(tool_elsewhere, NEEDS("root and a release"));
+
 Test(tool_elsewhere, runs_a_cluster_of_version_0_2_and_says_what_it_cannot_see)
 {
-    struct cluster *cluster = serving_new(3, STEADY);
+    struct cluster *cluster = serving_new(3, TOLERANT);
     cluster->program = "MAILRAFTD_c5c7137e";
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
@@ -32,7 +34,7 @@ Test(tool_elsewhere, runs_a_cluster_of_version_0_2_and_says_what_it_cannot_see)
 
 Test(tool_elsewhere, finds_the_config_and_the_id_of_the_package)
 {
-    struct cluster *cluster = serving_start(2, STEADY);
+    struct cluster *cluster = serving_start(2, TOLERANT);
     tool_expect(cluster, 0, "\"asked\":2,",
                 "unshare -rm sh -ec 'mount -t tmpfs none /etc; mkdir /etc/mailraft /etc/default; "
                 "cp node1.json /etc/mailraft/mailraft.json; "
@@ -45,7 +47,7 @@ Test(tool_elsewhere, takes_the_config_of_another_user_only_if_it_is_named)
 {
     if (geteuid() != 0)
         cr_skip_test("skipped: this needs root");
-    struct cluster *cluster = serving_start(1, STEADY);
+    struct cluster *cluster = serving_start(1, TOLERANT);
     tool_expect(cluster, 2, "belongs to another user",
                 "cp node1.json mailraft.json; chown 4711 mailraft.json; mailraft status");
     tool_expect(cluster, 0, "leads", "mailraft status --config mailraft.json --wait 60");

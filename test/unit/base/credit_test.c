@@ -122,7 +122,7 @@ static void return_what_comes(void *context)
 
 /* A single byte goes back and forth, so that both threads fall asleep again and again. After a lost wake-up, neither
  * would ever go on. */
-Test(credit, no_credit_is_taken_twice_and_no_wake_up_is_lost)
+Test(credit, no_credit_is_taken_twice_and_no_wake_up_is_lost, IS_SLOW)
 {
     struct game game = {.there = credit_new(0), .back = credit_new(0)};
     struct mailraft_error err;

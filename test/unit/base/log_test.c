@@ -120,7 +120,7 @@ Test(log, an_event_with_a_newline_is_one_line)
     cr_assert_null(next_line());
 }
 
-Test(log, no_line_is_lost_while_somebody_reads)
+Test(log, no_line_is_lost_while_somebody_reads, IS_SLOW)
 {
     start(LOG_INFO);
     char expected[100];

@@ -605,7 +605,7 @@ Test(pile, many_threads_put_while_the_owner_takes)
 
 /* The sender has credit for one letter at a time, and the owner has no deadline. So both fall asleep again and again.
  * After a lost wake-up, neither would ever go on. */
-Test(pile, no_wake_up_is_lost)
+Test(pile, no_wake_up_is_lost, IS_SLOW)
 {
     struct putter putter = {.lane = LANE_INNER, .first = 1, .credit = credit_new(1)};
     struct mailraft_error err;

@@ -5,7 +5,7 @@
 TestSuite(collection, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* No key expires during this test: the times are long past, or in the year 2286. */
-Test(collection, drawn_commands_on_keys_of_all_types_answer_as_in_redis)
+Test(collection, drawn_commands_on_keys_of_all_types_answer_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const GRAMMAR[] = {
         "c=@w|@w|@w|@r|@r|@g|@g|@s|@t",
@@ -31,7 +31,7 @@ Test(collection, drawn_commands_on_keys_of_all_types_answer_as_in_redis)
 }
 
 /* The keys only grow, because Redis never goes back to a compact encoding. */
-Test(collection, encodings_are_those_of_redis)
+Test(collection, encodings_are_those_of_redis, NEEDS("Redis 7.0"))
 {
     static const char *const GRAMMAR[] = {
         "c=sadd s #9999;@o s;hset h #9999 v;@o h;zadd z 1 #999;@o z;@w;@o t;del t",

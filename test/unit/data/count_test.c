@@ -62,7 +62,7 @@ static void assert_close(const struct keyspace *keyspace, size_t empty_bytes)
 }
 
 /* A hidden keyspace remembers no removals, which would take memory that is not counted. */
-Test(count, the_close_formula_follows_the_real_memory_while_keys_come_and_go)
+Test(count, the_close_formula_follows_the_real_memory_while_keys_come_and_go, IS_SLOW)
 {
     static const uint8_t VALUE[200];
     uint64_t state = 1;

@@ -42,7 +42,7 @@ static void take_until(size_t end)
     cr_assert(is_right);
 }
 
-Test(dues, are_ordered_by_time_and_then_by_hash_while_they_come_and_go)
+Test(dues, are_ordered_by_time_and_then_by_hash_while_they_come_and_go, IS_SLOW)
 {
     static const uint64_t PER_MILLE[] = {1000, 500, 100, 1, 900, 10, 1000, 2, 700};
     static const size_t STEPS[] = {1, 7919, COUNT - 1}; /* ascending, scattered, descending */

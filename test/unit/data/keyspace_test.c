@@ -305,7 +305,7 @@ static void let_others_come_and_go(uint64_t count)
     }
 }
 
-Test(keyspace, a_watched_key_that_is_absent_stays_unchanged_while_many_others_come_and_go)
+Test(keyspace, a_watched_key_that_is_absent_stays_unchanged_while_many_others_come_and_go, IS_SLOW)
 {
     set_moment(1, 5);
     uint64_t watched = keyspace_watch(keyspace, text("a"));

@@ -46,7 +46,7 @@ Test(pieces, the_formula_of_the_fingerprint_stays)
     pieces_drop(pieces);
 }
 
-Test(pieces, a_shared_row_stays_as_it_is_while_the_other_changes)
+Test(pieces, a_shared_row_stays_as_it_is_while_the_other_changes, IS_SLOW)
 {
     static uint8_t now[SIZE_MAX_TRIED], then[SIZE_MAX_TRIED];
     size_t size = 10, size_then = 0;

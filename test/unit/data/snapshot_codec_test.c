@@ -199,7 +199,7 @@ static void change(int times)
     }
 }
 
-Test(snapshot_codec, a_snapshot_shows_the_data_as_they_were_when_it_began)
+Test(snapshot_codec, a_snapshot_shows_the_data_as_they_were_when_it_began, IS_SLOW)
 {
     databases_set_secret(databases, (const uint8_t *)"sixteen letters!");
     for (int round = 0; round < CHECK_MANY(50); round++) {

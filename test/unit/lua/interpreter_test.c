@@ -172,7 +172,7 @@ static const char *const AS_IN_REDIS[] = {
     /* clang-format on */
 };
 
-Test(interpreter, replies_and_errors_are_those_of_redis)
+Test(interpreter, replies_and_errors_are_those_of_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -214,7 +214,7 @@ static const char DRAW_PATTERNS[] =
     "end "
     "return lines";
 
-Test(interpreter, drawn_patterns_match_as_in_redis)
+Test(interpreter, drawn_patterns_match_as_in_redis, NEEDS("Redis 7.0"))
 {
     compare_drawn(DRAW_PATTERNS, CHECK_MANY(30));
 }
@@ -246,7 +246,7 @@ static const char DRAW_PACKING[] =
     "end "
     "return lines";
 
-Test(interpreter, drawn_values_are_packed_and_unpacked_as_in_redis)
+Test(interpreter, drawn_values_are_packed_and_unpacked_as_in_redis, NEEDS("Redis 7.0"))
 {
     compare_drawn(DRAW_PACKING, CHECK_MANY(15));
 }
@@ -315,7 +315,7 @@ Test(interpreter, os_clock_shows_the_processor_time)
 }
 
 /* Each script gets a new Redis, because its settings last there. Here they must not. */
-Test(interpreter, the_settings_of_cjson_work_as_in_redis_but_for_one_script)
+Test(interpreter, the_settings_of_cjson_work_as_in_redis_but_for_one_script, NEEDS("Redis 7.0"))
 {
     static const char *const BODIES[] = {
         "return {cjson.encode_sparse_array(true, nil, 3), cjson.encode({[4] = 1}), cjson.encode({[3] = 1})}",
@@ -462,7 +462,7 @@ static int count_compiled(int first, int count)
     return compiled;
 }
 
-Test(interpreter, a_thousand_scripts_are_compiled_only_once)
+Test(interpreter, a_thousand_scripts_are_compiled_only_once, IS_SLOW)
 {
     cr_assert_eq(count_compiled(0, 1000), 1000);
     cr_assert_eq(count_compiled(0, 1000), 0);
@@ -503,7 +503,7 @@ Test(interpreter, a_stopped_script_leaves_the_others_compiled_and_calls_nothing_
     }
 }
 
-Test(interpreter, too_many_scripts_push_out_only_some_others)
+Test(interpreter, too_many_scripts_push_out_only_some_others, IS_SLOW)
 {
     count_compiled(0, 1800);
     int compiled = count_compiled(0, 1800);

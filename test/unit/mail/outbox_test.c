@@ -487,7 +487,7 @@ static void assert_arrives(int fd, const struct frame *frame)
     memory_free(got);
 }
 
-Test(outbox, goes_on_where_the_socket_took_no_more_of_the_entries)
+Test(outbox, goes_on_where_the_socket_took_no_more_of_the_entries, IS_SLOW)
 {
     static const struct {
         size_t count, payload_size;

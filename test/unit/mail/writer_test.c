@@ -86,7 +86,7 @@ static void say_answer(int fd, const struct hello *theirs, int32_t sender)
     post_say_frame(fd, wire_write_hello(&ours));
 }
 
-Test(writer, tries_all_addresses_of_a_peer)
+Test(writer, tries_all_addresses_of_a_peer, NEEDS("IPv6"))
 {
     struct member *two = &post_node(1)->settings.members.list[1];
     snprintf(two->peer.host, sizeof two->peer.host, POST_MANY_HOST); /* 127.0.0.1 and ::1 */
@@ -299,7 +299,7 @@ Test(writer, sends_the_newest_messages_from_before_the_connection)
     close(listener);
 }
 
-Test(writer, stops_though_a_peer_never_reads)
+Test(writer, stops_though_a_peer_never_reads, IS_SLOW)
 {
     int listener = plain_listen(post_port(2), 10);
     post_start(1);

@@ -180,7 +180,7 @@ static void converse(int fd, const char *lines, char answers[4096])
     close(fd);
 }
 
-Test(service, databases_are_those_of_redis)
+Test(service, databases_are_those_of_redis, NEEDS("Redis 7.0"))
 {
     static const char *const conversations[] = {
         "SET a 0\r\nSELECT 1\r\nGET a\r\nMSET a 1 b 1\r\nSELECT 15\r\nDBSIZE\r\nSET c 15\r\nKEYS *\r\nRANDOMKEY\r\n",
@@ -227,7 +227,7 @@ static void compare_conversation(const struct real_redis *redis, const char *lin
 
 #define SHA_OF_RETURN_1 "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
-Test(service, the_commands_for_scripts_answer_as_in_redis)
+Test(service, the_commands_for_scripts_answer_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const conversations[] = {
         "EVAL\r\nEVAL a\r\nEVAL_RO a\r\nEVALSHA a\r\nEVALSHA_RO a\r\nEVAL a x\r\nEVAL a -1\r\nEVAL a 2 b\r\n",
@@ -278,7 +278,7 @@ static void draw_row(int row, unsigned *seed, FILE *out)
             fputc(*choice, out);
 }
 
-Test(service, drawn_scripts_and_commands_answer_as_in_redis)
+Test(service, drawn_scripts_and_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);

@@ -108,7 +108,7 @@ Test(stream, a_stream_carries_bytes_in_both_directions)
     talk_at("127.0.0.1", name);
 }
 
-Test(stream, a_stream_carries_bytes_over_IPv6)
+Test(stream, a_stream_carries_bytes_over_IPv6, NEEDS("IPv6"))
 {
     if (!has_ipv6())
         cr_skip_test("skipped: no IPv6 here");
@@ -192,7 +192,7 @@ static bool move_to_one_port(const char *range)
     return good;
 }
 
-Test(stream, a_port_that_connects_to_itself_is_a_connect_error)
+Test(stream, a_port_that_connects_to_itself_is_a_connect_error, NEEDS("root"))
 {
     struct endpoint to = endpoint_of("127.0.0.1", 20000);
     if (!move_to_one_port("20000 20000"))

@@ -25,13 +25,15 @@ static bool defines(const char *text, const char *name)
 {
     char scripted[200];
     size_t size = strlen(name);
-    snprintf(scripted, sizeof scripted, "\nSCRIPTED(%s)", name);
-    if (strstr(text, scripted) != NULL)
-        return true;
+    for (const char *end = ",)"; *end != '\0'; end++) {
+        snprintf(scripted, sizeof scripted, "\nSCRIPTED(%s%c", name, *end);
+        if (strstr(text, scripted) != NULL)
+            return true;
+    }
     for (const char *test = text; (test = strstr(test, "\nTest(")) != NULL; test++) {
         const char *comma = test + strcspn(test, ",");
-        if (strncmp(comma, ", ", 2) == 0 && strncmp(comma + 2, name, size) == 0 &&
-            (comma[2 + size] == ')' || comma[2 + size] == ','))
+        const char *word = comma + strspn(comma, ", \n");
+        if (strncmp(word, name, size) == 0 && (word[size] == ')' || word[size] == ','))
             return true;
     }
     return false;

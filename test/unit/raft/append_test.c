@@ -427,7 +427,7 @@ Test(append, deletes_nothing_because_of_a_late_message)
 }
 
 /* Tries each order in which three messages can come, each of them twice. */
-Test(append, ends_with_the_same_log_in_whatever_order_messages_come)
+Test(append, ends_with_the_same_log_in_whatever_order_messages_come, IS_SLOW)
 {
     for (int order = 0; order < 3 * 3 * 3 * 3 * 3 * 3; order++) {
         struct sim *sim = open_with_log();

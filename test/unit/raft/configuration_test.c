@@ -258,7 +258,7 @@ Test(configuration, is_refused_with_bytes_left_over)
 }
 
 /* A payload that is accepted can be used: after encoding and decoding it is the same. */
-Test(configuration, is_valid_or_refused_whatever_byte_is_changed)
+Test(configuration, is_valid_or_refused_whatever_byte_is_changed, IS_SLOW)
 {
     struct configuration decoded, again;
     for (size_t at = 0; at < payload.size; at++)

@@ -244,7 +244,7 @@ static void put_reply(struct sim *sim, uint64_t number, size_t size)
     put_reply_of(sim, number, size, false, 0);
 }
 
-Test(dispatch, leaves_out_the_answer_to_a_tagged_command_only_if_the_log_brings_it)
+Test(dispatch, leaves_out_the_answer_to_a_tagged_command_only_if_the_log_brings_it, IS_SLOW)
 {
     struct sim *sim = open_leader();
     put_reply(sim, 7, DISPATCH_WAITING_MAX + 1);
@@ -260,7 +260,7 @@ Test(dispatch, leaves_out_the_answer_to_a_tagged_command_only_if_the_log_brings_
     stage_close(sim);
 }
 
-Test(dispatch, answers_as_uncertain_if_too_many_bytes_wait)
+Test(dispatch, answers_as_uncertain_if_too_many_bytes_wait, IS_SLOW)
 {
     struct sim *sim = open_leader();
     put_reply(sim, 7, DISPATCH_WAITING_MAX + 1);

@@ -182,7 +182,7 @@ Test(heartbeat, can_be_answered_when_many_others_have_left)
 }
 
 /* Each query begins a round. A near member answers at once, and meanwhile a far one answers rounds of long ago. */
-Test(heartbeat, keeps_its_age_over_thousands_of_rounds)
+Test(heartbeat, keeps_its_age_over_thousands_of_rounds, IS_SLOW)
 {
     struct sim *sim = stage_open(3);
     stage_leader(sim);

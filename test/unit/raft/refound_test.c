@@ -376,12 +376,12 @@ static void survives_any_end(bool survivor)
     }
 }
 
-Test(refound, a_restore_may_end_at_every_call)
+Test(refound, a_restore_may_end_at_every_call, IS_SLOW)
 {
     survives_any_end(false);
 }
 
-Test(refound, a_recovery_may_end_at_every_call)
+Test(refound, a_recovery_may_end_at_every_call, IS_SLOW)
 {
     survives_any_end(true);
 }

@@ -42,6 +42,36 @@ static struct sim *follower_of_five(void)
 
 /* ---- Ordinary timeouts ---- */
 
+static struct sim *open_with_long_timeouts(enum birth birth)
+{
+    static struct node_settings settings;
+    sim_configure(&settings, 1, 3);
+    settings.birth = birth;
+    settings.election_timeout_min_us = 10000 * US;
+    settings.election_timeout_max_us = 11000 * US;
+    return stage_open_with(&settings);
+}
+
+Test(timer, a_new_node_waits_briefly_but_gives_its_round_the_whole_timeout)
+{
+    struct sim *sim = open_with_long_timeouts(BIRTH_ALL);
+    cr_assert_lt(wait_us(sim), 300 * US);
+    stage_meet_all(sim);
+    sim_run_us(sim, 300 * US);
+    cr_assert_eq(stage_server(sim)->role, CANDIDATE);
+    cr_assert_gt(wait_us(sim), 9000 * US);
+    hear_leader(sim, 1);
+    cr_assert_geq(wait_us(sim), 10000 * US);
+    stage_close(sim);
+}
+
+Test(timer, a_new_node_waits_the_whole_timeout_if_a_majority_may_found_the_cluster)
+{
+    struct sim *sim = open_with_long_timeouts(BIRTH_MAJORITY);
+    cr_assert_gt(wait_us(sim), 9000 * US);
+    stage_close(sim);
+}
+
 Test(timer, draws_every_timeout_between_its_bounds)
 {
     struct sim *sim = stage_open(3);

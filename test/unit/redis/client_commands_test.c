@@ -228,7 +228,7 @@ Test(client_commands, no_evict_and_no_touch_are_on_or_off)
 
 /* ---- Beside Redis ---- */
 
-Test(client_commands, client_commands_are_answered_as_in_redis)
+Test(client_commands, client_commands_are_answered_as_in_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -247,7 +247,7 @@ Test(client_commands, client_commands_are_answered_as_in_redis)
     real_redis_stop(&redis);
 }
 
-Test(client_commands, client_info_has_the_fields_of_redis)
+Test(client_commands, client_info_has_the_fields_of_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     char ours[1024], theirs[1024], wanted[1200];
@@ -275,7 +275,7 @@ Test(client_commands, maxage_closes_only_the_clients_that_are_old_enough)
     cr_assert(client_is_closing(old) && !client_is_closing(young));
 }
 
-Test(client_commands, unblock_refuses_what_redis_refuses)
+Test(client_commands, unblock_refuses_what_redis_refuses, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);

@@ -134,7 +134,7 @@ static bool is_of_redis(const struct command *command)
            strcmp(command->name, "client|no-touch") != 0 && command->op != STORE_DELEX && command->op != STORE_DELIFEQ;
 }
 
-Test(command_commands, every_fact_about_a_command_is_that_of_redis)
+Test(command_commands, every_fact_about_a_command_is_that_of_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     struct client *client = client_open();
@@ -211,7 +211,7 @@ Test(command_commands, command_list_can_be_filtered)
 
 /* ---- GETKEYS ---- */
 
-Test(command_commands, keys_are_found_as_in_redis)
+Test(command_commands, keys_are_found_as_in_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -254,7 +254,7 @@ static void check_keys_of_all(const struct real_redis *redis, struct client *cli
     }
 }
 
-Test(command_commands, the_keys_of_every_command_are_those_of_redis)
+Test(command_commands, the_keys_of_every_command_are_those_of_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     struct client *client = client_open();

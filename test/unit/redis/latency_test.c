@@ -36,7 +36,7 @@ static void assert_same_shape(const struct real_redis *redis, const char *lines)
     free(theirs);
 }
 
-Test(latency, shapes_and_errors_are_those_of_redis)
+Test(latency, shapes_and_errors_are_those_of_redis, NEEDS("Redis 7.0"))
 {
     static struct client_stats stats;
     struct real_redis redis;

@@ -94,7 +94,7 @@ Test(session_commands, a_hello_that_fails_leaves_the_version_as_it_was)
     check("HELLO 3 SETNAME a FOO\r\nCLIENT GETNAME\r\n", "-ERR Syntax error in HELLO option 'FOO'\r\n$1\r\na\r\n");
 }
 
-Test(session_commands, connection_commands_are_answered_as_in_redis)
+Test(session_commands, connection_commands_are_answered_as_in_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     desk_sessions()->settings.debug_commands = true;
@@ -159,7 +159,7 @@ static struct secret *require_password(void)
     return password;
 }
 
-Test(session_commands, a_client_that_must_log_in_gets_the_answers_of_redis)
+Test(session_commands, a_client_that_must_log_in_gets_the_answers_of_redis, NEEDS("Redis 7.0"))
 {
     static const char *const LINES[] = {
         "PING\r\nGET a\r\nSET a 1\r\nINFO\r\nCOMMAND\r\nSUBSCRIBE a\r\nEVAL 'return 1' 0\r\nCLIENT REPLY OFF\r\n",

@@ -158,7 +158,7 @@ Test(subscriptions, a_name_must_fit_into_a_registration)
     cr_assert_str_eq(desk_answers(line), "-ERR too many subscriptions, or the name is too long\r\n");
 }
 
-Test(subscriptions, subscribers_are_answered_as_in_redis)
+Test(subscriptions, subscribers_are_answered_as_in_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -181,7 +181,7 @@ Test(subscriptions, subscribers_are_answered_as_in_redis)
     real_redis_stop(&redis);
 }
 
-Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis)
+Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const VALUES[] = {"KEA", "xEg", "Q", "mnK$", "dtexzhsl$g", "AnmE", "''"};
     struct real_redis redis;
@@ -318,7 +318,7 @@ static const char *publish_long(size_t size, const char *end)
     return client_hears(client);
 }
 
-Test(subscriptions, a_long_channel_is_matched_against_all_patterns)
+Test(subscriptions, a_long_channel_is_matched_against_all_patterns, IS_SLOW)
 {
     serve(FEATURE_TYPES);
     struct client *ends = client_open(), *inner = client_open();
@@ -330,7 +330,7 @@ Test(subscriptions, a_long_channel_is_matched_against_all_patterns)
     cr_assert_not(client_is_closing(ends) || client_is_closing(inner));
 }
 
-Test(subscriptions, a_connection_may_have_very_many_patterns_and_no_channel_is_too_long_for_them)
+Test(subscriptions, a_connection_may_have_very_many_patterns_and_no_channel_is_too_long_for_them, IS_SLOW)
 {
     struct mailraft_buffer lines = {.bytes = NULL};
     struct client *client = client_open();
@@ -350,7 +350,7 @@ Test(subscriptions, a_connection_may_have_very_many_patterns_and_no_channel_is_t
 }
 
 /* Each message runs up a debt of 97 million steps. They come in one row, so no time passes between them. */
-Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_nobody_else)
+Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_nobody_else, IS_SLOW)
 {
     static uint8_t channel[100000];
     struct letter *letter = letter_new(LETTER_NEWS);
@@ -376,7 +376,7 @@ Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_no
 #define FLOODED "a:name:of:a:channel:that:is:as:long:as:the:usual:ones:can:be"
 
 /* Each of the nine stays within its own grant. allowance_test.c has the numbers. */
-Test(subscriptions, a_flood_holds_up_no_other_command_and_disconnects_the_costliest_subscribers)
+Test(subscriptions, a_flood_holds_up_no_other_command_and_disconnects_the_costliest_subscribers, IS_SLOW)
 {
     struct letter *letter = letter_new(LETTER_NEWS);
     struct client *costly[9];

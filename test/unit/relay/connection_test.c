@@ -154,7 +154,7 @@ static size_t read_some(int fd, size_t from)
     return got > 0 ? (size_t)got : 0;
 }
 
-Test(connection, many_bytes_pass_in_order_both_ways_at_once)
+Test(connection, many_bytes_pass_in_order_both_ways_at_once, IS_SLOW)
 {
     const size_t size = 20000000;
     size_t said[2] = {0}, heard[2] = {0};

@@ -437,7 +437,7 @@ Test(sim_network, what_is_forwarded_is_lost_without_a_connection_and_with_it)
 }
 
 /* If a connection breaks, the last messages are lost. No message arrives that was sent after a lost one. */
-Test(sim_network, the_last_of_what_is_on_its_way_is_lost_with_a_connection_that_breaks)
+Test(sim_network, the_last_of_what_is_on_its_way_is_lost_with_a_connection_that_breaks, IS_SLOW)
 {
     int all = 0, none = 0, some = 0;
 

@@ -27,7 +27,7 @@ static void begin(void)
 
 TestSuite(swarm, .init = begin, .timeout = 300);
 
-Test(swarm, the_same_seed_gives_the_same_trace_byte_for_byte)
+Test(swarm, the_same_seed_gives_the_same_trace_byte_for_byte, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 5; seed++) {
         char *once = trace_of(seed), *again = trace_of(seed);
@@ -38,7 +38,7 @@ Test(swarm, the_same_seed_gives_the_same_trace_byte_for_byte)
     }
 }
 
-Test(swarm, another_seed_gives_another_trace)
+Test(swarm, another_seed_gives_another_trace, IS_SLOW)
 {
     char *one = trace_of(1), *other = trace_of(2);
 
@@ -47,7 +47,7 @@ Test(swarm, another_seed_gives_another_trace)
     free(other);
 }
 
-Test(swarm, tracing_a_run_does_not_change_it)
+Test(swarm, tracing_a_run_does_not_change_it, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 5; seed++) {
         struct swarm_result quiet = swarm_run(seed, NULL), traced;
@@ -93,7 +93,7 @@ static bool trace_has(uint64_t seed, const char *words)
 }
 
 /* Before the phase of faults ends, whose length is the seed's. A change of the members would hasten faults. */
-Test(swarm, leaving_out_a_fault_changes_no_other)
+Test(swarm, leaving_out_a_fault_changes_no_other, IS_SLOW)
 {
     for (uint64_t seed = 1, tested = 0; tested < 4; seed++) {
         char *all, *rest;
@@ -113,7 +113,7 @@ Test(swarm, leaving_out_a_fault_changes_no_other)
     }
 }
 
-Test(swarm, without_any_kind_of_fault_there_is_none)
+Test(swarm, without_any_kind_of_fault_there_is_none, IS_SLOW)
 {
     struct swarm_result result;
 
@@ -125,7 +125,7 @@ Test(swarm, without_any_kind_of_fault_there_is_none)
     }
 }
 
-Test(swarm, faults_end_when_the_plan_says)
+Test(swarm, faults_end_when_the_plan_says, IS_SLOW)
 {
     struct swarm_result all = swarm_run(3, NULL), few;
 
@@ -136,7 +136,7 @@ Test(swarm, faults_end_when_the_plan_says)
 }
 
 /* Kinds that there are by name alone find nothing. */
-Test(swarm, every_kind_of_fault_happens)
+Test(swarm, every_kind_of_fault_happens, IS_SLOW)
 {
     bool happened[FAULT_EVENT_COUNT] = {false};
     int missing = FAULT_EVENT_COUNT;
@@ -159,7 +159,7 @@ Test(swarm, every_kind_of_fault_happens)
 }
 
 /* The other faults are left out, because they only take time here. */
-Test(swarm, deposed_leaders_live_on_and_take_the_log_of_their_successors)
+Test(swarm, deposed_leaders_live_on_and_take_the_log_of_their_successors, IS_SLOW)
 {
     memset(plan.without_kind, true, sizeof plan.without_kind);
     plan.without_kind[DEPOSAL] = false;
@@ -168,7 +168,7 @@ Test(swarm, deposed_leaders_live_on_and_take_the_log_of_their_successors)
 }
 
 /* Tenants that never get as far as a change or a refusal would find nothing. */
-Test(swarm, tenants_meet_a_lock_and_a_deleted_user)
+Test(swarm, tenants_meet_a_lock_and_a_deleted_user, IS_SLOW)
 {
     static const char *const SIGNS[] = {"gets -NOAUTH", "gets -NOPERM this connection's user was deleted"};
 
@@ -179,7 +179,7 @@ Test(swarm, tenants_meet_a_lock_and_a_deleted_user)
 }
 
 /* Nothing else empties a folder here. */
-Test(swarm, a_node_that_refuses_its_damaged_disk_starts_again_with_an_empty_one)
+Test(swarm, a_node_that_refuses_its_damaged_disk_starts_again_with_an_empty_one, IS_SLOW)
 {
     bool begun = false;
 

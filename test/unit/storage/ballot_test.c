@@ -369,7 +369,7 @@ static void cut_second_start(uint64_t seed, enum second_slot second, uint64_t fi
     sim_free(sim);
 }
 
-Test(ballot, a_power_cut_during_a_start_loses_no_vote_whatever_the_process_before_has_left)
+Test(ballot, a_power_cut_during_a_start_loses_no_vote_whatever_the_process_before_has_left, IS_SLOW)
 {
     for (uint64_t seed = 0; seed < 40; seed++)
         for (enum second_slot second = 0; second < SECOND_COUNT; second++)

@@ -431,12 +431,12 @@ static void survives_any_end(enum sim_end end)
     }
 }
 
-Test(crash, what_was_answered_outlasts_the_process_at_every_call, .timeout = 300)
+Test(crash, what_was_answered_outlasts_the_process_at_every_call, IS_SLOW, .timeout = 300)
 {
     survives_any_end(SIM_PROCESS_DEATH);
 }
 
-Test(crash, what_was_answered_outlasts_a_power_cut_at_every_call, .timeout = 300)
+Test(crash, what_was_answered_outlasts_a_power_cut_at_every_call, IS_SLOW, .timeout = 300)
 {
     survives_any_end(SIM_POWER_CUT);
 }
@@ -470,7 +470,7 @@ static void survives_any_end_of_start(enum sim_end end)
     }
 }
 
-Test(crash, a_start_after_a_crash_may_end_at_every_call, .timeout = 300)
+Test(crash, a_start_after_a_crash_may_end_at_every_call, IS_SLOW, .timeout = 300)
 {
     survives_any_end_of_start(SIM_PROCESS_DEATH);
     survives_any_end_of_start(SIM_POWER_CUT);
@@ -519,7 +519,7 @@ static struct life draw_life(struct sim *sim, const struct found *found, struct 
     return life;
 }
 
-Test(crash, a_log_survives_one_crash_after_the_other, .timeout = 300)
+Test(crash, a_log_survives_one_crash_after_the_other, IS_SLOW, .timeout = 300)
 {
     for (uint64_t seed = 0; seed < CHECK_MANY(100); seed++) {
         struct sim *sim = machine(seed);
@@ -579,12 +579,12 @@ static void survives_trouble(void (*trouble)(struct sim *), const struct mailraf
     cr_assert_leq(untold, class == &FULL_ERROR ? 3 * SEEDS : 0, "only the uuid can wait without a word");
 }
 
-Test(crash, a_full_disk_ends_the_work_and_loses_nothing_that_was_answered, .timeout = 120)
+Test(crash, a_full_disk_ends_the_work_and_loses_nothing_that_was_answered, IS_SLOW, .timeout = 120)
 {
     survives_trouble(fill_disk, &FULL_ERROR);
 }
 
-Test(crash, a_failed_sync_ends_the_work_and_loses_nothing_that_was_answered, .timeout = 120)
+Test(crash, a_failed_sync_ends_the_work_and_loses_nothing_that_was_answered, IS_SLOW, .timeout = 120)
 {
     survives_trouble(fail_sync, &STORAGE_ERROR);
 }

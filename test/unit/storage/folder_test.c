@@ -423,7 +423,7 @@ Test(folder, a_crash_at_any_call_of_its_making_leaves_what_can_be_made_again, .t
         }
 }
 
-Test(folder, a_crash_while_it_is_made_again_does_no_harm_either, .timeout = 60)
+Test(folder, a_crash_while_it_is_made_again_does_no_harm_either, IS_SLOW, .timeout = 60)
 {
     for (int end = SIM_PROCESS_DEATH; end <= SIM_POWER_CUT; end++)
         for (uint64_t first = 1; survives_ends_at(first, first, 0, (enum sim_end)end); first++) {

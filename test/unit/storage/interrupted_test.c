@@ -168,7 +168,7 @@ static bool survives_end_at(uint64_t seed, bool torn, uint64_t call, enum sim_en
     return ended_early;
 }
 
-Test(interrupted, a_crash_at_any_call_changes_nothing_that_counts, .timeout = 60)
+Test(interrupted, a_crash_at_any_call_changes_nothing_that_counts, IS_SLOW, .timeout = 60)
 {
     for (uint64_t seed = 0; seed < 5; seed++)
         for (int torn = 0; torn < 2; torn++)

@@ -225,12 +225,12 @@ static void flip_each_byte(size_t count, const char *entries, const char *entrie
     sim_free(sim);
 }
 
-Test(recovery, a_damaged_byte_before_a_witness_is_refused_or_changes_nothing, .timeout = 300)
+Test(recovery, a_damaged_byte_before_a_witness_is_refused_or_changes_nothing, IS_SLOW, .timeout = 300)
 {
     flip_each_byte(SMALL_COUNT, SMALL_TEXT, SMALL_TEXT);
 }
 
-Test(recovery, a_damaged_byte_in_a_last_frame_without_a_witness_cuts_it_off, .timeout = 300)
+Test(recovery, a_damaged_byte_in_a_last_frame_without_a_witness_cuts_it_off, IS_SLOW, .timeout = 300)
 {
     flip_each_byte(SMALL_COUNT - 1, SMALL_TEXT, SMALL_TEXT_LESS_ONE);
 }

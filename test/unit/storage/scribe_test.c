@@ -1048,13 +1048,13 @@ static void survives_any_end(enum sim_end end, bool one_by_one)
     }
 }
 
-Test(scribe, what_was_answered_outlasts_the_process, .timeout = 60)
+Test(scribe, what_was_answered_outlasts_the_process, IS_SLOW, .timeout = 60)
 {
     survives_any_end(SIM_PROCESS_DEATH, true);
     survives_any_end(SIM_PROCESS_DEATH, false);
 }
 
-Test(scribe, what_was_answered_outlasts_a_power_cut, .timeout = 60)
+Test(scribe, what_was_answered_outlasts_a_power_cut, IS_SLOW, .timeout = 60)
 {
     survives_any_end(SIM_POWER_CUT, true);
     survives_any_end(SIM_POWER_CUT, false);

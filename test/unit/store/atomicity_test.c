@@ -64,7 +64,7 @@ Test(atomicity, the_growth_limit_refuses_a_whole_transaction)
     ask("lmove|jobs|active|left|right\texpire|active|9", "*2 $1 a :1");
 }
 
-Test(atomicity, no_write_exceeds_the_limit_however_much_room_is_left)
+Test(atomicity, no_write_exceeds_the_limit_however_much_room_is_left, IS_SLOW)
 {
     static const char *const REQUESTS[] = {DEBIT JOBS,
                                            DEBIT "zadd|zset|1|new",

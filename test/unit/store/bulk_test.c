@@ -64,7 +64,7 @@ Test(bulk, neighbours_that_are_named_go_together)
     assert_same();
 }
 
-Test(bulk, a_consumer_takes_only_its_own_pending_entries_with_it)
+Test(bulk, a_consumer_takes_only_its_own_pending_entries_with_it, IS_SLOW)
 {
     for (int every = 1; every <= 100; every *= 10) {
         bare_ask("del a b");
@@ -98,7 +98,7 @@ static const char *restore_a_as_b(void)
     return result;
 }
 
-Test(bulk, restore_builds_the_same_value_and_needs_the_same_room)
+Test(bulk, restore_builds_the_same_value_and_needs_the_same_room, IS_SLOW)
 {
     static const char *const ADDS[][2] = {{"rpush a", ""}, {"sadd a", ""}, {"hset a", " value"}, {"zadd a 7", ""}};
     for (size_t k = 0; k < sizeof ADDS / sizeof *ADDS; k++) {

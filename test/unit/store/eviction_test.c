@@ -211,7 +211,7 @@ Test(eviction, a_policy_needs_its_feature_level)
 
 /* ---- The leader's choice ---- */
 
-Test(eviction, every_policy_makes_room_for_every_write)
+Test(eviction, every_policy_makes_room_for_every_write, IS_SLOW)
 {
     for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy < POLICY_COUNT; policy++) {
         uint64_t before = evicted();
@@ -394,7 +394,7 @@ Test(eviction, a_value_that_can_never_fit_is_refused_and_evicts_nothing)
     cr_assert_eq(count_keys("k", 100), 100);
 }
 
-Test(eviction, one_request_adds_only_so_much_to_a_full_store)
+Test(eviction, one_request_adds_only_so_much_to_a_full_store, IS_SLOW)
 {
     twins.proposal.memory_bytes_max = 80 << 20;
     set_settings(0, POLICY_ALLKEYS_LRU, false);
@@ -406,7 +406,7 @@ Test(eviction, one_request_adds_only_so_much_to_a_full_store)
 
 /* ---- Protected keys ---- */
 
-Test(eviction, no_policy_evicts_a_lock_its_token_or_a_key_of_the_mover)
+Test(eviction, no_policy_evicts_a_lock_its_token_or_a_key_of_the_mover, IS_SLOW)
 {
     ask("set|held|a|px|900000\tset|held:number|9000000000000000\tset|free:number|1800000000000000\tset|mailraft-move:x|"
         "1|px|900000");

@@ -144,7 +144,7 @@ static struct mailraft_buffer play(unsigned seed, int rise)
     return answers;
 }
 
-Test(lines, the_index_serves_as_stored_lines_do_through_trials_snapshots_and_the_upgrade)
+Test(lines, the_index_serves_as_stored_lines_do_through_trials_snapshots_and_the_upgrade, IS_SLOW)
 {
     for (unsigned seed = 0; seed < 6; seed++) {
         struct mailraft_buffer stored = play(seed, INT32_MAX), indexed = play(seed, 200 * (int)seed);
@@ -198,7 +198,7 @@ static uint64_t count_room(uint32_t level, uint64_t limit_mib)
     return count;
 }
 
-Test(lines, the_room_for_waiters_is_a_quarter_of_any_limit_only_with_the_index)
+Test(lines, the_room_for_waiters_is_a_quarter_of_any_limit_only_with_the_index, IS_SLOW)
 {
     cr_assert_eq(count_room(STORED, 320), 62);
     cr_assert_eq(count_room(FEATURE_LINE_INDEX, 320), 78);

@@ -5,7 +5,7 @@
 TestSuite(lists, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* A blocking command always finds an element, because Redis would wait otherwise. */
-Test(lists, drawn_commands_answer_as_in_redis)
+Test(lists, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const GRAMMAR[] = {
         "c=@spush @k @e @e|@spush @k @m @m @m|@spushx @k @e|@spop @k|@spop @k @n|@spop @k 1 1|llen @k|lindex @k @n|"

@@ -76,7 +76,7 @@ static bool is_resp(enum store_op op)
 }
 
 /* Requests from other nodes have not passed a session, which would have checked the number of arguments. */
-Test(operations, any_number_of_any_arguments_is_answered)
+Test(operations, any_number_of_any_arguments_is_answered, IS_SLOW)
 {
     static const struct text words[] = {
         {NULL, 0},

@@ -82,7 +82,7 @@ Test(reclaim, an_entry_frees_little_unless_the_leader_has_chosen_more)
     cr_assert_not(figures->has_backlog);
 }
 
-Test(reclaim, an_entry_frees_as_many_keys_and_fields_as_it_gives_an_expiry_to)
+Test(reclaim, an_entry_frees_as_many_keys_and_fields_as_it_gives_an_expiry_to, IS_SLOW)
 {
     twins_ask("hset|hash|stays|1");
     repeat(ADD_KEYS);
@@ -97,7 +97,7 @@ Test(reclaim, an_entry_frees_as_many_keys_and_fields_as_it_gives_an_expiry_to)
     cr_assert_eq(key_count(), 2);
 }
 
-Test(reclaim, expired_keys_and_fields_make_room_for_any_write)
+Test(reclaim, expired_keys_and_fields_make_room_for_any_write, IS_SLOW)
 {
     static const char *const CASES[][2] = {{"set|a|1", "+OK"},
                                            {"setrange|a|100000|x", ":100001"},
@@ -117,7 +117,7 @@ Test(reclaim, expired_keys_and_fields_make_room_for_any_write)
     }
 }
 
-Test(reclaim, a_write_has_no_effect_if_too_few_keys_have_expired)
+Test(reclaim, a_write_has_no_effect_if_too_few_keys_have_expired, IS_SLOW)
 {
     static const char *const LINES[] = {"set|a|1", "del|hash\tset|a|1", "&del|hash\tset|a|1",
                                         "eval|return redis.pcall('set', 'a', 1)|0"};
@@ -131,7 +131,7 @@ Test(reclaim, a_write_has_no_effect_if_too_few_keys_have_expired)
     }
 }
 
-Test(reclaim, a_transaction_that_is_too_much_work_is_undone_although_it_has_made_room)
+Test(reclaim, a_transaction_that_is_too_much_work_is_undone_although_it_has_made_room, IS_SLOW)
 {
     overfill(ADD_FIELDS);
     store_limit_work(twins.leader.context, 1);
@@ -142,7 +142,7 @@ Test(reclaim, a_transaction_that_is_too_much_work_is_undone_although_it_has_made
     cr_assert_str_eq(twins_ask("hget|hash|stays"), "$1 1");
 }
 
-Test(reclaim, one_write_does_not_free_all_that_lies_above_a_lowered_limit)
+Test(reclaim, one_write_does_not_free_all_that_lies_above_a_lowered_limit, IS_SLOW)
 {
     overfill("redis.call('setrange', i, 1500, 'x') redis.call('expire', i, 5)");
     twins.proposal.memory_bytes_max /= 8;

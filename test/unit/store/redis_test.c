@@ -563,12 +563,12 @@ static void compare_many(uint64_t first_seed, const char *protocol)
     }
 }
 
-Test(redis, the_store_answers_thousands_of_commands_as_redis_does)
+Test(redis, the_store_answers_thousands_of_commands_as_redis_does, NEEDS("Redis 7.0"))
 {
     compare_many(1, "2");
 }
 
-Test(redis, the_store_answers_in_resp3_as_redis_does)
+Test(redis, the_store_answers_in_resp3_as_redis_does, NEEDS("Redis 7.0"))
 {
     compare_many(2, "3");
 }
@@ -599,7 +599,7 @@ static void compare_words(const char *line, struct text bytes)
     compare(&command);
 }
 
-Test(redis, thousands_of_patterns_find_the_same_keys_as_in_redis)
+Test(redis, thousands_of_patterns_find_the_same_keys_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char in_keys[] = "aabbc-]^\\[*\x80\xff", in_patterns[] = "aabc----]]]^^\\\\[[[[***?\x80\xff";
     uint8_t bytes[16];
@@ -610,7 +610,7 @@ Test(redis, thousands_of_patterns_find_the_same_keys_as_in_redis)
         compare_words("KEYS %", (struct text){bytes, draw_bytes(in_patterns, sizeof in_patterns, 10, bytes)});
 }
 
-Test(redis, scans_find_the_same_keys_as_in_redis)
+Test(redis, scans_find_the_same_keys_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const scans[] = {
         "SCAN 0",
@@ -629,7 +629,7 @@ Test(redis, scans_find_the_same_keys_as_in_redis)
 }
 
 /* A pattern of more than 1000 times "*a" matches nothing. */
-Test(redis, the_stars_of_a_pattern_are_limited_as_in_redis)
+Test(redis, the_stars_of_a_pattern_are_limited_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const size_t stars[] = {1, 999, 1000, 1001, 1100};
     uint8_t bytes[2400];
@@ -649,7 +649,7 @@ Test(redis, the_stars_of_a_pattern_are_limited_as_in_redis)
 }
 
 /* Many sums need more than the 64 bits of precision that Redis has on x86-64, so its rounding shows. */
-Test(redis, thousands_of_floats_are_added_as_in_redis)
+Test(redis, thousands_of_floats_are_added_as_in_redis, NEEDS("Redis 7.0"))
 {
     uint8_t bytes[BYTES_MAX];
     seed = 5;
@@ -663,7 +663,7 @@ Test(redis, thousands_of_floats_are_added_as_in_redis)
 }
 
 /* These have times that are almost too late, and combinations that are unlikely to be drawn. */
-Test(redis, the_store_answers_odd_commands_as_redis_does)
+Test(redis, the_store_answers_odd_commands_as_redis_does, NEEDS("Redis 7.0"))
 {
     static const char *const lines[] = {
         "SET a 1 EX 10000 PX 1000",

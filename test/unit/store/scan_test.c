@@ -125,7 +125,7 @@ Test(scan, a_transaction_may_search_only_so_much)
     buffer_fini(&answer);
 }
 
-Test(scan, a_transaction_may_not_match_one_difficult_pattern_after_the_other)
+Test(scan, a_transaction_may_not_match_one_difficult_pattern_after_the_other, IS_SLOW)
 {
     static uint8_t name[40000], pattern[20002];
     struct mailraft_buffer answer = {.bytes = NULL};
@@ -340,7 +340,7 @@ Test(scan, random_members_repeat_only_for_a_negative_count)
 }
 
 /* No score lies between 1e17 and 2^62, because Redis writes those in two ways, depending on its encoding. */
-Test(scan, drawn_commands_on_sorted_sets_answer_as_in_redis, .timeout = 300)
+Test(scan, drawn_commands_on_sorted_sets_answer_as_in_redis, NEEDS("Redis 7.0"), .timeout = 300)
 {
     static const char *const GRAMMAR[] = {
         "c=zadd z @s #999 @s #999|~zscan z 0 count 9999 match *#9|~zrandmember z 9999 @w|?zrandmember z @n @w|"

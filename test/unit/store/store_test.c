@@ -844,7 +844,7 @@ Test(store, a_group_keeps_the_entries_that_are_too_large_for_the_answer)
     }
 }
 
-Test(store, a_pop_delivers_its_elements_or_takes_none)
+Test(store, a_pop_delivers_its_elements_or_takes_none, IS_SLOW)
 {
     static const struct {
         enum store_op push, pop, count;

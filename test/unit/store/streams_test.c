@@ -10,7 +10,7 @@ TestSuite(streams, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* No answer depends on Redis's clock: an entry is either idle since 1970, or for less than a day. Redis 7.0 makes
  * no consumer for an attempt in vain. So the level is lower, but the entries keep their short form. */
-Test(streams, drawn_commands_answer_as_in_redis)
+Test(streams, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const GRAMMAR[] = {
         "c=@A|@A|@A;@A;@A;@A|@E|@E|@R|@R|@G|@G|@P|@P|@I",

@@ -308,7 +308,7 @@ Test(strings, a_value_has_half_a_gibibyte_at_most)
 }
 
 /* The value takes half a gibibyte for a moment. The argument's zeros take no memory, because they are only read. */
-Test(strings, append_goes_up_to_half_a_gibibyte)
+Test(strings, append_goes_up_to_half_a_gibibyte, IS_SLOW)
 {
     struct text arguments[] = {bare_text("a"), {memory_new(KEYSPACE_VALUE_MAX), KEYSPACE_VALUE_MAX}};
     assert_answer("set a x", "+OK");

@@ -179,7 +179,7 @@ Test(trial, producers_and_loaded_scripts_leave_half_of_the_reserve_to_workers)
 }
 
 /* Each script must be undone by itself if it fails. What was kept for that is freed when it has succeeded. */
-Test(trial, a_transaction_of_many_small_scripts_keeps_little_for_undoing)
+Test(trial, a_transaction_of_many_small_scripts_keeps_little_for_undoing, IS_SLOW)
 {
     struct mailraft_buffer request = {.bytes = NULL};
     struct store_request building;
@@ -290,7 +290,7 @@ static struct mailraft_buffer take_effects(void)
 }
 
 /* Besides its operations, an entry serves waiters, and removes keys and fields that have expired. */
-Test(trial, that_assumes_an_entry_comes_out_as_if_that_entry_had_been_applied)
+Test(trial, that_assumes_an_entry_comes_out_as_if_that_entry_had_been_applied, IS_SLOW)
 {
     static const char DRAWN[] =
         "eval|math.randomseed(ARGV[1]) local function k(p) return p..math.random(4) end local out={} for i=1,12 do "

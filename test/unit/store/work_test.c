@@ -234,7 +234,7 @@ static void call_50000_times(const char *arguments)
 }
 
 /* Each of these gives way at first, so that the script is postponed. The script must never see that as an error. */
-Test(work, a_script_gets_the_answer_of_a_long_command)
+Test(work, a_script_gets_the_answer_of_a_long_command, IS_SLOW)
 {
     static const char *const ROWS[][2] = {{"'zrangestore','copy','z',0,-1", ":50000"},
                                           {"'zunionstore','copy',1,'z'", ":50000"},
@@ -265,7 +265,7 @@ static void assert_postponed_once(const char *expression, const char *answer)
     cr_assert_str_eq(twins_try(commands), answer);
 }
 
-Test(work, a_long_search_in_a_script_gives_way_before_its_end)
+Test(work, a_long_search_in_a_script_gives_way_before_its_end, IS_SLOW)
 {
     twins_ask("rpush|l|x");
     for (int i = 0; i < 300; i++)
@@ -277,7 +277,7 @@ Test(work, a_long_search_in_a_script_gives_way_before_its_end)
 }
 
 /* A trial that the machine has delayed is not postponed, so there are several tries. */
-Test(work, a_long_command_beside_a_script_gives_way_and_then_takes_effect_once)
+Test(work, a_long_command_beside_a_script_gives_way_and_then_takes_effect_once, IS_SLOW)
 {
     static const char *const ROWS[][2] = {{"&sunionstore|copy|s", ":50000"},
                                           {"&incr|n\tsunionstore|copy|s\tincr|n", "*3 :1 :50000 :2"},

@@ -129,7 +129,7 @@ Test(xentry, counts_with_its_shape_towards_the_size_of_a_dump)
     assert_answer("dump s", "");
 }
 
-Test(xentry, drawn_commands_on_long_streams_answer_as_in_redis)
+Test(xentry, drawn_commands_on_long_streams_answer_as_in_redis, NEEDS("Redis 7.0"))
 {
     static const char *const GRAMMAR[] = {
         "c=@A;@A;@A;@A|@A;@A;@A;@A|@A;@R|@R|@R|@X",
