@@ -41,8 +41,8 @@ CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 # gcc optimises mailraftd as a whole when it links it. The objects also hold plain code, so that tests link quickly.
 LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
-# make run and make test set HASTY, which saves the half minute of that link. They leave the file mailraftd.hasty, so
-# that every other target links again.
+# The targets run, test and check set HASTY, which saves the half minute of that link. They leave the file
+# mailraftd.hasty, so that every other target links again.
 LINK_LTO := $(if $(HASTY),,$(LTO))
 LDFLAGS  += -fno-lto $(NO_FOLDER)
 PIC      := -fPIC -fno-semantic-interposition

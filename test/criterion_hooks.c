@@ -5,7 +5,7 @@
 
 #include "marks.h"
 
-/* A test's process gets a copy of test->data, but cannot follow its pointers. So the field `data` only says whether the
+/* A test's process gets a copy of test->data, but cannot follow its pointers. So test->data->data only says whether the
  * test is marked: it is NULL for a quick one. */
 static void choose(const struct criterion_suite *suite, struct criterion_test *test)
 {

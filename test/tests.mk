@@ -116,7 +116,7 @@ test-all:
 	@$(MAKE_ALL) MARKS='slow timed needs' test-cluster
 	@$(MAKE_ALL) test-chaos
 	@$(if $(SANITIZE),,$(MAKE_ALL) test-chart QUICK=1)
-	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with earlier releases or the chart or most libraries')
+	@$(if $(SANITIZE),echo 'Not built with sanitizers: the upgrades from earlier releases, the chart, and most libraries')
 	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos $(if $(SANITIZE),,chart))
 
 # Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.

@@ -34,8 +34,8 @@ void timer_begin(struct server *server, int64_t promise_left_us)
         timer_restart(server);
 }
 
-/* A new cluster has no leader to wait for, so long timeouts need not delay its first election. With BIRTH_MAJORITY they
- * must: two emptied nodes could otherwise found a cluster before they have met the third. */
+/* A new cluster has no leader to wait for, so long timeouts need not delay its first election. BIRTH_MAJORITY keeps the
+ * long wait, because two emptied nodes could otherwise found a cluster before they have met the third. */
 static int64_t draw_wait(const struct server *server)
 {
     const struct node_settings *settings = &server->settings;

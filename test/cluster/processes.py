@@ -56,8 +56,8 @@ def quiet_s():
 
 
 def patient(seconds, pause_s=0.01, announce=str):
-    """Returns a wait_for() with this deadline. A new line in a log is progress, so the deadline then counts from that
-    line. It moves only once, because a node may log for ever."""
+    """Returns a wait_for() with this deadline. A write to a log is progress, so the deadline then counts from that
+    write. It moves only once, because a node may log for ever."""
     def wait_for(what, holds):
         """Polls, and fails at the deadline. what: a text, or a function that describes the state then."""
         announce(f"await {what}")

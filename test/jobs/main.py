@@ -21,12 +21,13 @@ CI_DEADLINE_S = 2400                       # of each job. Those under nice get l
 VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined", "thread": "WERROR=1 SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
-# CI runs the marked tests of these suites with processes only if their files have changed. It runs all others always.
+# CI runs the marked tests of these suites with processes only if their files have changed. It always runs the quick
+# tests, and the marked tests of other suites.
 COSTLY_SUITES = """borders client_table crowd examples first_pages half_broken healing installed kept_jobs large_memory
     libraries long_log moving network real_clients recipes release release_data sharding slips small_cluster snapshots
     soak status_page strangers tool_elsewhere""".split()
 PLAIN = ".build/gcc-plain"
-COSTS = f"{PLAIN}/quick/marked-costs"  # `make test` empties that folder
+COSTS = f"{PLAIN}/quick/marked-costs"  # tests append to it, and `make test` removes it first
 FAULT_PARTS = 2
 ALL_CORES = f"-j{len(os.sched_getaffinity(0))}"
 
@@ -74,7 +75,7 @@ def usual_tests() -> list[Job]:
     jobs = [replace(quick, command=f"/usr/bin/python3 -B test/jobs/as_in_docker.py {quick.command}"),
             marked("marked", "slow needs", "test-alerts test-unit test-sim FIRST_SEED=10 TEST_SEEDS=20"),
             marked("marked-cluster", "slow needs", cluster),
-            replace(marked("timed", "timed", f"test-unit {cluster}"), is_exclusive=True)]
+            replace(marked("timed", "timed", f"test-unit run-scenarios {cluster}"), is_exclusive=True)]
     tiers = f"/usr/bin/python3 -B test/jobs/tiers.py {PLAIN} {PLAIN}/quick/costs {COSTS}"
     return [*jobs, Job("tiers", tiers, tuple(job.name for job in jobs))]
 
@@ -165,10 +166,12 @@ def release_parts() -> dict[str, list[Job]]:
         "guest": [Job("guest", "make test-guest", ("packages",), deadline_s=6000)],
         "lint": [background("lint", "make lint"),
                  background("build-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests")],
-        "thread": [build("thread", "tests-with-threads"), test("thread", "unit", "test-threads"),
-                   test("thread", "cluster", f"test-cluster {all_but(slow)}")],
-        "thread-slow": [build("thread", "cluster-programs"), test("thread", "cluster", f"test-cluster {only(slow)}")],
-        "address": [build("address", "cluster-programs"), test("address", "cluster", "test-cluster")],
+        "thread": [build("thread", "tests-with-threads"), RELEASES, test("thread", "unit", "test-threads"),
+                   test("thread", "cluster", f"test-cluster {all_but(slow)}", "build-releases")],
+        "thread-slow": [build("thread", "cluster-programs"), RELEASES,
+                        test("thread", "cluster", f"test-cluster {only(slow)}", "build-releases")],
+        "address": [build("address", "cluster-programs"), RELEASES,
+                    test("address", "cluster", "test-cluster", "build-releases")],
         "address-unit": [build("address", "tests"), test("address", "unit", "test-unit")],
         "address-sim": [build("address", "tests"), test("address", "sim", "test-sim TEST_SEEDS=60 FIRST_SEED=400")],
         "chaos": [job for variant in VARIANTS for job in (build(variant, "programs"), chaos(variant))],

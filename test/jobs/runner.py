@@ -121,10 +121,9 @@ class Runner:
         return sum(int(number) for job in self.jobs.values()
                    for number in re.findall(rf"Synthesis:.*{result}: (\d+)", job.output))
 
-    def count_quick(self) -> int:
-        """Returns how many tests have passed in `make test`, which has a last line of its own."""
-        return sum(int(number) for job in self.jobs.values()
-                   for number in re.findall(r"(\d+) tests passed", job.output))
+    def count_quick(self, pattern: str) -> int:
+        """Returns a number from the last line of `make test`, which prints no line with "Synthesis"."""
+        return sum(int(number) for job in self.jobs.values() for number in re.findall(pattern, job.output))
 
     def report(self, took_s: float) -> bool:
         jobs = [job for job in self.jobs.values() if job.state is not State.LEFT_OUT]
@@ -141,8 +140,9 @@ class Runner:
             if job.output:
                 print(f"==== why {job.name} failed\n{reason_of(job)}")
         print(f"Failed jobs: {', '.join(job.name for job in failed) or 'none'}")
-        passed = self.count("Passing") + self.count_quick()
-        print(f"{passed} passed, {self.count('Failing') + self.count('Crashing')} failed", flush=True)
+        passed = self.count("Passing") + self.count_quick(r"(\d+) tests passed")
+        failing = self.count("Failing") + self.count("Crashing") + self.count_quick(r"tests passed, (\d+) failed")
+        print(f"{passed} passed, {failing} failed", flush=True)
         return not failed
 
 

@@ -71,8 +71,8 @@ static void write_member(FILE *file, const struct cluster_node *node, int port, 
     fputc('}', file);
 }
 
-/* Writes a comma and the settings, with those of steady.json in place of STEADY. A node without clients may be one of
- * the library, which would warn of their timeout. */
+/* Writes a comma and the settings, with those of steady.json in place of STEADY. A node without a port for clients
+ * gets no client_timeout_ms, because the library would warn of that key. */
 static void write_settings(FILE *file, const char *settings, bool has_clients)
 {
     const char *steady = strstr(settings, STEADY), *comma = "";

@@ -21,7 +21,8 @@
 #define SLOW_ELECTIONS "\"election_timeout_ms\":{\"min\":1000,\"max\":2000},\"heartbeat_ms\":100"
 #endif
 
-/* For tests that wait for election timeouts, that run an earlier release, or that are never quick. */
+/* These settings tolerate a busy disk, but no frozen node. They are for marked tests that wait for election timeouts,
+ * or run an earlier release. */
 #define TOLERANT SLOW_ELECTIONS ",\"disk_stall_ms\":60000"
 
 /* Stands for the settings in steady.json, except those that the test names itself. With them, the leader changes only
