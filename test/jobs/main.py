@@ -17,7 +17,7 @@ LOGS = Path(".build/jobs")
 ALL_PASSED = Path("test/jobs/all-passed")  # each suite has passed at this commit or a later one
 CHANGED_BUDGET_S = 500                     # for the suites whose files have changed since
 LONG_SUITES_S = {"large_memory": 750}      # processor time of the suites that far exceed the usual estimate
-CI_DEADLINE_S = 2400                       # of each job. Those under nice get little time until the others have ended
+CI_DEADLINE_S = 3300                       # of each job. Those under nice get little time until the others have ended
 VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined", "thread": "WERROR=1 SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
