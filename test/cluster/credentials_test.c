@@ -391,10 +391,10 @@ static const struct misfit { /* node 1. Node 2 has a valid certificate and SECRE
 /* Waits for a line with this event and reason, wherever it is in the node's log. */
 static void await_reason(int id, const char *event, const char *reason)
 {
-    int64_t deadline_ms = process_now_ms() + PROCESS_WAIT_MS;
+    struct process_wait wait = {.patience_ms = PROCESS_WAIT_MS};
     cluster_node(cluster, id)->process.printed[0].seen = 0;
     while (strstr(cluster_expect(cluster, id, "%s", reason), event) == NULL)
-        cr_assert_lt(process_now_ms(), deadline_ms, "node %d never said: %s: %s", id, event, reason);
+        cr_assert(!process_is_overdue(&wait), "node %d never said: %s: %s", id, event, reason);
 }
 
 Test(credentials, a_peer_with_wrong_credentials_is_refused_and_both_ends_say_why, IS_SLOW)

@@ -2,6 +2,7 @@
 import os
 import signal
 import subprocess
+import threading
 import time
 
 import redis
@@ -11,6 +12,7 @@ MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with th
 spawned = []
 logs = set()   # the paths of their outputs
 failures = []  # exceptions of other threads, which end the present wait
+last = threading.local()  # last.error: what holds() has raised in this thread's latest poll, or None
 
 
 def spawn(*words, log=None, **options):
@@ -39,11 +41,12 @@ def poll(holds, seconds, pause_s=0.01):
     """Returns the first true result of holds(), or None at the deadline. A server or a file may not be there yet."""
     deadline = time.monotonic() + seconds
     while True:
+        last.error = None
         try:
             if result := holds():
                 return result
-        except (redis.RedisError, FileNotFoundError):
-            pass
+        except (redis.RedisError, FileNotFoundError) as error:
+            last.error = error
         assert not failures, failures
         if time.monotonic() > deadline:
             return None
@@ -62,7 +65,8 @@ def patient(seconds, pause_s=0.01, announce=str):
         """Polls, and fails at the deadline. what: a text, or a function that describes the state then."""
         announce(f"await {what}")
         result = poll(holds, seconds, pause_s) or poll(holds, seconds - quiet_s(), pause_s)
-        assert result, f"waited in vain for {what() if callable(what) else what}"
+        if not result:
+            raise AssertionError(f"waited in vain for {what() if callable(what) else what}") from last.error
         return result
     return wait_for
 

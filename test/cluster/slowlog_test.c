@@ -13,7 +13,7 @@
 static void await_part(struct cluster *cluster, const char *part, uint64_t ms, const char *command,
                        const char *argument)
 {
-    int64_t deadline_ms = process_now_ms() + PROCESS_WAIT_MS;
+    struct process_wait wait = {.patience_ms = PROCESS_WAIT_MS};
     for (;;) {
         int follower = cluster_settle(cluster) % 3 + 1;
         assert_answer_of(cluster, follower, "OK", "CONFIG SET slowlog-log-slower-than 0");
@@ -22,7 +22,7 @@ static void await_part(struct cluster *cluster, const char *part, uint64_t ms, c
         const char *found = strstr(entry, part);
         if (found != NULL && strtoull(found + strlen(part), NULL, 10) >= ms * 1000)
             return;
-        cr_assert_lt(process_now_ms(), deadline_ms, "too little for %s in %s", part, entry);
+        cr_assert(!process_is_overdue(&wait), "too little for %s in %s", part, entry);
     }
 }
 

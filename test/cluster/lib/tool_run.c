@@ -28,10 +28,10 @@ void tool_start(struct cluster *cluster, struct process *process, const char *fo
     start(cluster, process, line);
 }
 
-static const char *run(struct cluster *cluster, int64_t deadline_ms, int status, const char *text, const char *line)
+static const char *run(struct cluster *cluster, int64_t patience_ms, int status, const char *text, const char *line)
 {
     static char output[16384];
-    for (;;) {
+    for (struct process_wait wait = {.patience_ms = patience_ms};;) {
         struct process process = {0};
         start(cluster, &process, line);
         int ended = process_await_end(&process);
@@ -39,8 +39,8 @@ static const char *run(struct cluster *cluster, int64_t deadline_ms, int status,
         process_fini(&process);
         if (ended == status && strstr(output, text) != NULL)
             return output;
-        cr_assert_lt(process_now_ms(), deadline_ms, "`%s` should end with %d and print \"%s\", but got %d:\n%s", line,
-                     status, text, ended, output);
+        cr_assert(!process_is_overdue(&wait), "`%s` should end with %d and print \"%s\", but got %d:\n%s", line, status,
+                  text, ended, output);
         usleep(200000);
     }
 }
@@ -62,5 +62,5 @@ const char *tool_await(struct cluster *cluster, int status, const char *text, co
     va_start(values, format);
     vsnprintf(line, sizeof line, format, values);
     va_end(values);
-    return run(cluster, process_now_ms() + cluster->wait_ms, status, text, line);
+    return run(cluster, cluster->wait_ms, status, text, line);
 }
