@@ -4,7 +4,7 @@
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all quick-programs cluster-programs \
         sim-programs test-alerts test-promises run-unit run-unit_sim run-scenarios test-new-user \
-        test-workers test-model
+        test-workers test-model cluster-setup run-cluster run-promises run-dist release-status
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -89,7 +89,7 @@ tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(
 # Installs all packages that .ci/run needs. make test-all leaves Chromium out, because Ubuntu has no such package.
 packages:
 	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) \
-	    $(RELEASE_PACKAGES) ccache patch chromium)
+	    $(RELEASE_PACKAGES) ccache patch chromium python3)
 	@test/cluster/unpack-tools .build/tools
 
 # STALL=1 freezes the nodes again and again. FILTER selects some tests.
@@ -103,9 +103,12 @@ test-alerts:
 	@echo '== alert rules'
 	@.build/tools/promtool test rules test/cluster/alerts_test.yml
 
-test-release:
-	@bin/install-packages python3
-	@/usr/bin/python3 -B test/jobs/main.py release $(PART)
+# The records hold the versions of the packages, so those are installed first.
+test-release: packages
+	@/usr/bin/python3 -B test/jobs/release.py $(if $(AGAIN),again,run) $(PART)
+
+release-status:
+	@/usr/bin/python3 -B test/jobs/release.py status $(PART)
 
 test-all:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -152,22 +155,29 @@ CLUSTER_PROGRAMS = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay C
                    MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients
 CHOSEN = $(if $(FILTER),--filter '$(FILTER)')
 
-test-cluster: cluster-programs
+cluster-setup: cluster-programs $(if $(SANITIZE),,library)
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
-	@+if LIST=1 $(B)/cluster $(CHOSEN) 2>/dev/null | grep -q ' needs .*release'; then $(MAKE_ALL) release-program; fi
 	@$(if $(SANITIZE),,rm -rf $(B)/prefix && $(MAKE_ALL) -s install-library DESTDIR= PREFIX="$(CURDIR)/$(B)/prefix" \
 	    LIBDIR="$(CURDIR)/$(B)/prefix/lib")
+
+test-cluster: cluster-setup
+	@+if LIST=1 $(B)/cluster $(CHOSEN) 2>/dev/null | grep -q ' needs .*release'; then $(MAKE_ALL) release-program; fi
+	@$(MAKE_ALL) run-cluster
+
+# The targets run-* set nothing up, so several can run at a time.
+run-cluster: cluster-programs
 	@$(CLUSTER_PROGRAMS) test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) $(CHOSEN)
 
 # The data of every release, and the upgrade from the last one. Only the first release's own program can read its data.
-PROMISED := RELEASES='$(firstword $(RELEASES)) $(lastword $(RELEASES))'
+PROMISED := release_data/*|moving/the_data_of_$(firstword $(RELEASES))_*|examples/the_*
 
-test-promises:
-	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='release_data/*'
-	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='moving/the_data_of_$(firstword $(RELEASES))_*'
-	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='$(LAST_RELEASE_TESTS)'
-	@$(MAKE_ALL) $(PROMISED) test-cluster FILTER='examples/the_*'
+test-promises: cluster-setup
+	@$(MAKE_ALL) RELEASES='$(firstword $(RELEASES)) $(lastword $(RELEASES))' release-program run-promises
+
+run-promises:
+	@$(MAKE_ALL) run-cluster FILTER='@($(PROMISED))'
+	@$(MAKE_ALL) run-cluster FILTER='$(LAST_RELEASE_TESTS)'
 
 test-failovers:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -215,10 +225,11 @@ screenshot:
 	MAILRAFTD=$(B)/mailraftd /usr/bin/python3 -B test/cluster/status_page.py $(B)/screenshots
 	cp $(B)/screenshots/small.png conf/manual/status-page.png
 
+# Tests need no fast programs, and these flags save most of the compiler's time.
 release-program:
 	@bin/install-packages $(RELEASE_PACKAGES)
 	@for commit in $(RELEASES); do \
-	    CCACHE='$(CCACHE)' test/cluster/releases/build $$commit .build/releases/$$commit || exit; done
+	    CCACHE='$(CCACHE)' test/cluster/releases/build $$commit .build/releases/$$commit CFLAGS=-O1 LTO= || exit; done
 
 # TEST_CHAOS_SECONDS limits the time with faults. Start and final checks take some more seconds.
 # TEST_CHAOS_TLS=1 draws only seeds with TLS, and 0 only those without.
@@ -331,28 +342,38 @@ lint: $(B)/generated/raft_message.pb-c.c
 # A higher level would cost the tests' own code more time in the compiler than it saves.
 $(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-Og,-O0 -g1)
 
-test-package: deb
+# FROM=.build/dist tests the files of make dist, instead of building new ones.
+test-package: $(if $(FROM),,deb)
 	@bin/install-packages debootstrap
-	test/package .build/deb/mailraft_*.deb
+	test/package $(or $(FROM),.build/deb)/mailraft_*.deb
 
 .PHONY: test-archive
-test-archive: archive
-	@bin/install-packages qemu-user redis-tools iproute2
-	test/archive .build/archive/mailraft-$(VERSION)-linux
+test-archive: $(if $(FROM),,archive)
+	@bin/install-packages qemu-user libc6-arm64-cross redis-tools iproute2
+	test/archive $(or $(FROM),.build/archive)/mailraft-$(VERSION)-linux
 
-.PHONY: test-guest
-test-guest:
+.PHONY: test-guest guest-root run-guest
+test-guest: guest-root
+	@$(MAKE_ALL) run-guest
+	rm -r .build/guest/root
+
+guest-root:
 	@bin/install-packages mmdebstrap debian-archive-keyring dpkg-dev e2fsprogs qemu-system-x86 python3-redis
 	@test/cluster/clients/install .build/clients
 	@mkdir -p .build/guest
 	test/guest/build .build/guest/root >.build/guest/build.log 2>&1 || { tail -n 30 .build/guest/build.log; false; }
+
+run-guest:
 	@test/run "systemd, Docker and a kubelet" .build/guest/tests.log test/guest/run .build/guest/root \
 	    .build/clients/kubernetes/bin '$(FILTER)'
-	rm -r .build/guest/root .build/guest/disk
+	rm .build/guest/disk
 
-test-dist:
+test-dist: dist
+	@$(MAKE_ALL) run-dist
+
+run-dist:
 	@bin/install-packages $(DEB_PACKAGES) git redis-tools iproute2
-	test/dist
+	test/dist $(or $(STEPS),twice source)
 
 test-new-user:
 	@bin/install-packages debootstrap debian-archive-keyring git
@@ -360,7 +381,7 @@ test-new-user:
 
 $(call objects,$(call tests_of,*)): | $(B)/generated/raft_message.pb-c.c
 
-# test/jobs/main.py reads the lists of tests with this.
+# test/jobs/common.py reads the lists of tests with this.
 print-%:
 	@echo $($*)
 
@@ -376,8 +397,9 @@ help-tests:
 	@echo 'make test-cluster         run the tests with real processes. FILTER="elections/*" selects some.'
 	@echo 'make test-chaos           break real nodes for TEST_CHAOS_SECONDS=n (default: $(TEST_CHAOS_SECONDS))'
 	@echo
-	@echo 'make test-release         run all tests, also with sanitizers, and all planted faults. PART="a b" selects'
-	@echo '                          some parts, which src/contributing.md lists.'
+	@echo 'make test-release         run all checks that have not passed for this tree. PART="a b" selects groups or'
+	@echo '                          parts. AGAIN=1 also runs those that have passed.'
+	@echo 'make release-status       list the parts of make test-release, and which have passed for this tree'
 	@echo 'make test-promises        open the data of every release, and upgrade from the last one'
 	@echo 'make run-unit             build and run one program: also run-unit_sim and run-scenarios. FILTER works.'
 	@echo 'make sim SEEDS=n          simulate n clusters, from FIRST_SEED=m on (default: $(FIRST_SEED))'

@@ -2,8 +2,9 @@
 
 .PHONY: bench
 
-# The commit with which RELEASED and ROWS compare the present program.
-BASELINE = $(lastword $(RELEASES))
+# The commit with which RELEASED and ROWS compare the present program. It is built with its own optimization.
+BASELINE        = $(lastword $(RELEASES))
+BASELINE_FOLDER = .build/baselines/$(BASELINE)
 
 BENCH_USUAL := PEERS SUBMIT ELECTIONS FAILOVER MEMBERS TLS MOVES
 BENCH_ASKED := $(foreach part,$(BENCH_USUAL) ROWS RELEASED EVICTION MEMORY LARGE,$(if $($(part)),$(part)))
@@ -15,18 +16,19 @@ BENCH_OPTIONS = $(BENCH_QUICK) $(ONLY:%=--only=%)
 BENCH_ROWS    = --rows='$(ROWS)' $(ROUNDS:%=--rounds=%) $(if $(SLOW_DISK),--slow) $(if $(FAR),--far)
 BENCH_IN_C    = $(strip $(call bench_if,ELECTIONS,--elections) $(call bench_if,FAILOVER,--failover) \
                   $(call bench_if,MEMBERS,--members) $(call bench_if,TLS,--tls) $(call bench_if,MOVES,--moves) \
-                  $(call bench_if,RELEASED,--released=$(call release_program,$(BASELINE))))
+                  $(call bench_if,RELEASED,--released=$(BASELINE_FOLDER)/mailraftd))
 
 # A quick run of PEERS leaves the committed page alone.
 bench:
 	$(if $(filter-out bulk crowd keys,$(LARGE)),$(error LARGE must be bulk, crowd or keys))
 	@bin/install-packages $(BENCH_PACKAGES)
-	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,bench library-bench slow_disk.so zone-load) \
-	    $(call bench_if,ROWS RELEASED,release-program RELEASES=$(BASELINE))
+	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,bench library-bench slow_disk.so zone-load)
+	@$(call bench_if,ROWS RELEASED,bin/install-packages $(RELEASE_PACKAGES) && \
+	    CCACHE='$(CCACHE)' test/cluster/releases/build $(BASELINE) $(BASELINE_FOLDER))
 	@test/cluster/clients/install .build/clients
 	$(call bench_if,PEERS,$(call bench_script,main,$(BENCH_OPTIONS) $(ROUNDS:%=--rounds=%)) \
 	    $(if $(QUICK),$(B),test/bench))
-	$(call bench_if,ROWS,$(call bench_script,rows,$(BENCH_ROWS)) $(BASELINE)=$(call release_program,$(BASELINE)))
+	$(call bench_if,ROWS,$(call bench_script,rows,$(BENCH_ROWS)) $(BASELINE)=$(BASELINE_FOLDER)/mailraftd)
 	$(call bench_if,EVICTION,$(call bench_script,eviction,$(BENCH_OPTIONS)))
 	$(call bench_if,MEMORY,$(call bench_script,memory,$(BENCH_OPTIONS)))
 	$(call bench_if,LARGE,$(call bench_script,$(LARGE),$(BENCH_OPTIONS) $(KEYS:%=--keys=%)))

@@ -13,7 +13,7 @@ from processes import WAIT_S, end, spawn, wait_for
 HOSTS = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 MASTER, REPLICA = f"redis://127.0.0.1:{port_of(6379)}", f"redis://127.0.0.1:{port_of(6380)}"
 KINDS = "lost_writes", "repeated_writes", "stale_reads", "half_transactions"
-FAULTS = 100 if "plain" in os.environ["MAILRAFTD"] else 20  # a sanitizer makes each restart take seconds
+FAULTS = int(os.environ.get("FAULTS", 10))  # make test-release sets 100
 
 
 class Run:
@@ -147,7 +147,7 @@ def check_calls(calls):
             highest[key] = max(highest.get(key, 0), call["value"])
 
 
-def a_correct_cluster_passes_100_faults():
+def a_correct_cluster_passes_many_faults():
     def restart(how, *ids):
         for id in ids:
             end(nodes[id], how)

@@ -2,7 +2,11 @@
 import re
 import subprocess
 from fnmatch import fnmatchcase
+from functools import cache
 from pathlib import Path
+
+BASELINES = Path("test/jobs/all-passed")
+LINT_RULES = {".clang-format", ".clang-tidy", "test/eslint.json", "test/lint"}
 
 # The code that a file of tests with processes is about, unless both have the same name.
 SUBJECTS = {
@@ -34,6 +38,23 @@ def git(*words: str) -> str:
     return subprocess.run(["git", *words], check=True, capture_output=True, text=True).stdout
 
 
+def baseline(name: str) -> str:
+    """Returns the commit of "ci" or "release". Their file says what these mean."""
+    return re.findall(rf"^{name} (\w+)$", BASELINES.read_text(), re.MULTILINE)[0]
+
+
+def files_to_lint(changed: set[str], commit: str) -> list[str]:
+    """Returns the files whose verdict may differ from that at the commit. An empty list stands for all files.
+
+    The files that are type-checked are always among them. A header counts for its .c file, too."""
+    if changed & LINT_RULES:
+        return []
+    unlisted = re.findall(r"^-(\w.*)", git("diff", commit, "--", "test/unlinted"), re.MULTILINE)
+    sources = [path.removesuffix(".h") + ".c" for path in changed if path.endswith(".h")]
+    files = {*changed, *unlisted, *sources, *map(str, Path("src").glob("**/*.js"))}
+    return sorted(path for path in files if Path(path).is_file() and "/corpus/" not in path)
+
+
 def ages_since(commit: str) -> dict[str, int]:
     """Returns the files that differ from a commit. A file's age is 0 if its change is not committed, 1 if the newest
     commit has changed it, and so on. Raises CalledProcessError if the history lacks the commit."""
@@ -56,6 +77,7 @@ def subject_of(test: Path) -> str:
     return test.stem.removesuffix("_test")
 
 
+@cache
 def suites_in(test: Path) -> list[str]:
     return sorted(set(re.findall(r"^ *Test(?:Suite)?\((\w+),", test.read_text(errors="replace"), re.MULTILINE)))
 

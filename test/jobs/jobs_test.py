@@ -4,14 +4,18 @@ Each runs in an empty folder."""
 import contextlib
 import io
 import os
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
+import unittest.mock
 from pathlib import Path
 
 import changes
 import deadline
+import records
+import release
 from runner import Job, Runner, State
 
 SOURCE = Path.cwd()
@@ -31,6 +35,15 @@ def run(*jobs, budget_s=0):
 
 def shell(command):
     subprocess.run(["sh", "-ec", command], check=True)
+
+
+def commit_files(files):
+    """Writes these texts by their paths, and commits them."""
+    for path, text in files.items():
+        Path(path).parent.mkdir(parents=True, exist_ok=True)
+        Path(path).write_text(text)
+    shell("""export GIT_CONFIG_GLOBAL=/dev/null; git init -q; git add -A
+             git -c user.name=test -c user.email=test@example.org commit -qm change""")
 
 
 def daemon_lives():
@@ -93,18 +106,16 @@ def the_budget_goes_to_the_first_jobs_and_the_others_are_named():
     passed, output = run(Job("build", "true"), Job("newest", "true", ("build",), estimate_s=100),
                          Job("large", "false large", estimate_s=100), Job("small", "touch ran", estimate_s=50),
                          budget_s=100)
-    assert passed and Path("ran").exists() and "its files have changed: false large\n" in output, output
+    assert passed and Path("ran").exists() and "their files have changed: large\n" in output, output
     assert not run(Job("optional", "false", estimate_s=1), budget_s=1)[0]
 
 
 def files_are_as_old_as_their_newest_change():
-    shell("""export GIT_CONFIG_GLOBAL=/dev/null; git init -q
-             commit() { git add -A; git -c user.name=test -c user.email=test@example.org commit -qm change; }
-             touch same undone dirty; commit; git tag base
-             echo 1 | tee old new undone >/dev/null; commit
-             echo 2 >new; : >undone; commit
-             echo 3 >dirty; touch untracked""")
-    ages = changes.ages_since("base")
+    commit_files({"same": "", "undone": "", "dirty": ""})
+    commit_files({"old": "1", "new": "1", "undone": "1"})
+    commit_files({"new": "2", "undone": ""})
+    shell("echo 3 >dirty; touch untracked")
+    ages = changes.ages_since("HEAD~2")
     assert ages == {"dirty": 0, "untracked": 0, "new": 1, "old": 2}, ages
     assert changes.age_of(["old", "n*"], ages) == 1 and changes.age_of(["same"], ages) is None
 
@@ -122,6 +133,105 @@ def a_suite_owns_its_file_its_scripts_and_its_module():
         for pattern in patterns:
             assert changes.age_of([pattern], tree) == 1, f"no file matches {pattern}"
 
+
+def ci_lints_what_has_changed_and_always_checks_types():
+    def chosen():
+        return changes.files_to_lint(set(changes.ages_since("HEAD")), "HEAD")
+
+    commit_files({name: "" for name in "src/page.js a.c a.h same.c old.c gone.c .clang-tidy".split()} |
+                 {"test/unlinted": "old.c\n"})
+    assert chosen() == ["src/page.js"]
+    shell("echo >a.h; touch new.py; rm gone.c; : >test/unlinted")
+    assert chosen() == ["a.c", "a.h", "new.py", "old.c", "src/page.js", "test/unlinted"], chosen()
+    shell("echo >.clang-tidy")
+    assert chosen() == []
+
+
+def the_report_ends_with_the_ten_dearest_tests():
+    _, output = run(Job("tests", 'for n in $(seq 11); do echo "$n.00 suite/test$n"; done >>"$COSTS"'))
+    shown = re.findall(r"suite/test(\d+) \(tests\)", "".join(output.splitlines()[-12:]))
+    assert shown == "11 10 9 8 7 6 5 4 3 2".split(), output
+
+
+# ---- Records ----
+
+def make_project():
+    commit_files({
+        "Makefile": "print-%:\n\t@true $(CFLAGS)\n", ".gitignore": ".build\n", "src/a.c": "", "src/a.h": "",
+        "src/notes.md": "", "conf/manual/read.md": "", "conf/manual/unread.md": "", "test/cluster/other.py": "",
+        "test/cluster/a_test.c": '/* See conf/manual/unread.md. */\n"test/cluster/a.py"',
+        "test/cluster/a.py": "from lib.nodes import start", "test/cluster/lib/nodes.py": '"conf/manual/read.md"'})
+
+
+def run_parts(is_repeated=False, **commands):
+    """Runs parts as make test-release does, and returns the names of those that have begun."""
+    parts = [Job(name, command, inputs=("Makefile", "src/", "test/cluster/a_test.c"))
+             for name, command in commands.items()]
+    with contextlib.redirect_stdout(io.StringIO()):
+        release.run_group("group", parts, is_repeated)
+    return [job.name for job in parts if job.state is not State.WAITING]
+
+
+def a_changed_source_header_test_page_or_flag_makes_a_record_invalid():
+    def has_passed(command="true"):
+        job = Job("part", command, inputs=("Makefile", "src/", "test/cluster/a_test.c"))
+        return records.Records([job]).has_passed(job)
+
+    make_project()
+    assert not has_passed() and run_parts(part="true") and has_passed()
+    for change in ("echo >>src/a.c", "echo >>src/a.h", "touch src/new.c", "rm src/a.h", "chmod +x src/a.c",
+                   "echo >>test/cluster/a_test.c", "echo >>test/cluster/a.py", "echo >>test/cluster/lib/nodes.py",
+                   "echo >>conf/manual/read.md", "echo >>Makefile"):
+        shell(change)
+        assert not has_passed(), change
+        shell("git checkout -q .; git clean -qf")
+        assert has_passed(), change
+    shell("echo | tee conf/manual/unread.md src/notes.md test/cluster/other.py")
+    assert has_passed() and not has_passed("true WERROR=1")
+    for name in "CFLAGS", "ASAN_OPTIONS":
+        with unittest.mock.patch.dict(os.environ, {name: "another"}):
+            assert not has_passed(), name
+
+
+def a_second_call_runs_all_parts_but_those_that_have_passed():
+    parts = {"passes": "true", "fails": "false", "skips": "echo '[SKIP] a::b: skipped: no root'",
+             "interrupted": "kill -INT $PPID; sleep 600", "empty": "echo 'Synthesis: Passing: 0'"}
+    make_project()
+    assert run_parts(**parts) == list(parts)
+    assert run_parts(**parts) == list(parts)[1:]
+
+
+def a_pass_is_no_record_if_an_input_has_changed_meanwhile_or_a_repetition_fails():
+    make_project()
+    assert run_parts(part="touch src/a.c") and run_parts(part="touch src/a.c")
+    fails_later = "mkdir .build/once"
+    assert run_parts(part=fails_later) and not run_parts(part=fails_later)
+    assert run_parts(is_repeated=True, part=fails_later) and run_parts(part=fails_later)
+
+
+def the_parts_of_a_release_have_all_suites_and_the_files_that_they_read():
+    os.chdir(SOURCE)
+    parts, tree = [job for jobs in release.list_groups().values() for job in jobs], records.list_tree()
+    inputs = {job.name: set(records.inputs_of(job, tree)) for job in parts}
+    for path, reader, other in [("test/cluster/moving_live.py", "slow-m-r", "slow-a-d"),
+                                ("test/cluster/clients/writer.go", "slow-quiet", "slow-s-z"),
+                                ("test/cluster/lock_test.c", "thread-timed", "thread-a-d"),
+                                ("test/cluster/lib/applications.py", "workers-lone", "soak"),
+                                ("test/unit/base/pile_test.c", "unit-thread-modules", "seeds-1"),
+                                ("conf/manual/zones.md", "address-s-z", "address-a-d"),
+                                ("conf/manual/members.md", "slow-pages", "faults-1")]:
+        assert path in inputs[reader] and path not in inputs[other], path
+    assert all({"Makefile", "src/base/pile.c", "src/base/pile.h", "test/check.h"} <= each for each in inputs.values())
+    unread = set(filter(records.SCRIPTS.fullmatch, tree)).difference(
+        *(inputs[job.name] for job in parts if not job.is_static and job.inputs != (records.EVERYTHING,)))
+    assert unread == {"test/cluster/alerts_test.yml"}, unread  # only CI reads that one
+    for variant, prefixes in ("plain", ("slow", "loaded")), ("address", "address"), ("thread", "thread"):
+        named = set(re.findall(r"\w+", " ".join(job.command for job in parts if job.name.startswith(prefixes))))
+        for file in release.variable("CLUSTER_TESTS", variant):
+            assert named.issuperset(changes.suites_in(Path(file))), (variant, file)
+
+
+# ---- The build ----
 
 def make_object(*words):
     return subprocess.run(["make", "-f", SOURCE / "Makefile", ".build/gcc-plain/a.o", *words],

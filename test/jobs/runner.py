@@ -4,21 +4,24 @@ Order:   jobs begin in the order of the list, as far as their needs allow. Two r
          processes wait more than they compute. Background jobs fill the gaps.
 Budget:  an optional job is left out if its estimate does not fit into the rest of the budget. Jobs that have ended
          count with their processor time, or with their duration if that is longer.
-Output:  a job's output is shown when the job has ended. A table follows at the end, and then the reasons of failures,
-         because a reader may get only the last lines."""
+Verdict: a job also fails if it has skipped a test, or has found none.
+Output:  a job's output is shown when the job has ended. A table follows at the end, then the dearest tests, and then
+         the reasons of failures, because a reader may get only the last lines."""
 import os
 import re
 import shutil
 import subprocess
 import sys
 import time
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from pathlib import Path
 
 import deadline
 
 FOREGROUND_MAX, RUNNING_MAX = 2, 3
+DEAREST_SHOWN = 10
 SKIPS = Path(__file__).parent.parent / "skips"
 
 
@@ -38,9 +41,11 @@ class Job:
     needs: tuple[str, ...] = ()  # the jobs that must have passed
     lock: str = ""               # jobs with the same lock take turns, because they write the same files
     is_background: bool = False  # runs under nice, so it must have no tests that count time
-    deadline_s: int = 1200
+    deadline_s: int = 1800       # split a job that comes near it
     is_exclusive: bool = False   # no other job runs beside it
     estimate_s: int = 0          # of processor time; only optional jobs have one
+    inputs: tuple[str, ...] = () # patterns of the files on which its result depends, for records.py
+    is_static: bool = False      # it runs no test, so the files that tests name are no inputs
 
     state: State = field(default=State.WAITING, init=False)
     began: float = field(default=0, init=False)
@@ -49,12 +54,22 @@ class Job:
     output: str = field(default="", init=False)
 
 
+def with_needs(jobs: list[Job], helpers: list[Job]) -> list[Job]:
+    """Returns the jobs behind new copies of the helpers that they need. A helper's needs must come before it."""
+    for helper in reversed(helpers):
+        if any(helper.name in job.needs for job in jobs):
+            jobs = [replace(helper), *jobs]
+    return jobs
+
+
 class Runner:
-    def __init__(self, jobs: list[Job], logs: Path, budget_s: int = 0) -> None:
+    def __init__(self, jobs: list[Job], logs: Path, budget_s: int = 0,
+                 on_pass: Callable[[Job], None] = lambda job: None) -> None:
         self.jobs = {job.name: job for job in jobs}
         assert len(self.jobs) == len(jobs), "two jobs have the same name"
         self.logs = logs
         self.budget_s = budget_s
+        self.on_pass = on_pass
         self.running: dict[int, Job] = {}  # by the id of the process
 
     def run(self) -> bool:
@@ -75,6 +90,10 @@ class Runner:
 
     def log_of(self, job: Job) -> Path:
         return self.logs / f"{job.name}.log"
+
+    def costs_of(self, job: Job) -> Path:
+        """Returns the file to which the job's tests append their costs (marks.h)."""
+        return self.logs.absolute() / f"{job.name}.costs"
 
     def can_begin(self, job: Job) -> bool:
         others = self.running.values()
@@ -100,7 +119,9 @@ class Runner:
                  (os.POSIX_SPAWN_OPEN, 1, self.log_of(job), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o666),
                  (os.POSIX_SPAWN_DUP2, 1, 2)]
         job.state, job.began = State.RUNNING, time.monotonic()
-        self.running[os.posix_spawn(words[0], words, os.environ, file_actions=files)] = job
+        self.costs_of(job).touch()
+        environment = os.environ | {"COSTS": str(self.costs_of(job))}
+        self.running[os.posix_spawn(words[0], words, environment, file_actions=files)] = job
 
     def await_one(self) -> None:
         process, status, usage = os.wait4(-1, 0)
@@ -109,11 +130,15 @@ class Runner:
         job.output = re.sub(r"\x1b\[[0-9;]*m", "", self.log_of(job).read_text(errors="replace"))
         job.state = {0: State.PASSED, deadline.TIMED_OUT: State.TIMED_OUT}.get(os.waitstatus_to_exitcode(status),
                                                                                State.FAILED)
+        if job.state is State.PASSED and "[SKIP] " in job.output:
+            job.state = State.FAILED
         # An optional suite may be empty, because some tests are not built with each sanitizer.
-        if job.state is State.PASSED and set(re.findall(r"Synthesis: Tested: (\d+) ", job.output)) == {"0"}:
+        if job.state is State.PASSED and set(re.findall(r"Synthesis:.*Passing: (\d+)", job.output)) == {"0"}:
             job.state = State.LEFT_OUT if job.estimate_s > 0 else State.FAILED
             job.output += "The filter matches no test\n"
         print(f"\n==== {job.name}: {job.command}\n{job.output}==== {job.name} {job.state.value}", flush=True)
+        if job.state is State.PASSED:
+            self.on_pass(job)
 
     # ---- Reporting ----
 
@@ -125,6 +150,13 @@ class Runner:
         """Returns a number from the last line of `make test`, which prints no line with "Synthesis"."""
         return sum(int(number) for job in self.jobs.values() for number in re.findall(pattern, job.output))
 
+    def print_dearest(self) -> None:
+        costs = [(float(seconds), name, job.name) for job in self.jobs.values() if job.began > 0
+                 for seconds, name in map(str.split, self.costs_of(job).read_text().splitlines())]
+        print("The dearest tests, in seconds of processor time:\n" * bool(costs), end="")
+        for seconds, name, job_name in sorted(costs, reverse=True)[:DEAREST_SHOWN]:
+            print(f"{seconds:8.1f}  {name} ({job_name})")
+
     def report(self, took_s: float) -> bool:
         jobs = [job for job in self.jobs.values() if job.state is not State.LEFT_OUT]
         failed = [job for job in jobs if job.state is not State.PASSED]
@@ -132,10 +164,10 @@ class Runner:
         for job in jobs:
             print(f"{job.name:40} {job.took_s:8.0f} {job.cpu_s:8.0f}  {job.state.value}")
         print(f"{'all together':40} {took_s:8.0f} {sum(job.cpu_s for job in jobs):8.0f}\n")
-        for job in self.jobs.values():
-            if job.state is State.LEFT_OUT:
-                print(f"Left out, although its files have changed: {job.command}")
-        print(subprocess.check_output([SKIPS, *self.logs.iterdir()], text=True, errors="replace"), end="")
+        if left_out := [job.name for job in self.jobs.values() if job.state is State.LEFT_OUT]:
+            print(f"Left out, although their files have changed: {' '.join(left_out)}")
+        print(subprocess.check_output([SKIPS, *self.logs.glob("*.log")], text=True, errors="replace"), end="")
+        self.print_dearest()
         for job in failed:
             if job.output:
                 print(f"==== why {job.name} failed\n{reason_of(job)}")
