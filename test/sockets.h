@@ -8,19 +8,13 @@
 #include <poll.h>
 #include <stdint.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "check.h"
+#include "ports.h"
 
 #define WAIT_MS 30000 /* how long a test waits for an event */
-
-static inline struct sockaddr_in loopback(uint16_t port)
-{
-    return (struct sockaddr_in){
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-}
 
 static inline bool has_ipv6(void)
 {
@@ -31,31 +25,7 @@ static inline bool has_ipv6(void)
     return has;
 }
 
-/* Reserves a port from 10000 to 30000, and returns the socket that holds it. The socket was bound without SO_REUSEADDR,
- * so no other test can reserve the same port. Then it gets SO_REUSEADDR, so that the code under test, which sets it,
- * too, can bind and listen. */
-static inline int hold_port(uint16_t *port)
-{
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-    cr_assert_geq(fd, 0);
-    for (int attempt = 0; attempt < 1000; attempt++) {
-        uint16_t draw;
-        struct sockaddr_in address;
-
-        cr_assert_eq(getrandom(&draw, sizeof draw, 0), (ssize_t)sizeof draw);
-        *port = (uint16_t)(10000 + draw % 20000);
-        address = loopback(*port);
-        if (bind(fd, (struct sockaddr *)&address, sizeof address) != 0)
-            continue;
-        cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-        return fd;
-    }
-    cr_assert_fail("no free port");
-    return -1;
-}
-
-/* Listens on a port that hold_port() has reserved. */
+/* Listens on a port that port_hold() has reserved. */
 static inline int plain_listen(uint16_t port, int backlog)
 {
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);

@@ -96,7 +96,7 @@ packages:
 test:
 	@bin/install-packages $(QUICK_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) HASTY=1 quick-programs
-	@$(CLUSTER_PROGRAMS) FIRST_SEED=$(FIRST_SEED) test/quick $(B) $(QUICK_SEEDS)
+	@$(CLUSTER_PROGRAMS) FIRST_SEED=$(FIRST_SEED) /usr/bin/python3 -B test/jobs/quick.py $(B) $(QUICK_SEEDS)
 
 test-alerts:
 	@test/cluster/unpack-tools .build/tools

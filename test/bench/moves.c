@@ -60,7 +60,7 @@ static long ask(int port, const char *format, ...)
 
 static void tell_redis(const struct field *field, const char *command)
 {
-    if (ask(field->redis.port.number, command) < 0)
+    if (ask(field->redis.port, command) < 0)
         bench_die("redis-server has refused %s", command);
 }
 
@@ -83,7 +83,7 @@ static void make_keys(struct field *field, long count)
 {
     field->counter = "DBSIZE";
     field->count = count;
-    load_fill(count, field->redis.port.number);
+    load_fill(count, field->redis.port);
     tell_redis(field, "SAVE");
     write_commands(field);
 }
@@ -94,7 +94,7 @@ static void make_list(struct field *field, long count)
     field->count = count;
     tell_redis(field, "FLUSHALL");
     for (long done = 0; done < count; done += PUSHED)
-        if (ask(field->redis.port.number, "EVAL %s 0 %d %d", PUSH_SCRIPT, PUSHED, ELEMENT_BYTES) < 0)
+        if (ask(field->redis.port, "EVAL %s 0 %d %d", PUSH_SCRIPT, PUSHED, ELEMENT_BYTES) < 0)
             bench_die("Couldn't make the list in redis-server");
     tell_redis(field, "SAVE");
 }
@@ -106,7 +106,7 @@ static int open_target(struct nodes *nodes, const struct workplace *workplace)
 {
     nodes_open(nodes, workplace, &SETTINGS, NODES);
     nodes_start_all(nodes);
-    int port = nodes->list[nodes_settle(nodes) - 1].client_port.number;
+    int port = nodes->list[nodes_settle(nodes) - 1].client_port;
     for (int64_t deadline_us = clock_now_us() + NODES_WAIT_US; ask(port, "DUMP absent") < 0;) {
         if (clock_now_us() > deadline_us)
             nodes_die_stuck(nodes, "the feature level of DUMP");
@@ -127,7 +127,7 @@ static struct child_usage run_client(const struct field *field, enum way way, in
 {
     char source[40] = "dump.rdb", target[40], line[100];
     if (way == FROM_REDIS)
-        snprintf(source, sizeof source, "redis://127.0.0.1:%d", field->redis.port.number);
+        snprintf(source, sizeof source, "redis://127.0.0.1:%d", field->redis.port);
     snprintf(target, sizeof target, "redis://127.0.0.1:%d", port);
     snprintf(line, sizeof line, "exec redis-cli -h 127.0.0.1 -p %d --pipe <" PIPED_NAME, port);
     const char *folder = field->redis.folder;

@@ -59,7 +59,7 @@ static double memory_turn(struct contest *contest, enum side side)
     struct nodes *nodes = &contest->clusters[side];
     long largest_kib = 0;
     start_cluster(contest, side, LOADED);
-    load_fill(contest->keys, nodes->list[nodes_settle(nodes) - 1].client_port.number);
+    load_fill(contest->keys, nodes->list[nodes_settle(nodes) - 1].client_port);
     nodes_watch(nodes, clock_now_us() + REST_US);
     for (int i = 0; i < NODES; i++) {
         long kib = process_status(nodes->list[i].pid, "VmRSS:");

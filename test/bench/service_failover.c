@@ -68,7 +68,7 @@ static double write_over_kill(struct write_client *writer, const struct cluster 
 static void list_ports(const struct nodes *nodes, int first, int ports[NODES])
 {
     for (int i = 0; i < NODES; i++)
-        ports[i] = nodes->list[(first - 1 + i) % NODES].client_port.number;
+        ports[i] = nodes->list[(first - 1 + i) % NODES].client_port;
 }
 
 static double fail_over(struct nodes *nodes, void (*fail)(void *nodes, int id), bool at_leader, bool tls)
@@ -143,8 +143,7 @@ static double fail_over_etcd(struct etcd *etcd)
     const struct cluster cluster = {etcd, kill_etcd};
     struct write_client writer;
     int leader = etcd_settle(etcd);
-    const int ports[] = {etcd->nodes[leader % ETCD_NODES].client.number,
-                         etcd->nodes[(leader + 1) % ETCD_NODES].client.number};
+    const int ports[] = {etcd->nodes[leader % ETCD_NODES].client, etcd->nodes[(leader + 1) % ETCD_NODES].client};
     writer_init(&writer, &ETCD_DIALECT, ports, ETCD_NODES - 1);
     double ms = write_over_kill(&writer, &cluster, leader);
     etcd_reap(etcd, leader);
@@ -228,7 +227,7 @@ static double start_etcd(const struct workplace *workplace)
     int ports[ETCD_NODES];
     etcd_open(&etcd, workplace, &ETCD_SETTINGS);
     for (int i = 0; i < ETCD_NODES; i++)
-        ports[i] = etcd.nodes[i].client.number;
+        ports[i] = etcd.nodes[i].client;
     int64_t began_us = clock_now_us();
     etcd_start_all(&etcd);
     double ms = await_write(&ETCD_DIALECT, ports, began_us);

@@ -47,7 +47,7 @@ static bool carry_on(void *context)
 static struct effect write_during(struct crowd *crowd, const struct nodes *nodes, const char *command)
 {
     struct order order = {command, clock_now_us() + LEAD_IN_US, 0,
-                          redisConnect("127.0.0.1", nodes->list[0].client_port.number)};
+                          redisConnect("127.0.0.1", nodes->list[0].client_port)};
     struct figures ms = {0};
     struct effect effect = {.per_second = crowd_write_until(crowd, &ms, carry_on, &order)};
     effect.seconds = (double)(clock_now_us() - order.sent_us) / 1e6;
@@ -65,7 +65,7 @@ static void spread_clients(struct crowd *crowd, int clients, long keys, const st
 {
     int ports[NODES];
     for (int i = 0; i < NODES; i++)
-        ports[i] = nodes->list[i].client_port.number;
+        ports[i] = nodes->list[i].client_port;
     crowd_open(crowd, clients, keys, ports, NODES);
 }
 
@@ -93,7 +93,7 @@ static void report_addition(struct nodes *nodes, long megabytes)
     struct crowd crowd;
     struct figures ms = {0};
     long keys = megabytes * 1000000 / PAIR_BYTES;
-    load_fill(keys, nodes->list[nodes_settle(nodes) - 1].client_port.number);
+    load_fill(keys, nodes->list[nodes_settle(nodes) - 1].client_port);
     nodes_add(nodes, &SETTINGS);
     nodes_start(nodes, NODES + 1);
     spread_clients(&crowd, CROWD_MAX, keys, nodes);

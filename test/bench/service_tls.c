@@ -76,7 +76,7 @@ static void compare_ours(struct pairs *pairs, const struct workplace *workplace)
         const struct settings settings = {tls ? "tls" : "plain", 500, 700, 50, true, true, tls ? WITH_TLS : NULL};
         nodes_open(&nodes[tls], workplace, &settings, NODES);
         nodes_start_all(&nodes[tls]);
-        ports[tls] = nodes[tls].list[nodes_settle(&nodes[tls]) - 1].client_port.number;
+        ports[tls] = nodes[tls].list[nodes_settle(&nodes[tls]) - 1].client_port;
     }
     compare(pairs, ports);
     nodes_close(&nodes[1]);
@@ -89,7 +89,7 @@ static void compare_theirs(struct pairs *pairs, const struct workplace *workplac
     redis_start(&redis[0], workplace);
     redis_start(&redis[1], workplace);
     redis_switch_to_tls(&redis[1], "../node1.crt", "../node1.key");
-    compare(pairs, (int[]){redis[0].port.number, redis[1].port.number});
+    compare(pairs, (int[]){redis[0].port, redis[1].port});
     redis_stop(&redis[0]);
     redis_stop(&redis[1]);
 }

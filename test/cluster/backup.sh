@@ -59,7 +59,7 @@ show_a_certificate() {
     [[ $(echo ./*.snap*) == ./a.snap ]]
 }
 
-await_port() { until redis-cli -p "${PORT[$1]}" ECHO up 2>/dev/null; do sleep 0.01; done; } # await_port ID
+await_port() { await redis-cli -p "${PORT[$1]}" ECHO up; } # await_port ID
 fetch_all() { backup - "node$1.json" | mailraftd --verify - | grep "$FILLED"; }             # fetch_all ID
 
 fetch_stale() { # fetch_stale ID
@@ -105,7 +105,7 @@ that_is_one_too_many_is_refused_and_the_others_go_on() {
     for n in 1 2 3 4; do
         mkfifo go$n
         backup - node1.json | { dd bs=1 count=1 && touch began$n && cat go$n -; } | mailraftd --verify - >result$n &
-        soon test -e began$n
+        await test -e began$n
     done
     backup b.snap node1.json 2>said || status=$?
     for n in 1 2 3 4; do : >go$n; done
@@ -123,7 +123,7 @@ that_fails_leaves_the_last_one_and_the_metric_alone() {
     kill -STOP "${PID[1]}"
     fails 1 'has not answered within 1 seconds' "${try[@]}" --timeout 1
     "${try[@]}" &
-    soon compgen -G 'kept/*.part'
+    await compgen -G 'kept/*.part'
     kill $!
     wait $! || (($? == 143))
     [[ $(ls kept) == b.snap && $(<kept/b.snap) == old ]]
@@ -201,9 +201,9 @@ the_history_lists_the_changes_of_a_key_and_holds_each_moment() {
     twice="redis.call('INCR', 'a') redis.call('INCR', 'a')"
     printf '%s\n' 'SET a 1' SAVE "EVAL \"$twice\" 0" 'SET b 1' 'MOVE a 2' SAVE | cli
     cli -n 2 PEXPIRE a 1
-    soon says expired past --key a
+    await says expired past --key a
     cli FLUSHALL
-    soon says flushed past --key a
+    await says flushed past --key a
     past --key a >list
     changes='wrote db=0,wrote db=0,deleted db=0,wrote db=2,wrote db=2,expired db=2,flushed db=0 keys=2'
     [[ $(cut -d ' ' -f 3- list | paste -sd ,) == "begins,$changes,ends" && $(past | wc -l) == 3 ]]
@@ -259,13 +259,13 @@ get_back_in() {
     mailraftd --restore b.snap node1.json
     sed 's/^{/{"unlock_default_user":true,/' node1.json >unlocked.json
     run node1.json
-    soon says NOAUTH cli DBSIZE
+    await says NOAUTH cli DBSIZE
     run unlocked.json
-    soon says saver cli ACL USERS
-    soon grep 'has all rights' log
-    soon says OK cli ACL SETUSER default on
+    await says saver cli ACL USERS
+    await grep 'has all rights' log
+    await says OK cli ACL SETUSER default on
     run node1.json
-    soon says '^1$' cli DBSIZE
+    await says '^1$' cli DBSIZE
     kill $!
     wait $!
 }

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFT, MOVER, client, main, meaning, refused, run, start, stop
-from lib.nodes import (BOOKMARK, SOURCE_URL, VALUE, await_agreement, configure, error_of, flood, follower, kill, leader,
-                       member, metric, move, nodes, policy_of, run_nodes, start_source, url)
+from lib.nodes import (BOOKMARK, SOURCE_URL, VALUE, await_agreement, configure, error_of, flood, follower, leader,
+                       member, metric, move, policy_of, run_nodes, start_source, url)
 from lib.tool import tool
-from processes import WAIT_S, end, error_text, spawn, wait_for
+from processes import WAIT_S, end, error_text, kill, nodes, spawn, wait_for
 
 LIMIT = 8 << 20
 BUDGET = 1 << 20

@@ -9,8 +9,8 @@ import subprocess
 from pathlib import Path
 
 from lib.daemon import MAILRAFTD, SOURCE, client, main, start_redis, stop, stop_redis
-from lib.tool import config, init, kill, nodes, tool
-from processes import end, spawn, wait_for
+from lib.tool import config, init, run_nodes, tool
+from processes import end, kill, nodes, spawn, wait_for
 
 CONFINE = str(SOURCE / "test/cluster/confine")
 
@@ -80,8 +80,8 @@ def a_lone_node_lives_under_the_filter_of_debians_redis():
 
 
 def a_cluster_lives_under_the_filter_of_our_unit():
-    def start(id):
-        nodes[id] = spawn(CONFINE, "mailraft", MAILRAFTD, config(id)[1], log=f"log{id}")
+    def start(*ids):
+        run_nodes(*ids, command=[CONFINE, "mailraft", MAILRAFTD])
 
     def user_of(id):
         password = Path(f"my cluster/node{id}/password").read_text().strip()
@@ -90,8 +90,7 @@ def a_cluster_lives_under_the_filter_of_our_unit():
     def await_health():
         tool("status", "--wait", "100", *config(1))
 
-    for id in init("localhost:7010", "127.0.0.2:7020", "127.0.0.3:7030"):  # a name needs the resolver
-        start(id)
+    start(*init("localhost:7010", "127.0.0.2:7020", "127.0.0.3:7030"))  # a name needs the resolver
     await_health()
     for id in nodes:
         use(user_of(id))

@@ -4,18 +4,14 @@ import signal
 from pathlib import Path
 
 from lib.daemon import MAILRAFTD, client, fails, main, port_of, run, start
-from lib.nodes import await_agreement, configure, follower, kill, leader, member, metric, nodes, page, run_nodes
+from lib.nodes import await_agreement, configure, follower, leader, member, metric, page, run_nodes
 from lib.tool import tool
-from processes import end, spawn, wait_for
+from processes import end, kill, launch, nodes, spawn, wait_for
 
 
 
 def status(id=1):
     return str(tool("status", "--config", f"{id}.json", status=None))
-
-
-def launch(id, *flags):
-    nodes[id] = spawn(MAILRAFTD, *flags, f"{id}.json", log=f"log{id}")
 
 
 def take_snapshot(id):
@@ -66,7 +62,7 @@ def roll_back():
     for _ in range(50):
         wait_for("a write", lambda: member(2).mset({"owner": "rolled back", "ballast": "x" * 100000}))
     assert member(2).save() and member(3).save()
-    launch(1)
+    launch(1, MAILRAFTD, "1.json")
     wait_for("the mark", Path("data1/contradicted").exists)
     wait_for("the verdict", lambda: "Node 1 has committed writes that the leader lacked" in status(2))
     assert "catching up" not in status(2) and fails(lambda: member(1).get("owner"))
@@ -76,7 +72,7 @@ def roll_back():
 def the_node_with_the_newer_writes_is_backed_up_and_rejoins():
     roll_back()
     kill(1, 2, 3)
-    launch(1)
+    launch(1, MAILRAFTD, "1.json")
     wait_for("the verdict", lambda: "Node 1 has committed writes" in status())
     tool("backup", "--allow-stale", "--node", "127.0.0.1:7001", "newer.snap", status=3)
     Path("lone").mkdir()
@@ -86,7 +82,7 @@ def the_node_with_the_newer_writes_is_backed_up_and_rejoins():
     kill(1)
     run_nodes(2, 3)
     shutil.rmtree("data1")
-    launch(1, "--rejoin-empty")
+    launch(1, MAILRAFTD, "--rejoin-empty", "1.json")
     wait_for("a good status", lambda: "All is well" in status())
     assert member(1).get("owner") == "rolled back"
 
@@ -116,7 +112,7 @@ def a_term_that_was_used_twice_shows_the_rollback():
     kill(1, 2, 3)
     put_back()
     write(60)
-    launch(1)
+    launch(1, MAILRAFTD, "1.json")
     wait_for("the mark", lambda: list(Path().glob("data*/contradicted")))
 
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import redis
 from lib.daemon import (MAILRAFT, MAILRAFTD, MOVER, client, main, meaning, refused, run, start, start_redis, stop,
                         stop_redis)
-from lib.nodes import (BOOKMARK, LIMIT, SOURCE_URL, VALUE, await_agreement, configure, error_of, flood, follower, kill,
-                       leader, member, metric, move, nodes, page, policy_of, run_nodes, serials, start_source, url)
+from lib.nodes import (BOOKMARK, LIMIT, SOURCE_URL, VALUE, await_agreement, configure, error_of, flood, follower,
+                       leader, member, metric, move, page, policy_of, run_nodes, serials, start_source, url)
 from lib.tool import start_alone, tool
-from processes import WAIT_S, end, error_text, spawn, wait_for
+from processes import WAIT_S, end, error_text, kill, nodes, spawn, wait_for
 
 POLICIES = ["noeviction", "volatile-ttl", *(f"{keys}-{rule}" for keys in ("allkeys", "volatile")
                                             for rule in ("lru", "lfu", "lrm", "random"))]

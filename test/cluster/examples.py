@@ -6,11 +6,10 @@ import subprocess
 from pathlib import Path
 
 from lib.daemon import SOURCE, main, run
-from processes import WAIT_S, end, spawn, wait_for
+from processes import WAIT_S, kill, launch, nodes, wait_for
 
 PREFIX = SOURCE / os.environ["MAILRAFT_PREFIX"]
 KEYS = 900
-programs = {}
 
 
 def configure(**settings):
@@ -27,29 +26,23 @@ def linked(folder):
 
 def start(program, *ids, library=PREFIX / "lib"):
     for id in ids:
-        programs[id] = spawn(program, f"{id}.json", stdin=subprocess.PIPE, bufsize=0, env=linked(library),
-                             log=f"out{id}")
-
-
-def kill(*ids):
-    for id in ids:
-        end(programs.pop(id))
+        launch(id, program, f"{id}.json", stdin=subprocess.PIPE, bufsize=0, env=linked(library))
 
 
 def stop(*ids):
     for id in ids:
-        programs[id].stdin.close()
-        assert programs.pop(id).wait(WAIT_S) == 0, lines(id)
+        nodes[id].stdin.close()
+        assert nodes.pop(id).wait(WAIT_S) == 0, lines(id)
 
 
 def lines(id):
-    return Path(f"out{id}").read_text().split("\n")[:-1]
+    return Path(f"log{id}").read_text().split("\n")[:-1]
 
 
 def ask(id, *commands, meanwhile=lambda: None):
     """Types commands, and returns a line for each."""
     before = len(lines(id))
-    programs[id].stdin.write("".join(f"{command}\n" for command in commands).encode())
+    nodes[id].stdin.write("".join(f"{command}\n" for command in commands).encode())
     meanwhile()
     wait_for(lambda: f"answers behind {lines(id)[-3:]}", lambda: len(lines(id)) >= before + len(commands))
     return lines(id)[before:]
@@ -91,7 +84,7 @@ def the_store_lasts_through_a_failover_a_restart_a_lost_majority_and_a_restore()
                    check=True, env=os.environ | {"PKG_CONFIG_LIBDIR": str(PREFIX / "lib/pkgconfig")})
     configure()
     start("./kv", 1, 2, 3)
-    assert [ask(id, "get key0") for id in programs] == [["key0 = (none)"]] * 3
+    assert [ask(id, "get key0") for id in nodes] == [["key0 = (none)"]] * 3
     for victim in 1, 2, 3, 1:  # one of them leads at its turn, because a follower's death moves no lead
         writer = victim % 3 + 1
         set_all(writer, f"turn{victim}", meanwhile=lambda victim=victim: kill(victim))
@@ -142,7 +135,7 @@ def upgrade_the_counter(released):
     configure()
     start("./counter", 1, 2, 3, library=released)
     assert ask(1, "5")[0].startswith("sum 5 ")
-    assert all(ask(id, "get")[0].startswith("sum 5 ") for id in programs)
+    assert all(ask(id, "get")[0].startswith("sum 5 ") for id in nodes)
     stop(1)
     assert_mailraftd_refuses("--force-new-cluster", "--yes")
     assert_mailraftd_refuses()
@@ -151,7 +144,7 @@ def upgrade_the_counter(released):
         stop(id)
         start("./counter", id)
         assert ask(id, "1")[0].startswith(f"sum {5 + id} ")
-        assert str(PREFIX / "lib") in Path(f"/proc/{programs[id].pid}/maps").read_text()
+        assert str(PREFIX / "lib") in Path(f"/proc/{nodes[id].pid}/maps").read_text()
     kill(1)
     assert ask(2, "get")[0].startswith("sum 8 ")
     stop(2, 3)
@@ -187,7 +180,7 @@ def go_back_and_restore(released, **settings):
     build_with(released, released / "examples/kv.c", "kv")
     configure(**settings)
     start("./kv", 1, 2, 3, library=released)
-    assert [ask(id, "get key0") for id in programs] == [["key0 = (none)"]] * 3
+    assert [ask(id, "get key0") for id in nodes] == [["key0 = (none)"]] * 3
     set_all(1, "saved")
     assert ask(2, "backup the backup") == ["saved"]
     for library in PREFIX / "lib", released:

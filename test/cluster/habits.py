@@ -10,9 +10,9 @@ import time
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MOVER, SOURCE, client, error_of, fails, listens, main, port_of, start
-from lib.nodes import configure, follower, kill, leader, member, page, run_nodes
+from lib.nodes import configure, follower, leader, member, page, run_nodes
 from lib.tool import tool
-from processes import WAIT_S, spawn, wait_for
+from processes import WAIT_S, kill, spawn, wait_for
 
 
 def connect(port=6379, sends=""):

@@ -16,5 +16,5 @@ repack_and_read() { # repack_and_read READER
     "$1" --history data1 --before "$(grep wrote list | sed -n '32s/.*index=\([0-9]*\).*/\1/p')" --backup old.snap
     mailraftd --verify old.snap | grep ' keys=3 '
     for field in wanted_seconds:3600 cut_short:0; do says "history_$field" cli INFO persistence; done
-    soon says 'history_seconds:[1-9]' cli INFO persistence
+    await says 'history_seconds:[1-9]' cli INFO persistence
 }

@@ -18,7 +18,7 @@ is_gone() { flock -n alive true; }
 hold() { # hold NAME OPTION...: starts the family under a lock, and sets $tool and $guard
     setsid mailraft lock --config node1.json "$@" -- sh -c "$FAMILY" 2>said &
     tool=$!
-    soon test -s guard
+    await test -s guard
     guard=$(<guard)
     rm guard
     if is_gone; then false; fi
@@ -71,7 +71,7 @@ passes_on_input_output_status_and_signals() {
     fails 126 denied lock job -- ./node1.json
     mailraft lock --config node1.json job -- \
         sh -c "trap 'redis-cli -p ${PORT[1]} EXISTS job >held; exit 9' TERM; touch ready; sleep 200 & wait" &
-    soon test -e ready
+    await test -e ready
     kill $!
     ends 9 $!
     [[ $(<held) == 1 && $(cli EXISTS job) == 0 ]]
@@ -86,9 +86,9 @@ lets_the_command_use_the_terminal_and_get_one_ctrl_c() {
           until test -e hits; do sleep 0.05; done; sleep 0.3' >asks
     {
         echo hello
-        soon test -s typed
+        await test -s typed
         printf '\3'
-        soon test -e hits
+        await test -e hits
     } | env --default-signal=INT script -qec 'exec mailraft lock --config node1.json job -- sh asks' /dev/null
     [[ $(<typed) == hello && $(wc -l <hits) == 1 && $(cli EXISTS job) == 0 ]]
 }
@@ -97,10 +97,10 @@ lets_the_command_use_the_terminal_and_get_one_ctrl_c() {
 outlive_leader() { # outlive_leader SIGNAL LEADER TTL
     local other=(timeout 2 redis-cli -p "${PORT[$2 % 3 + 1]}")
     mailraft lock --ttl "$3" --url "redis://127.0.0.1:${PORT[$2]}" job -- "${UNTIL_ENOUGH[@]}" &
-    soon test -e ready
+    await test -e ready
     kill "-$1" "${PID[$2]}"
-    soon says OK "${other[@]}" SET clock 1 EX "$3"
-    soon says '^0$' "${other[@]}" EXISTS clock
+    await says OK "${other[@]}" SET clock 1 EX "$3"
+    await says '^0$' "${other[@]}" EXISTS clock
     [[ $("${other[@]}" EXISTS job) == 1 ]]
     touch enough
     ends 0 $!
@@ -111,11 +111,11 @@ ends_after() { (($(cli PEXPIRETIME job) > $1)); }
 
 is_renewed_while_the_memory_is_full() {
     mailraft lock --config node1.json job -- "${UNTIL_ENOUGH[@]}" &
-    soon test -e ready
+    await test -e ready
     for at in 100000 1000 0; do
         until says OOM cli SETRANGE "k$n" $at x; do n=$((n + 1)); done
     done
-    soon ends_after $(($(cli PEXPIRETIME job) + 1000))
+    await ends_after $(($(cli PEXPIRETIME job) + 1000))
     touch enough
     ends 0 $!
 }
@@ -128,11 +128,11 @@ config.setdefault("listen", {})["client"], own["client"] = own["client"], "127.0
 json.dump(config | {"data_dir": "inside"}, open("inside.json", "w"))' "$1"
     mailraftd --id 1 inside.json &
     node=$!
-    soon says OK cli SET job somebody EX 1000
+    await says OK cli SET job somebody EX 1000
     mailraft lock --url "redis://127.0.0.1:${PORT[1]}" --ttl 5 job -- touch ran 2>said &
-    soon says cmdstat_pttl cli INFO commandstats
+    await says cmdstat_pttl cli INFO commandstats
     kill -9 $node
-    soon eval 'test -e ran || grep still.waiting said'
+    await eval 'test -e ran || grep still.waiting said'
     [[ ! -e ran ]]
 }
 
@@ -169,7 +169,7 @@ ends_the_command_in_time_if_the_tool_or_its_guard_is_stopped_or_killed() {
     FAMILY=${FAMILY/'(setsid sleep 200 &);'/} hold d
     kill -STOP "$tool" "$guard"
     kill -KILL "$tool" "$guard"
-    soon is_gone
+    await is_gone
 }
 
 needs_only_the_rights_in_the_manual_and_refuses_what_is_no_lock() {

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib.daemon import CLIENTS, MAILRAFTD, SOURCE, main
-from lib.nodes import configure, error_of, follower, kill, leader, member, nodes, page, run_nodes
-from processes import WAIT_S, spawn, wait_for
+from lib.nodes import configure, error_of, follower, leader, member, page, run_nodes
+from processes import WAIT_S, kill, nodes, spawn, wait_for
 
 KEPT_JOBS = 300000
 

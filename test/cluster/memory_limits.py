@@ -17,8 +17,8 @@ from pathlib import Path
 import redis
 from lib.daemon import MAILRAFTD, SOURCE, main
 from lib.memory import MIB, bytes_of
-from lib.nodes import configure, error_of, follower, kill, leader, member, metric, nodes
-from processes import WAIT_S, error_text, spawn, wait_for
+from lib.nodes import configure, error_of, follower, leader, member, metric
+from processes import WAIT_S, error_text, kill, nodes, spawn, wait_for
 
 SHORT = "A member of the cluster is short of memory"
 FILL = """for i = ARGV[1], ARGV[1] + ARGV[2] - 1 do redis.call('SETRANGE', i, ARGV[3] - 1, 'v') end"""

@@ -5,8 +5,8 @@ import memory_limits
 import redis
 from lib.daemon import SOURCE, main, port_of
 from lib.memory import MIB
-from lib.nodes import configure, follower, kill, leader, member, nodes, run_nodes
-from processes import WAIT_S, spawn, wait_for
+from lib.nodes import configure, follower, leader, member, run_nodes
+from processes import WAIT_S, kill, nodes, spawn, wait_for
 
 ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"), ("EXEC",), ("GET", "n")]
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFTD, SOURCE, client, main
-from lib.nodes import configure, error_of, kill, leader, member, nodes, run_nodes
-from processes import WAIT_S, spawn, wait_for
+from lib.nodes import configure, error_of, leader, member, run_nodes
+from processes import WAIT_S, kill, nodes, spawn, wait_for
 
 README = (SOURCE / "README.md").read_text()
 OUTBOX = (SOURCE / "conf/manual/outbox-and-timers.md").read_text()

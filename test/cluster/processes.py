@@ -1,6 +1,7 @@
-"""Starts, awaits and ends processes, for all tests in Python."""
+"""Starts, awaits and ends processes, and reserves their ports, for all tests and benchmarks in Python."""
 import os
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -10,9 +11,19 @@ import redis
 WAIT_S = 120
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with the thread that has started it
 spawned = []
+nodes = {}     # the processes of launch(), by their ids
+holders = []   # the sockets that reserve ports
 logs = set()   # the paths of their outputs
 failures = []  # exceptions of other threads, which end the present wait
 last = threading.local()  # last.error: what holds() has raised in this thread's latest poll, or None
+
+
+def hold_port():
+    """Returns a port of 127.0.0.1 that stays reserved for a server, in the way of port_hold() in ports.h."""
+    holders.append(holder := socket.socket())
+    holder.bind(("127.0.0.1", 0))
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    return holder.getsockname()[1]
 
 
 def spawn(*words, log=None, **options):
@@ -31,13 +42,23 @@ def end(process, how=signal.SIGKILL):
     return process.wait(WAIT_S)
 
 
+def launch(id, *words, **options):
+    """Starts a node of a cluster. Its output goes to the file logID."""
+    nodes[id] = spawn(*words, log=f"log{id}", **options)
+
+
+def kill(*ids):
+    for id in ids:
+        end(nodes.pop(id))
+
+
 def error_text(error):
     """Returns the text of an error with its code. Newer versions of redis-py remove these codes from the text."""
     codes = {"OutOfMemoryError": "OOM ", "MasterDownError": "MASTERDOWN ", "ClusterDownError": "CLUSTERDOWN "}
     return codes.get(type(error).__name__, "") + str(error)
 
 
-def poll(holds, seconds, pause_s=0.01):
+def poll(holds, seconds, pause_s=0.01, errors=(redis.RedisError, FileNotFoundError)):
     """Returns the first true result of holds(), or None at the deadline. A server or a file may not be there yet."""
     deadline = time.monotonic() + seconds
     while True:
@@ -45,7 +66,7 @@ def poll(holds, seconds, pause_s=0.01):
         try:
             if result := holds():
                 return result
-        except (redis.RedisError, FileNotFoundError) as error:
+        except errors as error:
             last.error = error
         assert not failures, failures
         if time.monotonic() > deadline:

@@ -3,8 +3,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from lib.daemon import main
-from lib.nodes import await_agreement, configure, kill, leader, member, nodes, run_nodes
-from processes import wait_for
+from lib.nodes import await_agreement, configure, leader, member, run_nodes
+from processes import kill, nodes, wait_for
 
 ROUNDS = 200
 BUSY_CLIENTS = 6

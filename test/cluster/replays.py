@@ -10,8 +10,8 @@ from pathlib import Path
 
 import redis
 from lib.daemon import CLIENTS, MAILRAFT, MAILRAFTD, client, error_of, listens, main, port_of
-from lib.nodes import configure, follower, kill, leader, member, nodes, run_nodes
-from processes import WAIT_S, error_text, spawn, wait_for
+from lib.nodes import configure, follower, leader, member, run_nodes
+from processes import WAIT_S, error_text, kill, nodes, spawn, wait_for
 
 NAME = "cache"
 

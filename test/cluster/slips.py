@@ -11,8 +11,8 @@ import time
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main, start_redis, stop
-from lib.tool import config, init, kill, nodes, run_nodes, start_alone, tool
-from processes import WAIT_S, wait_for
+from lib.tool import config, init, run_nodes, start_alone, tool
+from processes import WAIT_S, kill, nodes, wait_for
 
 MOVER = str(SOURCE / os.environ["MAILRAFT_MOVE"])
 

@@ -14,8 +14,8 @@ from pathlib import Path
 
 from lib.daemon import MAILRAFTD, SOURCE, client, main
 from lib.memory import MIB, bytes_of
-from lib.tool import config, init, nodes, tool
-from processes import end, spawn, wait_for
+from lib.tool import config, init, run_nodes, tool
+from processes import end, nodes, wait_for
 
 MEMORY = 128 * MIB
 LAST_RELEASE = SOURCE / os.environ["MAILRAFTD_f7ae1d43"]
@@ -34,11 +34,6 @@ def prepare(ids, disk_bytes, settings):
         path = Path(config(id)[1])
         path.write_text(json.dumps(json.loads(path.read_text()) | settings |
                                    {"data_dir": str(Path("disk{id}/data").absolute()), "client_timeout_ms": 60000}))
-
-
-def start(*ids, program=MAILRAFTD):
-    for id in ids:
-        nodes[id] = spawn(program, config(id)[1], log=f"log{id}")
 
 
 def stop(*ids):
@@ -71,7 +66,7 @@ def restart_each_node(write):
     for id in sorted(nodes, key=lambda id: user_of(id).info("raft")["raft_role"] == "LEADER"):
         with writing(id % 3 + 1, write):
             stop(id)
-            start(id)
+            run_nodes(id)
             await_health(id)
 
 
@@ -81,7 +76,7 @@ def restore():
     for id in 1, 2, 3:
         shutil.rmtree(f"disk{id}/data")
     tool("restore", "backup", *config(1))
-    start(1, 2, 3)
+    run_nodes(1, 2, 3)
     wait_for("node 1", lambda: user_of(1).dbsize())
     for id in "2", "3":
         tool("add", id, *config(1))
@@ -95,7 +90,7 @@ def run_recipes(disk_bytes, is_full, write, **settings):
     Path("group/memory.max").write_text(str(MEMORY))
     subprocess.run(["mount", "--bind", "group", "/sys/fs/cgroup"], check=True)
     prepare(init("127.0.0.1", "127.0.0.2", "127.0.0.3"), disk_bytes, settings)
-    start(1, 2, 3, program=LAST_RELEASE)
+    run_nodes(1, 2, 3, command=[LAST_RELEASE])
     user = user_of(1)
     wait_for("the cluster", lambda: user.dbsize() == 0)
     while not is_full(user.info()):
@@ -108,7 +103,7 @@ def run_recipes(disk_bytes, is_full, write, **settings):
     restore()
     with writing(1, write):
         prepare(init("--replace", "2", "127.0.0.4"), disk_bytes, settings)
-        start(4)
+        run_nodes(4)
         tool("replace", "2", "4", *config(4))
         await_health(4)
     end(nodes.pop(2))

@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import re
-import socket
 import subprocess
 import sys
 import tempfile
@@ -15,7 +14,7 @@ import threading
 import time
 
 import redis
-from processes import patient, spawn
+from processes import hold_port, patient, spawn
 
 PATIENCE_S = 60
 wait_for = patient(PATIENCE_S, pause_s=0.1)
@@ -111,17 +110,9 @@ def zone_of(id):
     return f"eu-1{'abc'[id - 1]}" if PICTURES else f"<i>{id}"
 
 
-def hold_port(stack):
-    """Reserves a port as port_hold() of cluster.h does."""
-    holder = stack.enter_context(socket.socket())
-    holder.bind(("127.0.0.1", 0))
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    return f"127.0.0.1:{holder.getsockname()[1]}"
-
-
 class Cluster:
-    def __init__(self, folder, stack):
-        self.members = {id: {"id": id, **{kind: hold_port(stack) for kind in ("peer", "client", "admin")}}
+    def __init__(self, folder):
+        self.members = {id: {"id": id} | {key: f"127.0.0.1:{hold_port()}" for key in ("peer", "client", "admin")}
                         for id in (1, 2, 3)}
         for id in self.members:
             with open(f"{folder}/node{id}.json", "w") as file:
@@ -292,7 +283,7 @@ def main():
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))
         browser = stack.enter_context(contextlib.closing(Browser(folder)))
-        cluster = stack.enter_context(contextlib.closing(Cluster(folder, stack)))
+        cluster = stack.enter_context(contextlib.closing(Cluster(folder)))
         home, leader = open_at_a_follower(browser, cluster)
         choose_elections(browser, watch_a_failover(browser, cluster, home, leader))
         check_looks(browser)

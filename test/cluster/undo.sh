@@ -40,7 +40,7 @@ leaves_what_has_changed_since_alone_unless_it_is_told_to_replace_it() {
     cli MSET written new deleted new fresh new
     cli DEL deleted
     cli SET clock 1 PX 1500
-    soon says '^0$' cli EXISTS clock
+    await says '^0$' cli EXISTS clock
     fails 3 '2 of the keys have changed' undo "$index" --yes >out
     grep 'key="written" was written since' out
     grep 'key="deleted" was deleted since' out
@@ -80,7 +80,7 @@ asks_first_and_keeps_a_key_that_is_written_while_it_asks() {
     [[ $(cli DBSIZE) == 0 ]]
     # shellcheck disable=SC2094 # the answer waits for the question
     {
-        soon grep -qs 'Carry this plan out' out
+        await grep -qs 'Carry this plan out' out
         cli SET a new >/dev/null
         echo y
     } | script -qec "mailraft undo --config node1.json $index --replace" /dev/null >out || status=$?
@@ -91,7 +91,7 @@ undo_as_a_user() { # undo_as_a_user FEATURE-LEVEL
     echo "$REDISCLI_AUTH" >password
     unset REDISCLI_AUTH SSL_CERT_FILE
     cli() { REDISCLI_AUTH=$(<password) redis-cli --tls --cacert ca.crt -p "${PORT[1]}" "$@"; }
-    soon says "raft_feature_level:$1" cli INFO raft
+    await says "raft_feature_level:$1" cli INFO raft
     cli ACL SETUSER helper on '>secret' '~a*' '~b*' +info +select +@write
     cli MSET a 1 z 2
     flush FLUSHALL
@@ -112,7 +112,7 @@ undo_as_a_user() { # undo_as_a_user FEATURE-LEVEL
 flush_at_all_nodes() {
     cli MSET a old b old
     cli FLUSHALL
-    soon says flushed mailraftd --history data3
+    await says flushed mailraftd --history data3
 }
 
 write_and_drop_the_first_file() {

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from lib.daemon import MAILRAFT, SOURCE, main, run
 from lib.memory import MIB, bytes_of
-from lib.nodes import configure, member, nodes, run_nodes
+from lib.nodes import configure, member, run_nodes
 from lib.tool import tool
-from processes import wait_for
+from processes import nodes, wait_for
 
 CONFIG = "--config", "1.json"
 LIMIT = 160 * MIB

@@ -7,8 +7,8 @@ import subprocess
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, REDIS_7, SOURCE, client, main, port_of
-from lib.tool import config, init, kill, nodes, run_nodes, start_alone, tool
-from processes import WAIT_S, end, spawn, wait_for
+from lib.tool import config, init, run_nodes, start_alone, tool
+from processes import WAIT_S, end, kill, nodes, spawn, wait_for
 
 HOSTS = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 MASTER, REPLICA = f"redis://127.0.0.1:{port_of(6379)}", f"redis://127.0.0.1:{port_of(6380)}"

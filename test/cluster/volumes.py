@@ -10,8 +10,8 @@ from pathlib import Path
 
 from lib.daemon import main
 from lib.memory import MIB, fill
-from lib.nodes import configure, kill, member, nodes, run_nodes
-from processes import WAIT_S, poll, wait_for
+from lib.nodes import configure, member, run_nodes
+from processes import WAIT_S, kill, nodes, poll, wait_for
 
 
 def leave_free(mib):

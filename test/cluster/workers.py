@@ -11,8 +11,8 @@ from pathlib import Path
 from lib.applications import AHEAD, WORKERS, Applications
 from lib.daemon import MAILRAFTD, SOURCE, client, main, start, stop
 from lib.hosts import add_bridge, add_host, host, run
-from lib.tool import config, kill, nodes, tool
-from processes import end, spawn
+from lib.tool import config, tool
+from processes import end, kill, nodes, spawn
 
 ROUNDS = int(os.environ["ROUNDS"])
 IDS = 1, 2, 3

@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main, meaning, refused, run, start, stop
-from lib.nodes import configure, kill, leader, member, nodes, run_nodes
-from lib.tool import config, init, kill as kill_made, run_nodes as run_made, tool
-from processes import WAIT_S, spawn, wait_for
+from lib.nodes import configure, leader, member, run_nodes
+from lib.tool import config, init, run_nodes as run_made, tool
+from processes import WAIT_S, kill, nodes, spawn, wait_for
 
 PAGE = (SOURCE / "conf/manual/zones.md").read_text()
 PRODUCTION = (SOURCE / "conf/manual/production.md").read_text()
@@ -44,7 +44,7 @@ def the_cluster_of_the_manual_is_led_by_its_first_node():
     text = subprocess.run([MAILRAFT, *config(1), "status"], capture_output=True, text=True, timeout=WAIT_S).stdout
     assert re.search(r"ZONE +PRIORITY +ADDRESS\n1 +leader .* eu-1a +100 ", text), text
     assert zone_findings(*config(1)) == []
-    kill_made(*ids)
+    kill(*ids)
 
 
 def a_hand_over_costs_no_client_an_error():

@@ -140,7 +140,8 @@ def delivery() -> Iterator[Job]:
                    "test/guest/", "test/chart/", "test/cluster/clients/kubernetes.txt", is_exclusive=True)
     for name in "twice", "source":
         yield part(Job(f"dist-{name}", f"make run-dist STEPS={name}", ("build-dist",)), EVERYTHING)
-    yield part(Job("archive", "make test-archive FROM=.build/dist", ("build-dist",)), *shipped, "test/archive")
+    yield part(Job("archive", "make test-archive FROM=.build/dist", ("build-dist",)), *shipped, "test/archive",
+               "test/cluster/lib/await.sh")
     yield part(Job("packaging-deb", "make test-package FROM=.build/dist", ("build-dist",)), *shipped, "test/package")
     yield part(test("plain", "packaging-chart", "test-chart QUICK=1"), *shipped, *NODES, "test/chart/",
                "test/cluster/releases/")

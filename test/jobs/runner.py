@@ -91,10 +91,6 @@ class Runner:
     def log_of(self, job: Job) -> Path:
         return self.logs / f"{job.name}.log"
 
-    def costs_of(self, job: Job) -> Path:
-        """Returns the file to which the job's tests append their costs (marks.h)."""
-        return self.logs.absolute() / f"{job.name}.costs"
-
     def can_begin(self, job: Job) -> bool:
         others = self.running.values()
         return (all(self.jobs[name].state is State.PASSED for name in job.needs)
@@ -119,8 +115,7 @@ class Runner:
                  (os.POSIX_SPAWN_OPEN, 1, self.log_of(job), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o666),
                  (os.POSIX_SPAWN_DUP2, 1, 2)]
         job.state, job.began = State.RUNNING, time.monotonic()
-        self.costs_of(job).touch()
-        environment = os.environ | {"COSTS": str(self.costs_of(job))}
+        environment = os.environ | {"COSTS": f"{self.logs.absolute()}/{job.name}.costs"}  # see marks.h
         self.running[os.posix_spawn(words[0], words, environment, file_actions=files)] = job
 
     def await_one(self) -> None:
@@ -136,11 +131,14 @@ class Runner:
         if job.state is State.PASSED and set(re.findall(r"Synthesis:.*Passing: (\d+)", job.output)) == {"0"}:
             job.state = State.LEFT_OUT if job.estimate_s > 0 else State.FAILED
             job.output += "The filter matches no test\n"
-        print(f"\n==== {job.name}: {job.command}\n{job.output}==== {job.name} {job.state.value}", flush=True)
+        self.show(job)
         if job.state is State.PASSED:
             self.on_pass(job)
 
     # ---- Reporting ----
+
+    def show(self, job: Job) -> None:
+        print(f"\n==== {job.name}: {job.command}\n{job.output}==== {job.name} {job.state.value}", flush=True)
 
     def count(self, result: str) -> int:
         return sum(int(number) for job in self.jobs.values()
@@ -150,12 +148,10 @@ class Runner:
         """Returns a number from the last line of `make test`, which prints no line with "Synthesis"."""
         return sum(int(number) for job in self.jobs.values() for number in re.findall(pattern, job.output))
 
-    def print_dearest(self) -> None:
-        costs = [(float(seconds), name, job.name) for job in self.jobs.values() if job.began > 0
-                 for seconds, name in map(str.split, self.costs_of(job).read_text().splitlines())]
-        print("The dearest tests, in seconds of processor time:\n" * bool(costs), end="")
-        for seconds, name, job_name in sorted(costs, reverse=True)[:DEAREST_SHOWN]:
-            print(f"{seconds:8.1f}  {name} ({job_name})")
+    def costs(self) -> list[tuple[float, str, str]]:
+        """Returns the seconds, the name and the job of each test that has ended, the dearest first."""
+        return sorted(((float(seconds), name, path.stem) for path in self.logs.glob("*.costs")
+                       for seconds, name in re.findall(r"(\S+) (\S+)\n", path.read_text())), reverse=True)
 
     def report(self, took_s: float) -> bool:
         jobs = [job for job in self.jobs.values() if job.state is not State.LEFT_OUT]
@@ -167,7 +163,9 @@ class Runner:
         if left_out := [job.name for job in self.jobs.values() if job.state is State.LEFT_OUT]:
             print(f"Left out, although their files have changed: {' '.join(left_out)}")
         print(subprocess.check_output([SKIPS, *self.logs.glob("*.log")], text=True, errors="replace"), end="")
-        self.print_dearest()
+        if dearest := self.costs()[:DEAREST_SHOWN]:
+            print("The dearest tests, in seconds of processor time:")
+            print(*(f"{seconds:8.1f}  {name} ({job_name})" for seconds, name, job_name in dearest), sep="\n")
         for job in failed:
             if job.output:
                 print(f"==== why {job.name} failed\n{reason_of(job)}")

@@ -27,8 +27,8 @@ void etcd_open(struct etcd *etcd, const struct workplace *workplace, const struc
     snprintf(etcd->folder, sizeof etcd->folder, "%s/%s", workplace->folder, settings->name);
     folder_make(etcd->folder);
     for (int i = 0; i < ETCD_NODES; i++) {
-        port_hold(&etcd->nodes[i].peer);
-        port_hold(&etcd->nodes[i].client);
+        etcd->nodes[i].peer = port_hold(&etcd->nodes[i].peer_holder);
+        etcd->nodes[i].client = port_hold(&etcd->nodes[i].client_holder);
     }
 }
 
@@ -37,15 +37,15 @@ void etcd_close(struct etcd *etcd)
     for (int id = 1; id <= ETCD_NODES; id++) {
         if (etcd->nodes[id - 1].pid != 0)
             etcd_reap(etcd, id);
-        port_release(&etcd->nodes[id - 1].peer);
-        port_release(&etcd->nodes[id - 1].client);
+        close(etcd->nodes[id - 1].peer_holder);
+        close(etcd->nodes[id - 1].client_holder);
     }
     folder_remove(etcd->folder);
 }
 
-static const char *address_of(const struct port *port, char text[40])
+static const char *address_of(int port, char text[40])
 {
-    snprintf(text, 40, "http://127.0.0.1:%d", port->number);
+    snprintf(text, 40, "http://127.0.0.1:%d", port);
     return text;
 }
 
@@ -55,7 +55,7 @@ static void name_members(const struct etcd *etcd, char *text, size_t room)
     size_t size = 0;
     for (int i = 0; i < ETCD_NODES; i++)
         size += (size_t)snprintf(text + size, room - size, "%snode%d=%s", i > 0 ? "," : "", i + 1,
-                                 address_of(&etcd->nodes[i].peer, address));
+                                 address_of(etcd->nodes[i].peer, address));
 }
 
 void etcd_start(struct etcd *etcd, int id)
@@ -67,8 +67,8 @@ void etcd_start(struct etcd *etcd, int id)
     snprintf(heartbeat, sizeof heartbeat, "%d", etcd->settings->heartbeat_ms);
     snprintf(timeout, sizeof timeout, "%d", etcd->settings->election_timeout_ms);
     name_members(etcd, members, sizeof members);
-    address_of(&node->peer, peer);
-    address_of(&node->client, client);
+    address_of(node->peer, peer);
+    address_of(node->client, client);
     const struct program program = {.file = "etcd",
                                     .folder = etcd->folder,
                                     .output = log,
@@ -102,9 +102,8 @@ void etcd_reap(struct etcd *etcd, int id)
 /* Returns a node's answer about its status, or "" if it does not answer. */
 static void ask_status(const struct etcd_node *node, char *text, size_t room)
 {
-    struct sockaddr_in address = {.sin_family = AF_INET,
-                                  .sin_port = htons((uint16_t)node->client.number),
-                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)node->client), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     const struct timeval patience = {.tv_sec = 1};
     size_t got = 0;
     ssize_t more = 1;

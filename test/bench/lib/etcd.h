@@ -5,7 +5,7 @@
 #include <sys/types.h>
 
 #include "bench.h"
-#include "port.h"
+#include "ports.h"
 
 #define ETCD_NODES 3
 
@@ -19,9 +19,9 @@ struct etcd {
     const struct etcd_settings *settings;
     char folder[PATH_MAX / 2];
     struct etcd_node {
-        pid_t pid; /* 0: not running */
-        struct port peer, client;
-    } nodes[ETCD_NODES]; /* node N is at N - 1 */
+        pid_t pid;                                    /* 0: not running */
+        int peer, peer_holder, client, client_holder; /* the ports */
+    } nodes[ETCD_NODES];                              /* node N is at N - 1 */
 };
 
 /* Prepares the nodes, but starts none. etcd_start() starts one node, also again. */

@@ -57,9 +57,9 @@ static void prepare_end(struct nodes *nodes)
 static void write_member(FILE *file, const struct nodes *nodes, const struct settings *settings, int id)
 {
     const struct bench_node *node = &nodes->list[id - 1];
-    fprintf(file, "%s{\"id\": %d, \"peer\": \"127.0.0.1:%d\"", id > 1 ? ", " : "", id, node->port.number);
+    fprintf(file, "%s{\"id\": %d, \"peer\": \"127.0.0.1:%d\"", id > 1 ? ", " : "", id, node->port);
     if (settings->serves_clients)
-        fprintf(file, ", \"client\": \"127.0.0.1:%d\"", node->client_port.number);
+        fprintf(file, ", \"client\": \"127.0.0.1:%d\"", node->client_port);
     fprintf(file, "}");
 }
 
@@ -86,8 +86,8 @@ void nodes_add(struct nodes *nodes, const struct settings *settings)
     assert(nodes->count < NODES_MAX);
     struct bench_node *node = &nodes->list[nodes->count++];
     node->output = -1;
-    port_hold(&node->port);
-    port_hold(&node->client_port);
+    node->port = port_hold(&node->port_holder);
+    node->client_port = port_hold(&node->client_port_holder);
     write_config(nodes, settings);
 }
 
@@ -110,8 +110,8 @@ void nodes_close(struct nodes *nodes)
             nodes_kill(nodes, i + 1);
             nodes_reap(nodes, i + 1);
         }
-        port_release(&nodes->list[i].port);
-        port_release(&nodes->list[i].client_port);
+        close(nodes->list[i].port_holder);
+        close(nodes->list[i].client_port_holder);
     }
     folder_remove(nodes->folder);
     memory_free(nodes->record);

@@ -14,7 +14,7 @@
 #include <sys/types.h>
 
 #include "bench.h"
-#include "port.h"
+#include "ports.h"
 
 #define NODES_MAX     5
 #define NODES_WAIT_US 30000000 /* longest wait for an event */
@@ -31,7 +31,7 @@ extern const struct settings DEFAULT_SETTINGS;
 struct bench_node {
     pid_t pid;  /* 0: not running */
     int output; /* reads its standard output; -1: closed */
-    struct port port, client_port;
+    int port, port_holder, client_port, client_port_holder;
     char text[8192]; /* the beginning of an unfinished line */
     size_t text_size;
     bool ending; /* it was killed, so its end is expected */

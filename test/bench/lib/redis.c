@@ -9,7 +9,7 @@
 static void await_service(const struct redis *redis)
 {
     struct write_client writer;
-    writer_init(&writer, &RESP_DIALECT, &redis->port.number, 1);
+    writer_init(&writer, &RESP_DIALECT, &redis->port, 1);
     writer_persist(&writer);
     writer_fini(&writer);
 }
@@ -18,7 +18,7 @@ static void await_service(const struct redis *redis)
 static void start(struct redis *redis)
 {
     char number[12];
-    snprintf(number, sizeof number, "%d", redis->port.number);
+    snprintf(number, sizeof number, "%d", redis->port);
     const struct program program = {.file = "redis-check-rdb",
                                     .folder = redis->folder,
                                     .output = "redis.log",
@@ -32,18 +32,18 @@ static void start(struct redis *redis)
 void redis_start(struct redis *redis, const struct workplace *workplace)
 {
     *redis = (struct redis){0};
-    port_hold(&redis->port);
-    snprintf(redis->folder, sizeof redis->folder, "%s/redis-%d", workplace->folder, redis->port.number);
+    redis->port = port_hold(&redis->port_holder);
+    snprintf(redis->folder, sizeof redis->folder, "%s/redis-%d", workplace->folder, redis->port);
     folder_make(redis->folder);
     start(redis);
 }
 
 void redis_switch_to_tls(const struct redis *redis, const char *certificate, const char *key)
 {
-    redisContext *context = redisConnect("127.0.0.1", redis->port.number);
+    redisContext *context = redisConnect("127.0.0.1", redis->port);
     redisReply *reply =
         redisCommand(context, "CONFIG SET port 0 tls-cert-file %s tls-key-file %s tls-auth-clients no tls-port %d",
-                     certificate, key, redis->port.number);
+                     certificate, key, redis->port);
     if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
         bench_die("Couldn't switch redis-server to TLS: %s", reply != NULL ? reply->str : context->errstr);
     freeReplyObject(reply);
@@ -53,6 +53,6 @@ void redis_switch_to_tls(const struct redis *redis, const char *certificate, con
 void redis_stop(struct redis *redis)
 {
     child_kill(redis->pid);
-    port_release(&redis->port);
+    close(redis->port_holder);
     folder_remove(redis->folder);
 }

@@ -6,11 +6,11 @@
 #include <sys/types.h>
 
 #include "bench.h"
-#include "port.h"
+#include "ports.h"
 
 struct redis {
     pid_t pid;
-    struct port port;
+    int port, port_holder;
     char folder[PATH_MAX / 2];
 };
 

@@ -10,7 +10,7 @@ import urllib.request
 import loads
 import page
 from main import Bench
-from servers import Mailraft, free_port, wait_for
+from servers import Mailraft, hold_port, wait_for
 
 KEYS = 1000000
 FIRST_PASS_S = 60  # after the start of a node
@@ -25,7 +25,7 @@ def pass_seconds(admin: str) -> float:
 
 
 def measure(bench: Bench) -> list[str]:
-    admin, began = f'127.0.0.1:{free_port()}', time.monotonic()
+    admin, began = f'127.0.0.1:{hold_port()}', time.monotonic()
     with (Mailraft(bench.build, {'listen': {'admin': admin}}, nodes=1) as node,
           Mailraft(bench.build, {'scrub_interval_ms': 0}, nodes=1) as twin):
         for server in node, twin:

@@ -1,10 +1,9 @@
 """The servers that the benchmark compares. Each has its processes and a folder, and is a context manager."""
-import itertools
 import json
 import os
 import shutil
-import socket
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -13,34 +12,20 @@ from statistics import median
 
 import redis
 
+sys.path.append(f'{os.path.dirname(__file__)}/../../cluster')
+from processes import hold_port, last, poll
+
 NODES = (1, 2, 3)
 DELAY_MS = 0.5  # in each direction
 PATIENCE_S = 120
 REWRITE_BYTES_MIN = 64 << 20  # the default of auto-aof-rewrite-min-size
-PORTS = itertools.count(21000)  # below the ports that the kernel gives to outgoing connections
-
-
-def free_port():
-    for port in PORTS:
-        with socket.socket() as probe:
-            try:
-                probe.bind(('127.0.0.1', port))
-                return port
-            except OSError:
-                continue
 
 
 def wait_for(question, patience_s=PATIENCE_S, pause_s=0.01):
     """Returns the first true answer of the function. A server that does not answer yet is asked again."""
-    deadline, error = time.monotonic() + patience_s, None
-    while time.monotonic() < deadline:
-        try:
-            if answer := question():
-                return answer
-        except (OSError, redis.RedisError) as raised:
-            error = raised
-        time.sleep(pause_s)
-    raise TimeoutError(f'Waited {patience_s} seconds for {question.__qualname__}') from error
+    if answer := poll(question, patience_s, pause_s, (OSError, redis.RedisError)):
+        return answer
+    raise TimeoutError(f'Waited {patience_s} seconds for {question.__qualname__}') from last.error
 
 
 class Server:
@@ -119,7 +104,7 @@ class Mailraft(Server):
         self.settings, self.program = settings or {}, program or f'{build}/mailraftd'
 
     def start(self):
-        peers, ports = ({node: free_port() for node in self.nodes} for _ in range(2))
+        peers, ports = ({node: hold_port() for node in self.nodes} for _ in range(2))
         members = [{'id': node, 'peer': f'127.0.0.1:{peers[node]}', 'client': f'127.0.0.1:{ports[node]}'}
                    for node in self.nodes]
         for node in self.nodes:
@@ -151,7 +136,7 @@ class Redis(Server):
     def __init__(self, build, program, replicas, waits=False, **conditions):
         super().__init__(build, **conditions)
         self.waits = waits
-        self.program, self.ports = program, [free_port() for _ in range(1 + replicas)]
+        self.program, self.ports = program, [hold_port() for _ in range(1 + replicas)]
 
     def start(self):
         for node, port in enumerate(self.ports, 1):
@@ -195,8 +180,8 @@ class Redis(Server):
 
 class Etcd(Server):
     def start(self):
-        peers = {node: f'http://127.0.0.1:{free_port()}' for node in NODES}
-        self.ports = [free_port() for _ in NODES]
+        peers = {node: f'http://127.0.0.1:{hold_port()}' for node in NODES}
+        self.ports = [hold_port() for _ in NODES]
         for node, port in zip(NODES, self.ports):
             client = f'http://127.0.0.1:{port}'
             self.spawn('etcd', '--name', node, '--data-dir', node, '--listen-peer-urls', peers[node],

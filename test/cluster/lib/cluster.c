@@ -17,36 +17,6 @@
 #include "check.h"
 #include "raft/members/refound.h"
 
-/* ---- Ports ---- */
-
-static bool bind_port(int fd, int port)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    return bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
-}
-
-int port_hold(int *holder)
-{
-    static int next; /* each test is a process of its own, so they begin at different ports */
-    for (int tries = 0; tries < 20000; tries++) {
-        if (next == 0)
-            next = getpid() * 37;
-        int port = 10000 + next++ % 20000;
-        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        cr_assert(fd >= 0);
-        if (bind_port(fd, port)) {
-            int one = 1;
-            cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)), 0);
-            *holder = fd;
-            return port;
-        }
-        close(fd);
-    }
-    cr_assert_fail("no port of 10000 to 30000 is free");
-    return 0;
-}
-
 /* ---- Setting up ---- */
 
 void cluster_path(const struct cluster *cluster, const char *name, char path[CLUSTER_PATH_MAX])

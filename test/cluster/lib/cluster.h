@@ -7,6 +7,7 @@
 
 #include "check.h"
 #include "cluster/lib/process.h"
+#include "ports.h"
 #include "state_log.h"
 
 #define CLUSTER_NODES_MAX 7
@@ -126,10 +127,6 @@ void cluster_print_logs(const struct cluster *cluster); /* for a test that is ab
 
 /* Returns the number behind "key=" in a line. Fails if there is none. */
 uint64_t line_number(const char *line, const char *key);
-
-/* Reserves a port of 127.0.0.1, and returns it. *holder: the socket that holds it. It was bound without SO_REUSEADDR,
- * so no other test can reserve the same port. Then it gets SO_REUSEADDR, so that a node can still bind and listen. */
-int port_hold(int *holder);
 
 uint64_t cluster_recovered_term(void); /* the first_term of a cluster that is restored or forced at about this time */
 

@@ -1,4 +1,5 @@
 """Runs one test of a script in a new folder, and starts lone nodes and real Redis servers for it."""
+import functools
 import json
 import os
 import shutil
@@ -12,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import redis
-from processes import WAIT_S, end, spawn, spawned, wait_for
+from processes import WAIT_S, end, hold_port, spawn, spawned, wait_for
 
 SOURCE = Path.cwd()
 MAILRAFTD = str(SOURCE / os.environ["MAILRAFTD"])
@@ -23,18 +24,12 @@ REDIS_7 = "./redis-server"  # a link to redis-check-rdb, which is the same progr
 OTHER_HOST = "192.0.2.1"    # an address of this machine that is not a loopback address
 SHARES_NETWORK = "SHARES_NETWORK" in os.environ  # a quick test has no namespaces: see isolated.h
 USUAL_PORTS_END = 32768     # the kernel chooses no port below this one
-holders = {}                # the socket that reserves a port, by the usual port that it replaces
 
 
+@functools.cache
 def port_of(usual: int) -> int:
     """Returns the port itself in a network of the test's own, and otherwise a reserved one that always replaces it."""
-    if not SHARES_NETWORK or usual >= USUAL_PORTS_END:
-        return usual
-    if usual not in holders:  # as port_hold() in cluster.c does it
-        holders[usual] = socket.socket()
-        holders[usual].bind(("127.0.0.1", 0))
-        holders[usual].setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    return holders[usual].getsockname()[1]
+    return hold_port() if SHARES_NETWORK and usual < USUAL_PORTS_END else usual
 
 
 def with_port(arguments: tuple[str, ...]) -> tuple[str, ...]:

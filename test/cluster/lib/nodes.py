@@ -7,7 +7,7 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, port_of, start_redis
-from processes import WAIT_S, end, error_text, spawn, wait_for
+from processes import WAIT_S, error_text, launch, nodes, wait_for
 
 LIMIT = 2 << 20
 VALUE = "v" * 1000
@@ -15,7 +15,6 @@ SOURCE_URL = f"redis://127.0.0.1:{port_of(6379)}"
 STEADY = json.loads((SOURCE / "test/cluster/lib/steady.json").read_text())
 BOOKMARK = "mailraft-move:bookmark"
 serials = itertools.count()
-nodes = {}
 
 
 def flood(server, count=5000, **options):
@@ -70,15 +69,10 @@ def configure(count, **settings):
 
 def run_nodes(*ids):
     for id in ids:
-        nodes[id] = spawn(MAILRAFTD, f"{id}.json", log=f"log{id}")
+        launch(id, MAILRAFTD, f"{id}.json")
     for id in ids:
         wait_for("a node", lambda id=id: nodes[id].poll() is not None or member(id).dbsize() >= 0)
         assert nodes[id].poll() is None, Path(f"log{id}").read_text()
-
-
-def kill(*ids):
-    for id in ids:
-        end(nodes.pop(id))
 
 
 def leader():

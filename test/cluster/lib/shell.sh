@@ -6,6 +6,7 @@
 # shellcheck disable=SC2034 # the script uses these variables
 exec >&2 8>&2
 BASH_XTRACEFD=8 # so the trace stays out of the standard error that a step collects
+WAIT_S=600 # shell.c ends the script sooner, unless it makes progress
 MANUAL=$PWD/conf/manual
 PATH=$(dirname "$(realpath "$MAILRAFTD")"):$PATH
 read -ra PORT <<<"- $3"
@@ -14,11 +15,6 @@ read -ra call <<<"$5"
 
 cli() { redis-cli -p "${PORT[1]}" "$@"; }
 says() { "${@:2}" | grep -- "$1"; } # says PATTERN COMMAND...
-soon() { # soon COMMAND...: repeats the command until it succeeds
-    local -
-    set +x
-    until "$@"; do sleep 0.05; done
-}
 
 fails() { # fails STATUS PATTERN COMMAND...: it must end with this status, and print this on standard error
     local status=0
@@ -29,8 +25,8 @@ fails() { # fails STATUS PATTERN COMMAND...: it must end with this status, and p
 }
 
 # shellcheck source=/dev/null
-. "$2"
+. test/cluster/lib/await.sh && . "$2"
 cd "$1" || exit
-trap 'jobs -p | xargs -r kill -9 2>/dev/null || :' EXIT
+trap 'kill -9 $(jobs -p) 2>/dev/null || :' EXIT
 set -exo pipefail
 "${call[@]}"

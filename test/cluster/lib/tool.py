@@ -4,9 +4,7 @@ import subprocess
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, start
-from processes import WAIT_S, end, spawn, wait_for
-
-nodes = {}
+from processes import WAIT_S, launch, wait_for
 
 
 def tool(*words, status=0):
@@ -37,11 +35,6 @@ def init(*words):
     return [node["id"] for node in made["nodes"]]
 
 
-def run_nodes(*ids):
+def run_nodes(*ids, command=(MAILRAFTD,)):
     for id in ids:
-        nodes[id] = spawn(MAILRAFTD, config(id)[1], log=f"log{id}")
-
-
-def kill(*ids):
-    for id in ids:
-        end(nodes.pop(id))
+        launch(id, *command, config(id)[1])

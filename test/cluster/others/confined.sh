@@ -12,16 +12,16 @@ save_over() {
 
 a_dump_keeps_its_owner_only_if_the_filter_allows_it() {
     "$CONFINE" redis mailraftd --port "${PORT[1]}" >log &
-    soon cli -e SET key value
+    await cli -e SET key value
     cli -e SAVE
     [[ $(save_over 4711:4712 644) == 'OK 0:0 644' ]]
     [[ $(save_over 4711:0 640) == 'OK 0:0 640' ]]
     [[ $(save_over 0:4712 640) == 'ERR 0:4712 640' ]] # that group could no longer read the dump
-    soon grep "Couldn't keep the group and mode of .*: Operation not permitted" log
+    await grep "Couldn't keep the group and mode of .*: Operation not permitted" log
     kill $!
     wait $!
 
     env --ignore-signal=CHLD "$CONFINE" mailraft mailraftd --port "${PORT[1]}" &
-    soon cli -e SET key value
+    await cli -e SET key value
     [[ $(save_over 4711:4712 640) == 'OK 4711:4712 640' ]]
 }

@@ -5,13 +5,13 @@
 # A crashed node of the first program must go on with the second. The caller defines `start`, which runs a mailraftd.
 carry_over() {
     start "$1" &
-    soon says "raft_feature_level:$2" cli INFO raft
+    await says "raft_feature_level:$2" cli INFO raft
     printf '%s\n' 'RPUSH list saved' SAVE 'RPUSH list logged' 'ACL SETUSER shop on >k3 ~l* +@read' | cli
     for count in 1 2; do
         kill -9 $!
         wait $! || :
         start "$3" &
-        soon says "raft_feature_level:$4" cli INFO raft
+        await says "raft_feature_level:$4" cli INFO raft
         [[ $(cli --user shop --pass k3 LRANGE list 0 -1 | xargs) == 'saved logged' && $(cli INCR count) == "$count" ]]
     done
 }
@@ -21,7 +21,7 @@ open_a_lone_node() {
     start() { exec "$1" --port "${PORT[1]}"; }
     ln -s "$(command -v redis-check-rdb)" redis-server
     start ./redis-server &
-    soon cli -e SET dumped yes
+    await cli -e SET dumped yes
     cli SHUTDOWN SAVE
     wait $!
     carry_over "$@"
@@ -45,7 +45,7 @@ check_the_configs_of_init() {
     init "$1" --dir all --add 127.0.0.4
     init "$1" --dir all --replace 2 127.0.0.5
     "$1" --port "${PORT[1]}" --maxmemory 64mb &
-    soon cli -e SET key value
+    await cli -e SET key value
     init "$1" --dir grown --grow mailraft-data --url "redis://127.0.0.1:${PORT[1]}" "127.0.0.1:${PORT[1]}" 127.0.0.2
     for config in all/node{1..5}/mailraft.json grown/node{1,2}/mailraft.json; do
         "$3" --check "$config"
@@ -54,11 +54,11 @@ check_the_configs_of_init() {
 
 restore_a_backup() {
     "$1" --port "${PORT[1]}" &
-    soon cli -e RPUSH list saved
+    await cli -e RPUSH list saved
     "$1" --backup file --node "127.0.0.1:${PORT[1]}"
     kill $!
     wait $!
     "$3" --restore file node1.json
     "$3" node1.json &
-    soon says saved cli LRANGE list 0 -1
+    await says saved cli LRANGE list 0 -1
 }

@@ -47,7 +47,7 @@ void post_open(void)
         struct member *member = &members.list[id - 1];
         member->id = id;
         snprintf(member->peer.host, sizeof member->peer.host, "127.0.0.1");
-        holders[id] = hold_port(&member->peer.port);
+        member->peer.port = port_hold(&holders[id]);
     }
     for (int id = 1; id <= 3; id++) {
         struct mailbox_settings *settings = &nodes[id].settings;

@@ -22,7 +22,7 @@ static uint16_t port;
 static void prepare(void)
 {
     cr_assert(bell_init(&quiet, &err));
-    holder = hold_port(&port);
+    port = port_hold(&holder);
     listener = plain_listen(port, 10);
     outbox = outbox_new(BYTES_MAX, &err);
     cr_assert_not_null(outbox);

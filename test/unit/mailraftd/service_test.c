@@ -32,8 +32,8 @@ static void make_configs(void)
     /* In memory, if there is such a folder. If its disk is slow, a node that stops leaves threads behind. */
     snprintf(folder, sizeof folder, "%s/mailraft-service-XXXXXX", access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
     cr_assert_not_null(mkdtemp(folder));
-    peer_holder = hold_port(&self->peer.port);
-    client_holder = hold_port(&self->client.port);
+    self->peer.port = port_hold(&peer_holder);
+    self->client.port = port_hold(&client_holder);
     snprintf(self->peer.host, sizeof self->peer.host, "127.0.0.1");
     snprintf(self->client.host, sizeof self->client.host, "127.0.0.1");
     self->id = node_settings.id = 1;

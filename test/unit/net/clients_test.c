@@ -209,7 +209,7 @@ static void open_clients(void)
                                    .due = on_due,
                                    .stopping = on_stopping};
     due_us = CLOCK_NEVER;
-    holder = hold_port(&settings.listen.port);
+    settings.listen.port = port_hold(&holder);
     pile = pile_new();
     log_file = memfd_create("log", MFD_CLOEXEC);
     state_log = log_open(log_file, 1, LOG_DEBUG, &err);
@@ -703,7 +703,8 @@ static void await_listening(uint16_t port)
 Test(clients, a_port_that_cannot_listen_again_is_tried_until_it_can_and_keeps_no_operator_out)
 {
     settings.listen_operator = settings.listen;
-    int second_holder = hold_port(&settings.listen_operator.port);
+    int second_holder;
+    settings.listen_operator.port = port_hold(&second_holder);
     calls.refuses = refuses;
     calls.mark_operator = mark_operator;
     must_refuse = true;

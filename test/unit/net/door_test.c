@@ -15,7 +15,7 @@ static struct address address;
 
 static void hold(void)
 {
-    holder = hold_port(&address.port);
+    address.port = port_hold(&holder);
 }
 
 static void release(void)

@@ -20,7 +20,7 @@ static uint16_t port;
 static void prepare(void)
 {
     cr_assert(bell_init(&quiet, &err));
-    holder = hold_port(&port);
+    port = port_hold(&holder);
 }
 
 static void clear(void)

@@ -37,8 +37,8 @@ static void add_target(uint16_t to)
 static void init(void)
 {
     epoll = epoll_create1(EPOLL_CLOEXEC);
-    holder = hold_port(&port);
-    near_holder = hold_port(&near_port);
+    port = port_hold(&holder);
+    near_port = port_hold(&near_holder);
     near_listener = plain_listen(near_port, 1);
     listener = plain_listen(port, 1);
     near = far = -1;
@@ -278,8 +278,8 @@ Test(connection, a_connection_to_a_port_without_a_listener_is_reset)
 
 Test(connection, the_first_address_that_answers_is_used)
 {
-    uint16_t nobody;
-    int nobody_holder = hold_port(&nobody);
+    int nobody_holder;
+    uint16_t nobody = port_hold(&nobody_holder);
     target.count = 0;
     add_target(nobody);
     add_target(nobody);

@@ -130,8 +130,9 @@ static void turn(void)
 
 Test(orders, a_wire_listens_at_the_address_in_its_answer)
 {
-    uint16_t port;
-    int holder = hold_port(&port), listener = plain_listen(port, 1);
+    int holder;
+    uint16_t port = port_hold(&holder);
+    int listener = plain_listen(port, 1);
     char line[60];
     snprintf(line, sizeof line, "wire 7 8 127.0.0.1:%u", (unsigned)port);
     unsigned at = 0;
@@ -151,8 +152,8 @@ Test(orders, a_wire_listens_at_the_address_in_its_answer)
 
 Test(orders, a_port_is_held_once_and_a_node_can_still_listen_there)
 {
-    uint16_t port;
-    int holder = hold_port(&port);
+    int holder;
+    uint16_t port = port_hold(&holder);
     char line[20], refusal[80];
     snprintf(line, sizeof line, "hold %u", (unsigned)port);
     snprintf(refusal, sizeof refusal, "error Couldn't bind to 127.0.0.1:%u: Address already in use", (unsigned)port);

@@ -43,7 +43,7 @@ static void init(void)
     relay = relay_new(&err);
     cr_assert_not_null(relay);
     for (int i = 0; i < NODES; i++) {
-        nodes[i].holder = hold_port(&nodes[i].port);
+        nodes[i].port = port_hold(&nodes[i].holder);
         nodes[i].listener = plain_listen(nodes[i].port, 16);
     }
     for (int from = 1; from <= NODES; from++)
@@ -288,8 +288,8 @@ Test(relay, a_wire_listens_where_it_is_told_to)
 {
     struct address target, listen;
     struct endpoint at;
-    uint16_t port;
-    int holder = hold_port(&port);
+    int holder;
+    uint16_t port = port_hold(&holder);
     address_of(nodes[0].port, &target);
     address_of(port, &listen);
     cr_assert(relay_add_wire(relay, 4, 1, &target, &listen, &at, &err), "%s", err.message);

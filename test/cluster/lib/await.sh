@@ -1,0 +1,12 @@
+# shellcheck shell=bash
+# await.sh - how the tests' scripts wait.
+
+await() { # await COMMAND...: repeats the command until it succeeds. Ends the script after $WAIT_S seconds.
+    local - deadline=$((SECONDS + WAIT_S))
+    set +x
+    echo "step: await $*"
+    until "$@"; do
+        ((SECONDS < deadline)) || { echo "waited in vain for: $*" >&2 && exit 1; }
+        sleep 0.05
+    done
+}
