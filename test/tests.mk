@@ -86,10 +86,12 @@ tests-with-threads: cluster-programs $(B)/unit $(B)/chaos
 tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench library-bench)) \
        $(if $(SANITIZE),,library)
 
-# Installs all packages that .ci/run needs. make test-all leaves Chromium out, because Ubuntu has no such package.
+# All packages that .ci/run needs. make test-all leaves Chromium out, because Ubuntu has no such package.
+CI_PACKAGES = $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) $(RELEASE_PACKAGES) ccache \
+                patch chromium python3)
+
 packages:
-	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) \
-	    $(RELEASE_PACKAGES) ccache patch chromium python3)
+	@bin/install-packages $(CI_PACKAGES)
 	@test/cluster/unpack-tools .build/tools
 
 # STALL=1 freezes the nodes again and again. FILTER selects some tests.
@@ -165,7 +167,7 @@ test-cluster: cluster-setup
 	@+if LIST=1 $(B)/cluster $(CHOSEN) 2>/dev/null | grep -q ' needs .*release'; then $(MAKE_ALL) release-program; fi
 	@$(MAKE_ALL) run-cluster
 
-# The targets run-* set nothing up, so several can run at a time.
+# Several of these can run at a time, after one cluster-setup.
 run-cluster: cluster-programs
 	@$(CLUSTER_PROGRAMS) test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) $(CHOSEN)
 

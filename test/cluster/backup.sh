@@ -59,7 +59,7 @@ show_a_certificate() {
     [[ $(echo ./*.snap*) == ./a.snap ]]
 }
 
-await_port() { await redis-cli -p "${PORT[$1]}" ECHO up; } # await_port ID
+await_port() { PAUSE_S=0.01 await redis-cli -p "${PORT[$1]}" ECHO up; } # await_port ID
 fetch_all() { backup - "node$1.json" | mailraftd --verify - | grep "$FILLED"; }             # fetch_all ID
 
 fetch_stale() { # fetch_stale ID

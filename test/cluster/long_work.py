@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lib.daemon import CLIENTS, MAILRAFTD, SOURCE, main
 from lib.nodes import configure, error_of, follower, leader, member, page, run_nodes
-from processes import WAIT_S, kill, nodes, spawn, wait_for
+from processes import WAIT_S, kill, launch, nodes, spawn, wait_for
 
 KEPT_JOBS = 300000
 
@@ -125,7 +125,7 @@ def a_user_can_log_in_and_kill_a_script_at_a_node_that_is_full_or_has_just_start
         wait_for("the script", lambda before=before: log_of(first).count("begun") > before)
         if restarts:
             kill(id)
-            nodes[id] = spawn(MAILRAFTD, f"{id}.json", log=f"log{id}")
+            launch(id, MAILRAFTD, f"{id}.json")
             wait_for("the node", lambda id=id: "Following leader" in log_of(id) and member(id).ping())
         subscriber, writers = send(id, "SUBSCRIBE", "news"), flood_until_unread(id)
         admin = member(id, username="admin", password="secret")

@@ -18,7 +18,7 @@ import redis
 from lib.daemon import MAILRAFTD, SOURCE, main
 from lib.memory import MIB, bytes_of
 from lib.nodes import configure, error_of, follower, leader, member, metric
-from processes import WAIT_S, error_text, kill, nodes, spawn, wait_for
+from processes import WAIT_S, error_text, kill, launch, nodes, wait_for
 
 SHORT = "A member of the cluster is short of memory"
 FILL = """for i = ARGV[1], ARGV[1] + ARGV[2] - 1 do redis.call('SETRANGE', i, ARGV[3] - 1, 'v') end"""
@@ -38,7 +38,7 @@ def run_limited(mib_by_id, program=MAILRAFTD):
         Path(f"group{id}").mkdir(exist_ok=True)
         Path(f"group{id}/memory.max").write_text(str(limits[id]))
         enter = f'ln -sfn . group{id}/memory; mount --bind group{id} /sys/fs/cgroup; exec "$@"'  # for both versions
-        nodes[id] = spawn("unshare", "-m", "sh", "-ec", enter, "-", program, f"{id}.json", log=f"log{id}")
+        launch(id, "unshare", "-m", "sh", "-ec", enter, "-", program, f"{id}.json")
     for id in mib_by_id:
         wait_for("a node", lambda id=id: member(id).dbsize() >= 0)
 

@@ -6,7 +6,7 @@ import redis
 from lib.daemon import SOURCE, main, port_of
 from lib.memory import MIB
 from lib.nodes import configure, follower, leader, member, run_nodes
-from processes import WAIT_S, kill, nodes, spawn, wait_for
+from processes import WAIT_S, kill, launch, nodes, wait_for
 
 ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"), ("EXEC",), ("GET", "n")]
 
@@ -36,7 +36,7 @@ def take(connection, count):
 
 def v1_0_leads_and_dies():
     configure(3)
-    nodes[1] = spawn(SOURCE / os.environ["MAILRAFTD_5f9a9dd1"], "1.json", log="log1")
+    launch(1, SOURCE / os.environ["MAILRAFTD_5f9a9dd1"], "1.json")
     run_nodes(2, 3)
     wait_for("the transfer", lambda: leader() == 1 or not member(1).execute_command("RAFT TRANSFER", 1))
     connection = connect(2)

@@ -1,4 +1,5 @@
 """Starts, awaits and ends processes, and reserves their ports, for all tests and benchmarks in Python."""
+import collections
 import os
 import signal
 import socket
@@ -12,9 +13,9 @@ WAIT_S = 120
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]  # before a command: it dies with the thread that has started it
 spawned = []
 nodes = {}     # the processes of launch(), by their ids
-holders = []   # the sockets that reserve ports
 logs = set()   # the paths of their outputs
 failures = []  # exceptions of other threads, which end the present wait
+holders = collections.deque(maxlen=200)  # the sockets that reserve the latest ports
 last = threading.local()  # last.error: what holds() has raised in this thread's latest poll, or None
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, REDIS_7, SOURCE, client, main, port_of
 from lib.tool import config, init, run_nodes, start_alone, tool
-from processes import WAIT_S, end, kill, nodes, spawn, wait_for
+from processes import WAIT_S, end, kill, launch, nodes, spawn, wait_for
 
 HOSTS = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 MASTER, REPLICA = f"redis://127.0.0.1:{port_of(6379)}", f"redis://127.0.0.1:{port_of(6380)}"
@@ -117,7 +117,7 @@ def disks_that_lie_lose_writes_in_a_power_cut():
     lying = {"LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "lie",
              "PRELOAD_ARMED": str(Path("armed").absolute()), "ASAN_OPTIONS": "verify_asan_link_order=0"}
     for id in init(*HOSTS):
-        nodes[id] = spawn(MAILRAFTD, config(id)[1], log=f"log{id}", env=os.environ | lying)
+        launch(id, MAILRAFTD, config(id)[1], env=os.environ | lying)
     tool("status", "--wait", "100", *config(1))
     run = Run(*config(1))
     run.await_calls(40, *HOSTS)

@@ -9,7 +9,7 @@ from pathlib import Path
 from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main, meaning, refused, run, start, stop
 from lib.nodes import configure, leader, member, run_nodes
 from lib.tool import config, init, run_nodes as run_made, tool
-from processes import WAIT_S, kill, nodes, spawn, wait_for
+from processes import WAIT_S, kill, launch, nodes, wait_for
 
 PAGE = (SOURCE / "conf/manual/zones.md").read_text()
 PRODUCTION = (SOURCE / "conf/manual/production.md").read_text()
@@ -94,8 +94,8 @@ def a_hand_over_costs_no_client_an_error():
 
 def the_doctor_names_a_zone_with_a_majority():
     configure(3, zone="1")
-    nodes[3] = spawn(MAILRAFTD, "--zone", "007", "3.json", log="log3")
-    nodes[2] = spawn(MAILRAFTD, "--zone=", "2.json", log="log2")
+    launch(3, MAILRAFTD, "--zone", "007", "3.json")
+    launch(2, MAILRAFTD, "--zone=", "2.json")
     run_nodes(1)
     node = "--node", "127.0.0.1:7001"
     assert placements(tool(*node, "status", "--wait", "60")) == [("1", 50), ("1", 50), ("007", 50)]

@@ -7,8 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import changes
-from common import (CI, CLIENTS, COSTLY_SUITES, PYTHON, RELEASES, SANITIZERS, VARIANTS, all_but, background, build,
-                    chaos, only, prepare, records_of, test, variable)
+from common import (CI, CLIENTS, COSTLY_SUITES, LINT, PYTHON, RELEASES, SANITIZERS, VARIANTS, all_but, background,
+                    build, chaos, only, prepare, records_of, test, variable)
 from runner import Job, Runner
 
 LOGS = Path(".build/jobs/ci")
@@ -16,7 +16,7 @@ CHANGED_BUDGET_S = 250                 # for the optional suites whose files hav
 LONG_SUITES_S = {"large_memory": 750}  # processor time of the suites that far exceed the usual estimate
 DEADLINE_S = 3300                      # of each job. Those under nice get little time until the others have ended
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
-LONGEST_SUITES = ["memory_limits"]     # these get a job that begins early, because others could not fill their tail
+LONGEST_SUITES = ["memory_limits"]     # these get an early job of their own, so that CI does not wait for them
 
 
 def usual_tests() -> list[Job]:
@@ -40,9 +40,10 @@ def checks_of_changed_files() -> Iterator[Job]:
     commit = changes.baseline("ci")
     changed = set(changes.ages_since(commit))
     files = changes.files_to_lint(changed, commit)
-    yield background("lint", "make lint" + (f" FILES='{' '.join(files)}'" if files else ""))
+    yield background("lint", f"{LINT} FILES='{' '.join(files)}'")
     fuzzed = [re.fullmatch(r"test/fuzz/(?:corpus/(\w+)/.*|(\w+)_fuzz\.c|(\w+)\.dict|.*)", path) for path in changed]
-    if targets := {match[1] or match[2] or match[3] for match in fuzzed if match}:  # None: a file of all targets
+    if targets := {match[1] or match[2] or match[3] for match in fuzzed if match}:
+        # None stands for a file that all targets share.
         chosen = [name for name in variable("FUZZ_TARGETS") if name in targets or None in targets]
         yield test("plain", "fuzz", f"fuzz-corpus TARGET='{' '.join(chosen)}'")
 

@@ -23,7 +23,7 @@ def prepare() -> None:
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # the jobs end with this process
     # Each job has its own settings. Inherited ones could make it test less.
     for inherited in """MAKEFLAGS MAKELEVEL MAKEOVERRIDES MFLAGS PART CC SANITIZE WERROR FILES FILTER SEED TARGET
-                        RELEASE ROUNDS MARKS LIST STALL HASTY FAULTS AGAIN TSAN_OPTIONS""".split():
+                        RELEASE ROUNDS MARKS LIST STALL HASTY FAULTS APPLY AGAIN TSAN_OPTIONS""".split():
         os.environ.pop(inherited, None)
     os.environ["FORBID_SKIPS"] = "1"  # see test/run
 
@@ -31,11 +31,12 @@ def prepare() -> None:
 @cache
 def variable(name: str, variant: str = "plain") -> list[str]:
     """Returns the words in a variable of the Makefile."""
-    return subprocess.check_output(["make", "-s", *VARIANTS[variant].split(), f"print-{name}"], text=True).split()
+    words = ["make", "-s", "SANITIZE=", *VARIANTS[variant].split(), f"print-{name}"]
+    return subprocess.check_output(words, text=True).split()
 
 
 def records_of(jobs: list[Job]) -> Records:
-    return Records(jobs, variable("RUN_PACKAGES"))
+    return Records(jobs, variable("CI_PACKAGES"))
 
 
 def background(name: str, command: str) -> Job:
@@ -47,7 +48,7 @@ def build(variant: str, targets: str) -> Job:
 
 
 def test(variant: str, name: str, arguments: str, *needs: str) -> Job:
-    """Returns a job that runs programs of a variant. Its build must have made them all, because several run at once."""
+    """Returns a job that runs programs of a variant. Several such jobs run at a time, so they must build nothing."""
     return Job(name, f"make -s {VARIANTS[variant]} {arguments}", (f"build-{variant}", CLIENTS.name, *needs))
 
 
@@ -63,6 +64,7 @@ def chaos(variant: str) -> Job:
     return test(variant, f"chaos-{variant}", f"test-chaos TEST_CHAOS_TLS={int(variant in SANITIZERS)}")
 
 
+LINT = "make lint B=.build/lint"  # it generates headers, which a build beside it would also write
 CLIENTS = Job("clients", "test/cluster/clients/install .build/clients")
 RELEASES = background("build-releases", "make release-program")
 CI = Job("ci", ".ci/run", inputs=(EVERYTHING,), deadline_s=5400)

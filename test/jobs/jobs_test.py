@@ -222,6 +222,9 @@ def the_parts_of_a_release_have_all_suites_and_the_files_that_they_read():
                                 ("conf/manual/members.md", "slow-pages", "faults-1")]:
         assert path in inputs[reader] and path not in inputs[other], path
     assert all({"Makefile", "src/base/pile.c", "src/base/pile.h", "test/check.h"} <= each for each in inputs.values())
+    for name, paths in inputs.items():  # a test may also name a file outside the folders that records.py searches
+        for path in [path for path in paths if re.fullmatch(r"test/cluster/.*_test\.c", path) and "lint" not in name]:
+            assert paths >= set(re.findall(r'"(test/[\w./-]+)"', Path(path).read_text())) & set(tree), (name, path)
     unread = set(filter(records.SCRIPTS.fullmatch, tree)).difference(
         *(inputs[job.name] for job in parts if not job.is_static and job.inputs != (records.EVERYTHING,)))
     assert unread == {"test/cluster/alerts_test.yml"}, unread  # only CI reads that one

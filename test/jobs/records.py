@@ -3,7 +3,7 @@
 A record is an empty file in .build/passed. Its name is the job's name and a hash of:
 - the job's command;
 - the variables of the environment that a makefile or a sanitizer reads;
-- the versions of the compiler and of the libraries;
+- the versions of gcc and of the packages that the caller names;
 - the name, the mode and the content of each input.
 So the records of several trees and machines can share one folder."""
 import hashlib
@@ -73,8 +73,7 @@ def describe_machine(packages: Iterable[str]) -> str:
     makefiles = "".join(path.read_text() for path in [Path("Makefile"), *Path().glob("[ct]*/**/*.mk")])
     read = set(re.findall(r"\$[({](\w+)", makefiles))
     variables = sorted(item for item in os.environ.items() if item[0] in read or item[0].endswith("SAN_OPTIONS"))
-    versions = subprocess.run(["dpkg-query", "--show", "--", "libc6", *packages], capture_output=True, text=True).stdout
-    return f"{variables}\n{versions}"
+    return f"{variables}\n" + subprocess.getoutput(f"gcc --version; dpkg-query --show libc6 {' '.join(packages)}")
 
 
 @cache

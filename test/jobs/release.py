@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import changes
-from common import (CI, CLIENTS, COSTLY_SUITES, RELEASES, SANITIZERS, VARIANTS, background, build, chaos, only,
+from common import (CI, CLIENTS, COSTLY_SUITES, LINT, RELEASES, SANITIZERS, VARIANTS, background, build, chaos, only,
                     prepare, records_of, test, variable)
 from records import EVERYTHING
 from runner import Job, Runner, with_needs
@@ -21,8 +21,9 @@ LOGS = Path(".build/jobs")
 FAULT_PARTS, SEED_PARTS, SEEDS = 8, 4, 500
 ALPHABET = "a-d", "e-l", "m-r", "s-z"  # the suites of a program are split by their first letters
 UNTIMED = "MARKS='quick slow needs'"
-OWN_PARTS = {"memory": ["large_memory"], "quiet": ["client_table", "kept_jobs"],  # these need the whole machine
-             "pages": ["first_pages", "pages", "recipes"]}                        # these may read any page
+# These suites have parts of their own, which run alone. Two need the whole machine, and the last may read any page.
+OWN_PARTS = {"memory": ["large_memory"], "quiet": ["client_table", "kept_jobs"],
+             "pages": ["first_pages", "pages", "recipes"]}
 
 # The inputs. records.py adds the scripts and the pages that the tests name.
 CODE = ("Makefile", "bin/", "include/", "src/", "conf/*.mk", "test/*.mk", "test/*/*.mk", "test/*.[ch]", "test/run",
@@ -36,7 +37,7 @@ PROGRAMS = {"cluster": ("CLUSTER_TESTS", CLUSTER),
             "unit_sim": ("UNIT_SIM_TESTS", (*SIMULATOR, "test/unit/lib/", "test/unit/*/*.h")),
             "scenarios": ("SCENARIOS", (*SIMULATOR, "test/unit/lib/", "test/scenarios/*.h"))}
 
-# Some checks clone the last commit, which must then be the tree that their records name.
+# Some checks test the last commit, but a record describes the working tree. So both must be equal.
 IF_COMMITTED = """test -z "$(git status --porcelain)" || { echo 'error: first commit your changes'; exit 1; }; """
 HELPERS = [CLIENTS, build("plain", "tests cluster-setup"), RELEASES, build("address", "tests"),
            build("thread", "tests-with-threads"), background("build-dist", IF_COMMITTED + "make dist"),
@@ -54,6 +55,7 @@ def suites_part(variant: str, program: str, name: str, is_chosen: Callable[[str]
     files = {file: changes.suites_in(Path(file)) for file in variable(list_name, variant)}
     if suites := sorted({suite for some in files.values() for suite in some if is_chosen(suite)}):
         own = [file for file, some in files.items() if not some or set(some) & set(suites)]
+        own += ["test/soak/"] if "soak" in suites else []
         needs = [RELEASES.name] if program == "cluster" else []
         job = test(variant, name, f"run-{program} {settings} {only(suites)}", *needs)
         yield part(job, *inputs, *own, **options)
@@ -75,7 +77,7 @@ def by_letters(variant: str, program: str, name: str, is_chosen: Callable[[str],
 
 
 def cluster_parts(variant: str) -> Iterator[Job]:
-    """Yields all tests with processes. Those of the plain build that CI has are in `loaded` and `ci`."""
+    """Yields all tests with processes. Of the plain build, it leaves out those that CI runs."""
     special = {suite for suites in OWN_PARTS.values() for suite in suites}
     prefix = "slow" if variant == "plain" else variant
 
@@ -106,7 +108,7 @@ def processes() -> Iterator[Job]:
 
 
 def logic() -> Iterator[Job]:
-    yield part(Job("lint", "make lint"), *CODE, ".*", ".*/", "conf/", "test/", is_static=True)
+    yield part(Job("lint", LINT), *CODE, ".*", ".*/", "conf/", "test/", is_static=True)
     yield part(background("lint-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests"), *CODE, "test/*/*.[ch]",
                "test/*/*/*.[ch]", is_static=True)
     yield part(Job("model", "make test-model"), *CODE, "test/model/", "test/sim/mutants/")
