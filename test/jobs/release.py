@@ -135,7 +135,7 @@ def logic() -> Iterator[Job]:
 def delivery() -> Iterator[Job]:
     """The packages and the image hold the pages, so each page is an input."""
     shipped = (*CODE, "conf/", "LICENSE", "*.md", "*/*.md", "*/*/*.md", "test/known_faults.tsv", "test/bench/*.svg")
-    guests = {"service": "^(service|guest)::", "kubelet": "^kubelet::", "image-1": "^image::a_[a-l]",
+    guests = {"service": "^service::", "kill": "^guest::", "kubelet": "^kubelet::", "image-1": "^image::a_[a-l]",
               "image-2": "^image::(?!a_[a-l]|each_kind_of_setup)[a-m]", "image-3": "^image::[^a-m]"}
     for name, pattern in guests.items():
         yield part(Job(f"guest-{name}", f"make run-guest FILTER='{pattern}'", ("build-guest",)), *shipped,
