@@ -153,6 +153,15 @@ static bool third_takes_the_lead(struct cluster *cluster, void *context)
     return strcmp(serving_ask_node(cluster, 1, "RAFT TRANSFER 3"), "OK") == 0 && cluster_settle(cluster) == 3;
 }
 
+/* Asks the port itself, because the line in the log comes a moment before it opens. */
+static bool accepts_clients(struct cluster *cluster, void *id)
+{
+    redisContext *client = redisConnect("127.0.0.1", cluster_node(cluster, *(int *)id)->client_port);
+    bool accepts = client != NULL && client->err == 0;
+    redisFree(client);
+    return accepts;
+}
+
 Test(blocking, a_leader_without_a_port_for_clients_takes_an_element_back_from_a_dead_node)
 {
     struct cluster *cluster = serving_new(3, NULL);
@@ -164,7 +173,10 @@ Test(blocking, a_leader_without_a_port_for_clients_takes_an_element_back_from_a_
     cluster_settle(cluster);
     cluster_expect(cluster, 1, "Accepting clients");
     cluster_expect(cluster, 2, "Accepting clients");
+    cluster_wait(cluster, "an open port", accepts_clients, &(int){1});
     cluster_wait(cluster, "node 3 to take the lead", third_takes_the_lead, NULL);
+    for (int id = 1; id <= 2; id++)
+        cluster_wait(cluster, "an open port", accepts_clients, &id);
     redisContext *control = serving_connect(cluster, 1), *at_second = serving_connect(cluster, 2);
     redisContext *dies = send_to(cluster, 2, "BLPOP q 0");
     await_blocked(at_second, 1);
