@@ -30,12 +30,14 @@ static void apply(const struct mailraft_buffer *bytes)
     struct mailraft_entry entry = next_entry(bytes);
     twins.index++;
     const struct mailraft_entry *entries[] = {&entry};
-    cr_assert(twins.follower.apply(twins.follower.context, entries, 1, &standing, &err));
+    cr_assert(twins.follower.apply(twins.follower.context, entries, 1, &standing, &err), "%s\n%s", err.message,
+              twins.note);
     entry.reply = &twins.answer;
     entry.news = twins.news;
-    cr_assert(twins.leader.apply(twins.leader.context, entries, 1, &twins.standing, &err));
-    cr_assert_eq(standing.digest, twins.standing.digest);
-    cr_assert_eq(standing.memory_bytes, twins.standing.memory_bytes);
+    cr_assert(twins.leader.apply(twins.leader.context, entries, 1, &twins.standing, &err), "%s\n%s", err.message,
+              twins.note);
+    cr_assert_eq(standing.digest, twins.standing.digest, "the digests differ\n%s", twins.note);
+    cr_assert_eq(standing.memory_bytes, twins.standing.memory_bytes, "the sizes differ\n%s", twins.note);
 }
 
 void twins_pass_time(int64_t us)
@@ -55,7 +57,8 @@ void twins_open_with(struct script_timeouts timeouts)
                            .follower = store_machine(store_new(LIMIT, FEATURE_HIGHEST)),
                            .proposal = {.memory_bytes_max = LIMIT,
                                         .feature_level = FEATURE_HIGHEST,
-                                        .random = "8 bytes.and the secret....."}};
+                                        .random = "8 bytes.and the secret....."},
+                           .note = ""};
     store_enable_scripts(twins.leader.context,
                          &(struct script_settings){.timeouts = timeouts, .resolve = command_for_script});
     twins_pass_time(INT64_C(1800000000000000));
@@ -111,7 +114,8 @@ static bool try_alone(void)
 bool twins_apply_effects(void)
 {
     size_t size = twins.answer.size;
-    cr_assert(twins.effects.size > 0 && twins.effects.size <= TWINS_EFFECTS_BYTES);
+    cr_assert(twins.effects.size > 0 && twins.effects.size <= TWINS_EFFECTS_BYTES, "the effects have %zu bytes\n%s",
+              twins.effects.size, twins.note);
     apply(&twins.effects);
     return twins.answer.size == size;
 }
@@ -124,9 +128,19 @@ void twins_run(const struct mailraft_buffer *bytes)
     } else if (!twins.leader.needs_trial(twins.leader.context, command.bytes, command.size)) {
         apply(&command);
     } else {
-        cr_assert(try_alone() || try_alone(), "a command is postponed only once");
-        cr_assert(twins.effects.size == 0 || twins_apply_effects());
+        cr_assert(try_alone() || try_alone(), "a command is postponed only once\n%s", twins.note);
+        cr_assert(twins.effects.size == 0 || twins_apply_effects(), "the trial has not held\n%s", twins.note);
     }
+}
+
+void twins_run_op(enum store_op op, const struct text *arguments, size_t count)
+{
+    struct store_request building;
+    buffer_clear(&request);
+    store_request_begin(&building, &request, 0);
+    store_request_ops(&building);
+    store_request_op(&building, op, arguments, count);
+    twins_run(&request);
 }
 
 /* ---- Text ---- */

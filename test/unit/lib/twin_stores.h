@@ -17,6 +17,7 @@ struct twins {
     struct mailraft_buffer answer;     /* the last one, in RESP */
     struct mailraft_buffer *news;      /* tests may set it to get the leader's news */
     struct mailraft_buffer *assumed;   /* tests may set it to effects that twins_try() assumes as the next entry */
+    const char *note;                  /* tests may set it to a text that a failed check of an entry prints */
 };
 extern struct twins twins;
 
@@ -28,6 +29,7 @@ void twins_close(void);
 
 /* Carries out a request (store.h) from beginning to end. */
 void twins_run(const struct mailraft_buffer *request);
+void twins_run_op(enum store_op op, const struct text *arguments, size_t count); /* in database 0 */
 
 /* Carries out a command that is given as words with '|' between them. Tabs separate the commands of a transaction.
  * With '&' in front, a command without a script joins a trial. Returns the answer with spaces for line ends, valid
