@@ -17,6 +17,8 @@ export CCACHE_NODEPEND := 1
 export CCACHE_NOHASHDIR := 1
 
 SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(call c_files,test/sim)))
+# The wrappers are in test/sim/checks/check_reads.c.
+SIM_L    := -Wl,--wrap=letter_list_add,--wrap=reads_abandon $(SIM_LIBS)
 
 # The unit tests of raft/, storage/ and the simulator run in the program unit_sim, on the simulator's disk, clock and
 # network. All others use the real ones, in the program unit.
@@ -279,15 +281,15 @@ $(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
 
 $(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/lib/stage.c test/unit/lib/counting.c test/counter.c) \
                $(SIM_O) $(LIBRARY) $(CHECK_O)
-	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_L) $(CHECK_L)
 
 # Scenarios run whole clusters on the simulator, or one node whose peers the test plays (test/unit/lib/stage.h).
 $(B)/scenarios: $(call objects,$(SCENARIOS) test/unit/lib/stage.c test/counter.c) $(SIM_O) $(LIBRARY) $(CHECK_O)
-	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_L) $(CHECK_L)
 
 # Simulated code must not use the real machine. Otherwise two runs of the same seed could differ.
 $(B)/sim: $(call objects,test/sim/main.c test/counter.c) $(SIM_O) $(LIBRARY)
-	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(SIM_L)
 	@! nm -u $@ | grep -wE 'socket|openat|fdatasync|getrandom|pthread_create' || \
 	    { echo "$@ calls the functions above, which the simulator must replace" >&2; exit 1; }
 

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "check.h"
+#include "redis/commands/commands.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
+#include "store/operations.h"
 
 #define CALLERS_MAX 32
 #define JOBS        400
@@ -302,6 +304,116 @@ Test(drain, ends_if_the_removal_is_cancelled)
     assert_next(idle, "lost");
     cr_assert_str_eq(caller_ask(worker, "BRPOP q 0"), JOB);
     finish();
+}
+
+/* ---- Each blocking command, with slow commits ---- */
+
+static const struct worker {
+    const char *command, *push;
+    const char *check, *taken; /* a query, and its answer if the job is taken; NULL: the command takes nothing */
+} WORKERS[] = {
+    {"BLPOP a 0", "RPUSH a job", "LLEN a", "0"},
+    {"BRPOP b 0", "RPUSH b job", "LLEN b", "0"},
+    {"BLMPOP 0 1 c LEFT", "RPUSH c job", "LLEN c", "0"},
+    {"BLMOVE d moved LEFT LEFT 0", "RPUSH d job", "LLEN d", "0"},
+    {"BRPOPLPUSH e moved 0", "RPUSH e job", "LLEN e", "0"},
+    {"BZPOPMIN f 0", "ZADD f 1 job", "ZCARD f", "0"},
+    {"BZPOPMAX g 0", "ZADD g 1 job", "ZCARD g", "0"},
+    {"BZMPOP 0 1 h MIN", "ZADD h 1 job", "ZCARD h", "0"},
+    {"XREADGROUP GROUP all me BLOCK 0 STREAMS i >", "XADD i 1 job 1", "XGROUP DELCONSUMER i all me", "1"},
+    {"XREAD BLOCK 0 STREAMS j 0", "XADD j 1 job 1", NULL, NULL},
+};
+
+#define WORKER_COUNT (sizeof WORKERS / sizeof *WORKERS)
+#define LEASE_US                                                                                                       \
+    ((STORE_LEASE_MS + 1000) * MS) /* after this time, the store has given back what a stopped node has left */
+
+Test(drain, is_tried_with_every_blocking_command)
+{
+    for (const struct command *command = COMMANDS; command->name != NULL; command++) {
+        bool is_tried = !store_op_blocks(command->op);
+        for (const struct worker *worker = WORKERS; worker < WORKERS + WORKER_COUNT; worker++)
+            is_tried |=
+                command_find((struct text){(const void *)worker->command, strcspn(worker->command, " ")}) == command;
+        cr_assert(is_tried, "WORKERS lacks %s", command->name);
+    }
+}
+
+static void push_jobs(raft_id id)
+{
+    struct caller *producer = call(id);
+    caller_say(producer, "MULTI");
+    for (size_t i = 0; i < WORKER_COUNT; i++)
+        caller_say(producer, "%s", WORKERS[i].push);
+    caller_say(producer, "EXEC");
+}
+
+static void block_workers(raft_id id, struct caller *workers[WORKER_COUNT])
+{
+    for (size_t i = 0; i < WORKER_COUNT; i++)
+        caller_say(workers[i] = call(id), "%s", WORKERS[i].command);
+}
+
+/* Stops a node while jobs are on their way to its workers. Returns how many workers have got theirs.
+ * sleeps: the workers wait before the jobs come. Otherwise they come when the jobs wait.
+ * lead_us: how long before the stop the later of these two happens. */
+static int stop_under_workers(raft_id id, bool sleeps, int64_t sync_us, int64_t lead_us)
+{
+    struct caller *workers[WORKER_COUNT], *admin = call(leader);
+    cr_assert_str_eq(caller_ask(admin, "XGROUP CREATE i all 0 MKSTREAM"), "OK");
+    sleeps ? block_workers(id, workers) : push_jobs(leader);
+    sim_run_us(sim, 50 * MS);
+    set_syncs(sync_us);
+    sleeps ? push_jobs(leader) : block_workers(id, workers);
+    sim_run_us(sim, lead_us);
+    sim_stop(sim, id);
+    await_end(id, 9 * SECOND);
+    set_syncs(MS);
+    sim_restart(sim, id);
+    sim_run_us(sim, LEASE_US);
+    admin = call(id);
+    int served = 0;
+    for (size_t i = 0; i < WORKER_COUNT; i++) {
+        const struct worker *worker = &WORKERS[i];
+        const char *answer = caller_wait(workers[i]);
+        bool has_job = strstr(answer, "job") != NULL;
+        cr_assert(has_job || strcmp(answer, "lost") == 0, "%s gets %s", worker->command, answer);
+        bool is_taken =
+            worker->check != NULL ? strcmp(caller_ask(admin, "%s", worker->check), worker->taken) == 0 : has_job;
+        cr_assert_eq(is_taken, has_job, "%s %s, with syncs of %d ms", worker->command,
+                     has_job ? "gets a job that is given back" : "was executed without an answer", (int)(sync_us / MS));
+        served += has_job;
+    }
+    return served;
+}
+
+static void stop_each_way(int count, bool stops_leader)
+{
+    static const int64_t SYNCS_US[] = {700 * MS, 1900 * MS};
+    int served = 0;
+    for (size_t i = 0; i < sizeof SYNCS_US / sizeof *SYNCS_US; i++)
+        for (int way = 0; way < 4; way++) {
+            begin(1 + (uint64_t)way, count);
+            served += stop_under_workers(stops_leader ? leader : follower, way % 2 == 0, SYNCS_US[i],
+                                         way < 2 ? 5 * MS : SYNCS_US[i] * 3 / 4);
+            finish();
+        }
+    cr_assert_gt(served, 0);
+}
+
+Test(drain, of_a_lone_node_answers_each_blocking_command_that_has_taken_a_job)
+{
+    stop_each_way(1, true);
+}
+
+Test(drain, of_a_leader_answers_each_blocking_command_that_has_taken_a_job)
+{
+    stop_each_way(3, true);
+}
+
+Test(drain, of_a_follower_answers_each_blocking_command_that_has_taken_a_job)
+{
+    stop_each_way(3, false);
 }
 
 /* ---- Giving up ---- */

@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
+#include "sim/world.h"
 #include "unit/lib/stage.h"
 
 /* ---- Leaders that are cut off ---- */
@@ -139,6 +140,101 @@ Test(reads, a_new_leader_answers_no_reads_before_it_knows_all_earlier_commits, .
 {
     for (uint64_t seed = 1; seed <= 20; seed++)
         read_from_a_new_leader(seed);
+}
+
+/* ---- Majorities ---- */
+
+#define VOTERS_MAX 7
+
+/* These take a barrier, a forwarded query, and a trial without effects. */
+static const char *const READS[] = {"GET a", "WATCH a", "EVAL_RO \"return redis.call('GET', 'a')\" 0"};
+#define READ_COUNT (sizeof READS / sizeof *READS)
+
+static struct caller *readers[VOTERS_MAX + 1][READ_COUNT]; /* by node */
+
+static void read_at_times(struct sim *sim, raft_id id, size_t kind)
+{
+    struct caller **reader = &readers[id][kind];
+    if (*reader == NULL || caller_is_lost(*reader)) {
+        caller_close(*reader);
+        *reader = caller_open(sim, id);
+    }
+    while (caller_take(*reader) != NULL)
+        continue;
+    if (caller_waits(*reader) <= 2 && sim_chance(sim, 0.1)) {
+        caller_say(*reader, "%s", READS[kind]);
+        caller_say(*reader, "UNWATCH"); /* otherwise the next WATCH would need no query */
+    }
+}
+
+static void read_everywhere(struct sim *sim, int64_t us)
+{
+    for (int64_t until_us = sim->now_us + us; sim->now_us < until_us; sim_run_us(sim, MS))
+        for (raft_id id = 1; id <= VOTERS_MAX; id++)
+            for (size_t kind = 0; kind < READ_COUNT; kind++)
+                read_at_times(sim, id, kind);
+}
+
+/* Repeats an order under reads until it is carried out, and then reads on. */
+static void change_under_reads(struct sim *sim, struct admin order, int voters, int members)
+{
+    for (int tries = 0; ids_count(sim->lineup.voters) != voters || ids_count(sim->lineup.members) != members; tries++) {
+        cr_assert_lt(tries, 200, "never %d voters of %d members", voters, members);
+        if (sim_leader(sim) != NO_ONE)
+            sim_order(sim, sim_leader(sim), &order);
+        read_everywhere(sim, 20 * MS);
+    }
+    read_everywhere(sim, 40 * MS);
+}
+
+static raft_id draw_node(struct sim *sim, id_set ids)
+{
+    raft_id id;
+    do
+        id = (raft_id)sim_draw(sim, 1, VOTERS_MAX + 1);
+    while (!ids_have(ids, id));
+    return id;
+}
+
+/* The simulator checks each confirmation (sim/checks/check_reads.c). Delays are so uneven that the answers to a round
+ * come one by one, and often after the next read. */
+static void read_while_members_change(uint64_t seed, uint32_t lease_us, enum confirmation last)
+{
+    struct sim *sim = sim_new(seed);
+    sim_serve(sim, 5 * SECOND);
+    for (raft_id id = 1; id <= VOTERS_MAX; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, VOTERS_MAX);
+        settings.lease_us = lease_us;
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+    sim_network(sim)->delay_max_us = 4 * MS;
+    for (int voters = VOTERS_MAX - 1; voters >= 1; voters--) {
+        raft_id id = voters == 3 ? sim_leader(sim) : draw_node(sim, sim->lineup.voters);
+        change_under_reads(sim, (struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, id, 0}, voters, voters);
+    }
+    for (int voters = 2; voters <= VOTERS_MAX; voters++) {
+        raft_id id = draw_node(sim, ~sim->lineup.members);
+        change_under_reads(sim, (struct admin){ADMIN_ADD_LEARNER, ADMIN_CHECKED, id, 0, 0}, voters - 1, voters);
+        change_under_reads(sim, (struct admin){ADMIN_CHANGE, ADMIN_CHECKED, id, 0, 0}, voters, voters);
+    }
+    for (enum confirmation how = 0; how <= last; how++)
+        cr_assert_gt(sim->confirmations[how], 10, "too few reads were confirmed in way %d", how);
+    for (raft_id id = 1; id <= VOTERS_MAX; id++)
+        for (size_t kind = 0; kind < READ_COUNT; kind++)
+            caller_close(readers[id][kind]);
+    sim_free(sim);
+}
+
+Test(reads, each_one_has_a_majority_while_seven_voters_become_one_and_seven_again, .timeout = 120)
+{
+    read_while_members_change(1, 0, CONFIRMED_BY_BARRIER);
+}
+
+Test(reads, each_one_has_a_majority_or_a_lease_while_the_voters_change, .timeout = 120)
+{
+    read_while_members_change(2, 8 * MS, CONFIRMED_BY_LEASE); /* so short that it often runs out */
 }
 
 /* ---- Repeated reads ---- */

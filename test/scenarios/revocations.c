@@ -1,4 +1,5 @@
 /* Scenarios about what a client has begun when its user changes, and about logins at a node that cannot know. */
+#include <stdio.h>
 #include <string.h>
 
 #include "check.h"
@@ -164,4 +165,105 @@ Test(revocations, a_node_without_a_leader_calls_no_password_wrong)
         cr_assert_not_null(strstr(caller_ask(connect_to(follower), "AUTH bob wrong"), "WRONGPASS"));
         end();
     }
+}
+
+/* ---- A change that forbids one of several commands ---- */
+
+#define STEPS 3 /* the commands of a transaction or script */
+
+enum form { TRANSACTION, SCRIPT, SCRIPT_THAT_CATCHES, SCRIPT_IN_TRANSACTION, FORM_COUNT };
+
+/* When the client's node learns of the change. */
+enum timing { BEFORE_IT_LEAVES, WHILE_IT_IS_HELD, FROM_THE_STALE_ANSWER, TIMING_COUNT };
+
+static const struct {
+    const char *rules, *command;
+    bool is_for_scripts; /* these rows come first */
+} FORBIDDEN[] = {
+    {"-get", "GET private", true},
+    {"resetkeys ~n", "MGET n private", true},
+    {"resetkeys ~n %R~private", "APPEND private !", true},
+    {"resetchannels", "PUBLISH news !", true},
+    {"-echo", "ECHO hidden", false},                /* the session runs it before the request leaves */
+    {"-client|setname", "CLIENT SETNAME a", false}, /* the session runs it after the answer */
+};
+
+/* Sends all but the last line of a request, and returns that line. positions: a bit for each step that is the forbidden
+ * command. The other steps increment n. */
+static const char *say_beginning(struct caller *caller, enum form form, size_t kind, unsigned positions)
+{
+    static char line[300];
+    const char *command = FORBIDDEN[kind].command;
+    if (form == TRANSACTION || form == SCRIPT_IN_TRANSACTION)
+        caller_say(caller, "MULTI");
+    for (int i = 0; i < STEPS && form == TRANSACTION; i++) {
+        caller_say(caller, "%s", (positions >> i & 1) != 0 ? command : "INCR n");
+        if (i == 1)
+            caller_say(caller, "PING"); /* the session's own commands are checked apart from those of the store */
+    }
+    snprintf(line, sizeof line,
+             "EVAL \"local all = {} for i = 0, %d do all[i + 1] = bit.band(%u, 2 ^ i) > 0 and redis.%s(unpack(ARGV)) "
+             "or redis.call('INCR', 'n') end return all\" 0 %s",
+             STEPS - 1, positions, form == SCRIPT_THAT_CATCHES ? "pcall" : "call", command);
+    if (form == SCRIPT_IN_TRANSACTION)
+        caller_say(caller, "%s", line);
+    return form == TRANSACTION || form == SCRIPT_IN_TRANSACTION ? "EXEC" : line;
+}
+
+static const char *last_answer(struct caller *caller)
+{
+    while (caller_waits(caller) > 1)
+        cr_assert_neq(caller_wait(caller)[0], '-');
+    return caller_waits(caller) > 0 ? caller_wait(caller) : "";
+}
+
+/* Changes bob's rules before he sends the last line of his request. Returns the answer to that line. */
+static const char *ask_behind_change(struct caller *bob, enum form form, size_t kind, unsigned positions,
+                                     enum timing timing)
+{
+    const char *line = timing != WHILE_IT_IS_HELD ? say_beginning(bob, form, kind, positions) : NULL;
+    cr_assert_neq(last_answer(bob)[0], '-');
+    sim_disk_hang(sim, follower, timing != BEFORE_IT_LEAVES);
+    cr_assert_str_eq(caller_ask(admin, "ACL SETUSER bob %s", FORBIDDEN[kind].rules), "OK");
+    if (timing == BEFORE_IT_LEAVES)
+        sim_run_us(sim, 10 * MS);
+    if (timing == WHILE_IT_IS_HELD) {
+        caller_say(bob, "EXISTS n"); /* the request waits for this query, which gets the stale answer */
+        line = say_beginning(bob, form, kind, positions);
+    }
+    caller_say(bob, "%s", line);
+    const char *answer = last_answer(bob);
+    sim_disk_hang(sim, follower, false);
+    return answer;
+}
+
+static void forbid_one(struct caller *bob, enum form form, size_t kind, unsigned positions, enum timing timing)
+{
+    char name[100], state[30];
+    snprintf(name, sizeof name, "form %d, \"%s\" at positions %#x, timing %d", form, FORBIDDEN[kind].rules, positions,
+             timing);
+    administer((const char *[]){BOB, "MSET n 0 private hidden", NULL});
+    sim_run_us(sim, 10 * MS);
+    cr_assert_str_eq(caller_ask(bob, "GET private"), "\"hidden\"");
+    const char *answer = ask_behind_change(bob, form, kind, positions, timing);
+    bool is_refused = strstr(answer, form == TRANSACTION ? "NOPERM" : "ACL failure in script") != NULL;
+    cr_assert(is_refused && strstr(answer, "hidden") == NULL, "a revoked right is used (%s): %s", name, answer);
+    snprintf(state, sizeof state, "[\"%d\", \"hidden\"]",
+             form == SCRIPT_THAT_CATCHES ? STEPS - __builtin_popcount(positions) : 0);
+    answer = caller_ask(admin, "MGET n private");
+    cr_assert_str_eq(answer, state, "a refused request has the wrong effect (%s): %s", name, answer);
+}
+
+Test(revocations, a_change_under_way_stops_the_forbidden_command_at_any_position_of_a_transaction_or_script)
+{
+    begin(1);
+    struct caller *bob = connect_to(follower);
+    cr_assert_str_eq(caller_ask(bob, "AUTH bob secret"), "OK");
+    for (enum form form = 0; form < FORM_COUNT; form++)
+        for (size_t kind = 0; kind < COUNT(FORBIDDEN) && (form == TRANSACTION || FORBIDDEN[kind].is_for_scripts);
+             kind++)
+            for (unsigned positions = 1; positions < 1U << STEPS; positions++)
+                for (enum timing timing = 0; timing < TIMING_COUNT; timing++)
+                    forbid_one(bob, form, kind, positions, timing);
+    end();
 }

@@ -36,6 +36,7 @@ static void life_forget(struct sim *sim, struct life *life)
 {
     threads_forget(sim, life);
     memory_forget(life);
+    free(life->reads.waiting);
     free(life);
 }
 
@@ -473,6 +474,7 @@ static void check_server(const struct life *life)
     check_members_step(life->machine, server);
     check_answers_step(life->machine, server);
     check_lease_step(life->machine, server);
+    check_reads_step(life->machine, server);
     /* Entries that wait for the disk or for the applier have limits of their own. The scribe copies the former. */
     size_t ahead_bytes = 2 * MIN(server->raft_log.window_bytes, PROGRESS_WINDOW_BYTES) +
                          MIN(server->handing.applying_bytes, COMMIT_AHEAD_BYTES);

@@ -51,6 +51,7 @@ void mailbox_arrive(struct sim *sim, struct life *life, enum letter_kind kind, c
     letter = letter_new(kind);
     letter->link = *link;
     if (parcel != NULL) {
+        check_round_answered(life, &parcel->message);
         letter->message = parcel->message;
         letter->entries = parcel_entries(parcel);
         letter->body = parcel_body(parcel);

@@ -65,6 +65,23 @@ struct sim_thread {
     bool hung;              /* in that call, until the disk stops hanging */
 };
 
+/* What the checker has seen of the reads of a life, and of its rounds of heartbeats (check_reads.c). */
+struct read_record {
+    uint64_t sent_round;                   /* the newest that has left */
+    uint64_t answered_rounds[MEMBERS_MAX]; /* by machine: the newest whose answer has arrived */
+    struct waiting_read *waiting;          /* owned; oldest first */
+    size_t waiting_count, waiting_room;
+};
+
+/* What has made the majority for a read. */
+enum confirmation {
+    CONFIRMED_BY_ROUND,
+    CONFIRMED_BY_QUERY,   /* the voter that has forwarded the query was needed */
+    CONFIRMED_BY_BARRIER, /* the voter that has asked for the index was needed */
+    CONFIRMED_BY_LEASE,
+    CONFIRMATION_COUNT
+};
+
 struct life {
     struct machine *machine;
     uint64_t number; /* unique over all machines */
@@ -96,6 +113,7 @@ struct life {
     int64_t resumed_us;                      /* end of the last pause, or begin of the life */
     int64_t promised_us;                     /* the server's, after its last step */
     bool has_several_to_remove, has_removed; /* files of the log (trap.h) */
+    struct read_record reads;
 
     /* Only with a counter machine or operators (proposer.c). */
     struct counter counter;
@@ -420,6 +438,7 @@ struct sim {
     uint64_t outcomes[OUTCOME_TOO_LARGE + 1];
     uint64_t commands;                             /* how many are committed */
     uint64_t barriers;                             /* how many of sim_ask_barrier() have ended with an index */
+    uint64_t confirmations[CONFIRMATION_COUNT];    /* how many reads the leaders have confirmed in each way */
     raft_index embedded_index;                     /* the newest entry that a call of the library has seen */
     uint64_t embedded_reads;                       /* how many of its reads were answered */
     uint64_t embedded_barriers, embedded_receipts; /* likewise */
@@ -556,6 +575,13 @@ void check_standing(const struct machine *machine);                            /
 
 void check_lease_step(struct machine *machine, const struct server *server);            /* after a step of the server */
 void check_free_to_elect(const struct machine *machine, const struct message *message); /* it asks or grants */
+bool check_holds_lease(const struct machine *leader);
+
+void check_round_sent(struct machine *machine, const struct message *message);     /* any message that leaves */
+void check_round_answered(struct life *life, const struct message *message);       /* any message that arrives */
+void check_reads_step(const struct machine *machine, const struct server *server); /* after a step of the server */
+/* Returns whether these nodes are a majority for a running leader. Only those count that have the listed folder. */
+bool check_is_majority(const struct machine *leader, id_set ids);
 
 void check_answers_step(struct machine *machine, const struct server *server); /* after a step of the server */
 /* Checks that a node has a reason for -UNCERTAIN or -CLUSTERDOWN. error: without the minus. asked_us: when the client

@@ -1,6 +1,7 @@
 /* check_lease.c - checks leases in every run that has them (raft/requests/lease.h).
  *
  * - While a leader's lease holds, no node has been elected in a later term. So no other node commits anything new.
+ * - A lease rests on the promises of a majority of the voters.
  * - While the leader counts on a promise, its giver is bound by it, whatever their clocks' speeds and across restarts.
  * - That node neither asks for nor grants a vote or a pre-vote for a later term.
  * - A lease ends by the boot clock.
@@ -28,6 +29,22 @@ static const struct server *holder_on(const struct machine *machine)
     if (holds && lease_until_us(server) <= life_clock_us(machine->life, the_sim->now_us))
         sim_fail("node %d holds a lease that has ended by its boot clock", machine->id);
     return holds ? server : NULL;
+}
+
+bool check_holds_lease(const struct machine *leader)
+{
+    return holder_on(leader) != NULL;
+}
+
+static void check_majority(const struct machine *leader, const struct server *holder)
+{
+    id_set ids = ids_of(leader->id);
+
+    for (int i = 0; i < holder->peer_count; i++)
+        if (holder->peers[i].bound_us > life_clock_us(leader->life, the_sim->now_us))
+            ids |= ids_of(holder->peers[i].id);
+    if (!check_is_majority(leader, ids))
+        sim_fail("node %d holds a lease without the promises of a majority", leader->id);
 }
 
 /* Returns for how much more simulated time a leader counts on a voter's promise. Not positive: it does not. */
@@ -84,6 +101,7 @@ void check_lease_step(struct machine *machine, const struct server *server)
         if (holder->current_term < sim->led_term)
             sim_fail("node %d holds a lease in term %" PRIu64 ", but term %" PRIu64 " has had a leader",
                      holder->settings.id, holder->current_term, sim->led_term);
+        check_majority(sim->machines[i], holder);
         check_promises(sim->machines[i], holder);
     }
 }

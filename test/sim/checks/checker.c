@@ -253,6 +253,7 @@ void check_sending(struct machine *machine, raft_id to, const struct message *me
     if (!check_judges(machine))
         return;
     check_term_sent(machine, message);
+    check_round_sent(machine, message);
     if (message->type_of_message == RESPONSE_VOTE && message->vote_granted)
         check_vote_sent(machine, to);
     if (message->type_of_message == REQUEST_VOTE)

@@ -6,12 +6,15 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "sim/cable.h"
 #include "sim/clients/speech.h"
 #include "sim/clients/users.h"
 #include "sim/world.h"
 #include "store/call.h"
 #include "store/feature.h"
 #include "store/request.h"
+
+#define ARGUMENTS_MAX 8 /* of an operation in the flooder's transactions */
 
 struct known_key {
     struct known_key *next;
@@ -35,6 +38,7 @@ struct occasion {
     uint64_t limit;
     raft_index chosen_index; /* the leader has chosen the entry's victims after this entry; 0: it has none */
     bool is_short;           /* the data were above the growth limit of those victims */
+    bool never_fits;         /* it is a transaction that must be refused as a whole */
     const struct memory_view *after;
 };
 
@@ -76,9 +80,23 @@ static bool has_expiry(const struct mailraft_machine *store, const struct known_
     return !stays;
 }
 
+static bool exceeds_budget(const struct evictions *evictions, struct store_contents contents)
+{
+    struct text arguments[ARGUMENTS_MAX];
+
+    for (size_t i = 0, count; contents.watches == 0 && contents.arguments_max <= ARGUMENTS_MAX && i < contents.ops; i++)
+        if (store_contents_take_op(&contents, arguments, &count) == STORE_SET &&
+            text_equals_string(arguments[0], EVICTIONS_LARGE)) {
+            uint64_t budget = budget_bytes(evictions->memory.settings.budgets[contents.database]);
+
+            return budget != 0 && arguments[1].size > budget;
+        }
+    return false;
+}
+
 static struct occasion occasion_of(const struct evictions *evictions, const struct mailraft_entry *entry)
 {
-    struct occasion occasion = {entry, UINT64_MAX, 0, false, NULL};
+    struct occasion occasion = {.entry = entry, .limit = UINT64_MAX};
     struct store_contents contents;
     struct text list;
     size_t count;
@@ -87,6 +105,7 @@ static struct occasion occasion_of(const struct evictions *evictions, const stru
         return occasion;
     bool is_tried = (contents.flags & STORE_TRIED) != 0;
 
+    occasion.never_fits = entry->feature_level >= FEATURE_ATOMICITY && !is_tried && exceeds_budget(evictions, contents);
     occasion.limit =
         maxmemory_limit(&evictions->memory.settings, is_tried ? contents.settled.capacity : contents.settled.limit);
     if ((contents.flags & STORE_TRANSACTION) == 0 && contents.arguments_max == 1 &&
@@ -161,6 +180,13 @@ static void check_eviction(struct evictions *evictions, struct occasion occasion
     evictions->count++;
 }
 
+static void check_no_effect(struct occasion occasion, const struct known_key *key, enum key_event event)
+{
+    if (event == KEY_EVICTED || (event != KEY_EXPIRED && cable_begins(key->name, EVICTIONS_FLOOD)))
+        sim_fail("entry %" PRIu64 " has a transaction that can never fit, but %s the key %s", occasion.entry->index,
+                 event == KEY_EVICTED ? "evicts" : "changes", key->name);
+}
+
 static void follow_changes(struct evictions *evictions, const struct mailraft_machine *store, struct occasion occasion)
 {
     struct text news = text_from_buffer(occasion.entry->news);
@@ -172,6 +198,8 @@ static void follow_changes(struct evictions *evictions, const struct mailraft_ma
 
         if (key == NULL)
             key = add_key(evictions, report.body.bytes[0], report.subject);
+        if (occasion.never_fits)
+            check_no_effect(occasion, key, (enum key_event)report.body.bytes[1]);
         if (report.body.bytes[1] == KEY_EVICTED)
             check_eviction(evictions, occasion, key);
         key->changed_index = occasion.entry->index;

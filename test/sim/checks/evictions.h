@@ -8,6 +8,8 @@
  * - The leader's victims go only while the data exceed the limit, and only if they have not changed since the choice.
  * - No entry grows the data beyond the limit and its reserve, or a cache beyond its budget and that reserve, as long as
  *   there are keys to evict.
+ * - From FEATURE_ATOMICITY on, a transaction has no effect and evicts nothing if its value for EVICTIONS_LARGE exceeds
+ *   the budget of that database.
  * - Each eviction is reported and counted once.
  *
  * A function that finds a violation calls sim_fail(). */
@@ -22,6 +24,10 @@
 #define EVICTIONS_COUNTER         "lock:number"
 #define EVICTIONS_BOOKMARK        "mailraft-move:bookmark"
 #define EVICTIONS_PROTECTED_BYTES 500
+
+/* The flooder's keys. It deletes the large one in the transaction that sets it, so that key never exists before. */
+#define EVICTIONS_FLOOD "flood:"
+#define EVICTIONS_LARGE EVICTIONS_FLOOD "large"
 
 struct evictions;
 

@@ -419,10 +419,32 @@ static size_t count_words(struct text number)
     return (size_t)(number.bytes[0] - '0');
 }
 
+/* What the commands of a script have done so far. */
+struct script_run {
+    bool has_changed; /* one has certainly changed data */
+    bool is_refused;  /* a limit has refused one, and the script has not begun to make room since */
+};
+
+/* A removal of expired keys is no certain change, because the real store may have removed them earlier. */
+static void run_in_script(struct replay *replay, struct script_run *run, const struct text *words, size_t count)
+{
+    enum store_op op = command_of(words, count, &replay->out)->op;
+    bool is_certain = replay->rest[0] != '-' && !keyspace_has_expired(databases_at(replay->databases, 0));
+    uint64_t digest = databases_digest(replay->databases);
+
+    if (cable_begins(replay->rest, "-OOM ") || cable_begins(replay->rest, "-MISCONF "))
+        run->is_refused = true;
+    else if (!run->has_changed && !store_op_is_read(op) && (!STORE_OPERATIONS[op].grows || store_op_moves(op)))
+        run->is_refused = false;
+    run_op(replay, op, words + 1, count - 1, true);
+    run->has_changed |= is_certain && databases_digest(replay->databases) != digest;
+}
+
 /* Does what TWIN_SCRIPT does. arguments: the script, the number of keys, its key, its mode, and its commands. */
 static void run_script(struct replay *replay, const struct text *arguments, size_t count)
 {
     const struct text *first = arguments + 4, *end = arguments + count;
+    struct script_run run = {.has_changed = false};
     size_t commands = 0;
 
     if (text_equals_string(arguments[3], "fail")) {
@@ -439,7 +461,9 @@ static void run_script(struct replay *replay, const struct text *arguments, size
         commands++;
     expect_array(replay, "a script", commands);
     for (const struct text *at = first; at < end; at += 1 + count_words(*at))
-        run_op(replay, command_of(at + 1, count_words(*at), &replay->out)->op, at + 2, count_words(*at) - 1, true);
+        run_in_script(replay, &run, at + 1, count_words(*at));
+    if (run.is_refused && run.has_changed && replay->feature_level >= FEATURE_ATOMICITY)
+        sim_fail("a limit refuses only a part of the script at entry %" PRIu64, replay->act->index);
 }
 
 /* Returns the level of the last entry that an act has seen. The level may rise between a trial and its entry. */

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
+#include "base/buffer.h"
 #include "sim/checks/evictions.h"
 #include "store/feature.h"
 
@@ -13,6 +14,7 @@
 #define ROOM_BYTES      1500 /* for one write of the flooder, and for the protected keys */
 #define OWN_DATABASE    2
 #define CACHE_BYTES_MAX 2500
+#define LARGE_BYTES_MAX 1500 /* of the value in a transaction */
 #define LONG_MS         "100000000"
 
 #define WRITE_SCRIPT "\"return redis.call('SET', KEYS[1], unpack(ARGV))\""
@@ -41,7 +43,8 @@ enum eviction_policy flooder_draw_policy(struct sim *sim)
 /* Database 1 has keys of the model, and database 9 those of the cachers. */
 void flooder_draw_budgets(struct sim *sim, uint64_t budgets[DATABASE_COUNT])
 {
-    static const double CHANCES[DATABASE_COUNT] = {0.1, [1] = 0.3, [OWN_DATABASE] = 0.6, [9] = 0.3};
+    static const double CHANCES[DATABASE_COUNT] = {0.1, [1] = 0.3, [OWN_DATABASE] = 0.6,
+                                                   [OWN_DATABASE + 1] = 0.3, [9] = 0.3};
 
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         bool is_cache = (i != 0 || sim->evicts_all) && sim_chance(sim, CHANCES[i]);
@@ -60,6 +63,29 @@ static void send_write(struct flooder *flooder, raft_id node)
 
     say(flooder, node, "%s flood:%d %0*d %s\r\n", sim_chance(the_sim, 0.3) ? "EVAL " WRITE_SCRIPT " 1" : "SET", key,
         bytes, 0, expiry);
+}
+
+/* Writes to several databases in any order. The large value often exceeds the budget of its database. */
+static void send_transaction(struct flooder *flooder, raft_id node)
+{
+    static const int DATABASES[] = {0, OWN_DATABASE, OWN_DATABASE + 1};
+    int large = (int)sim_draw(the_sim, 0, 3), first = (int)sim_draw(the_sim, 0, 3);
+    struct mailraft_buffer request = {.bytes = NULL};
+
+    buffer_print(&request, "MULTI\r\n");
+    for (int i = first; i < first + 3; i++) {
+        buffer_print(&request, "SELECT %d\r\n", DATABASES[i % 3]);
+        if (i % 3 == large)
+            buffer_print(&request, "SET " EVICTIONS_LARGE " %0*d\r\nDEL " EVICTIONS_LARGE "\r\n",
+                         (int)sim_draw(the_sim, VALUE_BYTES_MAX, LARGE_BYTES_MAX), 0);
+        else
+            buffer_print(&request, "SET flood:%d x PX " LONG_MS "\r\n", (int)sim_draw(the_sim, 0, KEYS));
+    }
+    buffer_print(&request, "EXEC\r\n");
+    mailraft_buffer_put(&request, "", 1);
+    ballast_hang_up(&flooder->transactions);
+    ballast_send(&flooder->transactions, node, (const char *)request.bytes);
+    buffer_fini(&request);
 }
 
 static const struct store *store_of(raft_id node)
@@ -99,7 +125,7 @@ static void send_budgets(struct flooder *flooder, raft_id node)
 
 static void send_one(struct flooder *flooder, raft_id node)
 {
-    switch (sim_draw(the_sim, 0, 24)) {
+    switch (sim_draw(the_sim, 0, 26)) {
     case 0:
         send_setting(flooder, node);
         break;
@@ -124,6 +150,10 @@ static void send_one(struct flooder *flooder, raft_id node)
         break;
     case 8:
         say(flooder, node, "MOVE flood:%d %d\r\n", (int)sim_draw(the_sim, 0, KEYS), sim_flip_coin() ? 0 : OWN_DATABASE);
+        break;
+    case 9:
+    case 10:
+        send_transaction(flooder, node);
         break;
     default:
         send_write(flooder, node);
@@ -227,4 +257,5 @@ void flooder_check(struct flooder *flooder, int64_t within_us)
 void flooder_end(struct flooder *flooder)
 {
     ballast_hang_up(&flooder->ballast);
+    ballast_hang_up(&flooder->transactions);
 }

@@ -2,7 +2,8 @@
  *
  * Calls:   it writes keys with and without an expiry, also in bursts and by scripts. It reads them, and takes their
  *          expiry away. It does so in database 0 and in one of its own. It holds a lock, and keeps a bookmark like that
- *          of the mover. Now and then it sets another policy, another maxmemory, or other budgets.
+ *          of the mover. Now and then it sets another policy, another maxmemory, or other budgets. Its transactions
+ *          write to three databases.
  * Checked: checks/evictions.h looks at each eviction. The flooder itself checks only what happens after the faults. */
 #ifndef SIM_FLOODER_H
 #define SIM_FLOODER_H
@@ -13,6 +14,7 @@
 /* All zeros: it has no connection. */
 struct flooder {
     struct ballast ballast;
+    struct ballast transactions; /* a new connection for each, because nobody counts their replies */
 };
 
 enum eviction_policy flooder_draw_policy(struct sim *sim);                    /* one that the run allows */

@@ -11,8 +11,9 @@
 #define CLIENTS      8 /* the first is the administrator */
 #define ERAS_MAX     300
 #define BURST_MAX    5
-#define REQUESTS_MAX 24
+#define REQUESTS_MAX 32
 #define RUSH_CALLS   8 /* in quick succession around a change */
+#define MIXED_KEYS   3 /* that one transaction or script reads */
 #define PATIENCE     6 /* timeouts for which the administrator waits */
 
 /* A key or a message ends with the moment at which it was sent. Keys expire soon, so that they take little memory. */
@@ -289,12 +290,29 @@ static enum user draw_user(void)
     return (enum user)sim_draw(the_sim, ALICE, CAROL + 1);
 }
 
+/* Reads the key of an era in a transaction or script, at any position among keys that all users may read. */
+static void use_among_others(struct client *client, struct asked use)
+{
+    char keys[MIXED_KEYS][24] = {"tenants", "tenants", "tenants"};
+
+    snprintf(keys[sim_draw(the_sim, 0, MIXED_KEYS)], sizeof *keys, ERA ":0", use.era);
+    if (sim_flip_coin()) {
+        ask(client, use, "EVAL \"for _, k in ipairs(ARGV) do redis.call('GET', k) end\" 0 %s %s %s", keys[0], keys[1],
+            keys[2]);
+        return;
+    }
+    ask(client, UNJUDGED, "MULTI");
+    for (int i = 0; i < MIXED_KEYS; i++)
+        ask(client, UNJUDGED, "GET %s", keys[i]);
+    ask(client, use, "EXEC");
+}
+
 static void use_era(struct client *client)
 {
     const struct tenants *tenants = client->tenants;
     int era = draw_era(tenants, client->login.user);
     const struct asked use = {.verb = USE, .era = era};
-    int64_t way = sim_draw(the_sim, 0, 6);
+    int64_t way = sim_draw(the_sim, 0, 8);
 
     if (way == 0 && !awaits(client, LOG_IN) && flaw_of_use(tenants, client->login, era, now(tenants)) != NULL) {
         ask(client, use, "SET " ERA ":" TRESPASS " x", era);
@@ -307,6 +325,8 @@ static void use_era(struct client *client)
     } else if (way == 4 && the_sim->queues == NULL && client->login.user != DEFAULT && sim_chance(the_sim, 0.3)) {
         ask(client, use, "BLMOVE " ERA ":bait " ERA ":" TRESPASS " LEFT LEFT %.3f", era, era,
             (double)tenants->timeout_us / 1e6);
+    } else if (way >= 6) {
+        use_among_others(client, use);
     } else {
         ask(client, use, "GET " ERA ":0", era);
     }
