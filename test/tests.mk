@@ -436,5 +436,6 @@ help-tests:
 	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
 	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. test/bench/README.md lists its parts.'
+	@echo '                          GROWTH=1: name the costs that have grown since the last release, or BASELINE=commit.'
 
 -include test/fuzz/fuzz.mk test/bench/bench.mk
