@@ -354,10 +354,10 @@ static void block_workers(raft_id id, struct caller *workers[WORKER_COUNT])
         caller_say(workers[i] = call(id), "%s", WORKERS[i].command);
 }
 
-/* Stops a node while jobs are on their way to its workers. Returns how many workers have got theirs.
+/* Stops a node while jobs are on their way to its workers. Adds 1 to served[i] if worker i gets its job.
  * sleeps: the workers wait before the jobs come. Otherwise they come when the jobs wait.
- * lead_us: how long before the stop the later of these two happens. */
-static int stop_under_workers(raft_id id, bool sleeps, int64_t sync_us, int64_t lead_us)
+ * lead_us: the time from the arrival of the jobs or the workers, whichever come last, to the stop. */
+static void stop_under_workers(raft_id id, bool sleeps, int64_t sync_us, int64_t lead_us, int served[WORKER_COUNT])
 {
     struct caller *workers[WORKER_COUNT], *admin = call(leader);
     cr_assert_str_eq(caller_ask(admin, "XGROUP CREATE i all 0 MKSTREAM"), "OK");
@@ -372,33 +372,33 @@ static int stop_under_workers(raft_id id, bool sleeps, int64_t sync_us, int64_t 
     sim_restart(sim, id);
     sim_run_us(sim, LEASE_US);
     admin = call(id);
-    int served = 0;
     for (size_t i = 0; i < WORKER_COUNT; i++) {
         const struct worker *worker = &WORKERS[i];
         const char *answer = caller_wait(workers[i]);
         bool has_job = strstr(answer, "job") != NULL;
         cr_assert(has_job || strcmp(answer, "lost") == 0, "%s gets %s", worker->command, answer);
-        bool is_taken =
-            worker->check != NULL ? strcmp(caller_ask(admin, "%s", worker->check), worker->taken) == 0 : has_job;
+        served[i] += has_job;
+        if (worker->check == NULL)
+            continue;
+        bool is_taken = strcmp(caller_ask(admin, "%s", worker->check), worker->taken) == 0;
         cr_assert_eq(is_taken, has_job, "%s %s, with syncs of %d ms", worker->command,
                      has_job ? "gets a job that is given back" : "was executed without an answer", (int)(sync_us / MS));
-        served += has_job;
     }
-    return served;
 }
 
 static void stop_each_way(int count, bool stops_leader)
 {
     static const int64_t SYNCS_US[] = {700 * MS, 1900 * MS};
-    int served = 0;
+    int served[WORKER_COUNT] = {0};
     for (size_t i = 0; i < sizeof SYNCS_US / sizeof *SYNCS_US; i++)
         for (int way = 0; way < 4; way++) {
             begin(1 + (uint64_t)way, count);
-            served += stop_under_workers(stops_leader ? leader : follower, way % 2 == 0, SYNCS_US[i],
-                                         way < 2 ? 5 * MS : SYNCS_US[i] * 3 / 4);
+            stop_under_workers(stops_leader ? leader : follower, way % 2 == 0, SYNCS_US[i],
+                               way < 2 ? 5 * MS : SYNCS_US[i] * 3 / 4, served);
             finish();
         }
-    cr_assert_gt(served, 0);
+    for (size_t i = 0; i < WORKER_COUNT; i++)
+        cr_assert_gt(served[i], 0, "%s never gets a job", WORKERS[i].command);
 }
 
 Test(drain, of_a_lone_node_answers_each_blocking_command_that_has_taken_a_job)

@@ -72,7 +72,7 @@ struct script_result {
     int count, olds, taken;
 };
 
-/* Does what scripts.md promises. */
+/* Returns the result that scripts.md promises for these steps. */
 static struct script_result predict(const enum step steps[LENGTH], bool is_in_transaction)
 {
     static const struct script_result REFUSED = {.is_refused = true, .olds = 1};
@@ -82,7 +82,9 @@ static struct script_result predict(const enum step steps[LENGTH], bool is_in_tr
         bool makes_room = steps[i] == DELETE || steps[i] == TAKE_JOB;
         if (steps[i] == EXCEED && is_in_transaction)
             return REFUSED;
-        has_caught = steps[i] == EXCEED || (has_caught && (has_changed || !makes_room));
+        has_caught |= steps[i] == EXCEED;
+        if (makes_room && !has_changed)
+            has_caught = false; /* the script may go on */
         has_changed |= makes_room || steps[i] == COUNT_UP;
         result.count += steps[i] == COUNT_UP;
         result.olds &= steps[i] != DELETE;

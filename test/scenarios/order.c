@@ -57,8 +57,10 @@ static struct request_note {
 static struct sim *sim;
 static raft_id node;
 static struct caller *caller, *rival; /* both at that node */
-static int sent, answered, dropped, unknown;
-static int64_t resume_us; /* of a paused leader */
+static int sent, answered;
+static int executed, dropped, unknown, failed; /* requests of all seeds */
+static int conflicts, troubles; /* how often a trial was being repeated, and how often trouble hit waiting requests */
+static int64_t resume_us;       /* of a paused leader */
 
 /* ---- The pipeline ---- */
 
@@ -91,6 +93,9 @@ static void take_answer(const char *answer)
         cr_assert(isdigit((unsigned char)answer[0]), "%s gets %s", note->kind->command, answer);
         note->fate = EXECUTED;
         note->length = strtol(answer, NULL, 10);
+        executed++;
+    } else {
+        failed++;
     }
 }
 
@@ -117,14 +122,16 @@ static void pause_others(bool pauses)
 static void make_trouble(enum trouble trouble)
 {
     raft_id leader = sim_leader(sim);
-    while (caller_take(rival) != NULL)
-        continue;
+    for (const char *answer; (answer = caller_take(rival)) != NULL;)
+        cr_assert(strcmp(answer, "OK") == 0 || trouble == TIMEOUTS, "the rival gets %s", answer);
     if (caller_waits(rival) == 0 && sim_flip_coin())
         caller_say(rival, trouble == NEW_USERS ? "ACL SETUSER default resetchannels &%d" : "SET rival %d", sent);
     if (resume_us != 0 && sim->now_us >= resume_us)
         pause_others(false);
+    conflicts += leader != NO_ONE && sim_server(sim, leader)->trials.conflicts > 0;
     if (leader == NO_ONE || resume_us != 0 || sent == REQUESTS || !sim_chance(sim, 0.05))
         return;
+    troubles += caller_waits(caller) > 0 && (trouble != LOST_LINKS || leader != node);
     if (trouble == TIMEOUTS)
         pause_others(true);
     if (trouble == LOST_LINKS && leader != node)
@@ -204,6 +211,9 @@ static void send_pipelines(enum trouble trouble)
         caller_close(rival);
         sim_free(sim);
     }
+    cr_assert(executed > SEEDS * REQUESTS / 4 && failed > SEEDS, "%d were executed, and %d failed", executed, failed);
+    cr_assert(trouble == NEW_USERS || conflicts > 0, "no trial was repeated");
+    cr_assert_gt(troubles, SEEDS / 2);
 }
 
 TestSuite(order, .timeout = 120);

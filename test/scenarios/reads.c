@@ -146,7 +146,7 @@ Test(reads, a_new_leader_answers_no_reads_before_it_knows_all_earlier_commits, .
 
 #define VOTERS_MAX 7
 
-/* These take a barrier, a forwarded query, and a trial without effects. */
+/* At a follower, GET uses a barrier, WATCH a forwarded query, and EVAL_RO a trial without effects. */
 static const char *const READS[] = {"GET a", "WATCH a", "EVAL_RO \"return redis.call('GET', 'a')\" 0"};
 #define READ_COUNT (sizeof READS / sizeof *READS)
 

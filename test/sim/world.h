@@ -73,7 +73,7 @@ struct read_record {
     size_t waiting_count, waiting_room;
 };
 
-/* What has made the majority for a read. */
+/* How a read was confirmed. */
 enum confirmation {
     CONFIRMED_BY_ROUND,
     CONFIRMED_BY_QUERY,   /* the voter that has forwarded the query was needed */

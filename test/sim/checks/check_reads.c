@@ -8,6 +8,7 @@
  * - A read stops waiting only if it is confirmed, or if the leader refuses all reads.
  *
  * A read that breaks these rules seldom returns a stale value, because that also needs a new leader at just this time.
+ * An answer that passes none of the leader's stages is not seen here. Only its stale value would show it.
  *
  * One step of a server may take a read and confirm it. So the linker passes the calls of two functions through this
  * file (tests.mk). */
@@ -94,7 +95,8 @@ static void check_confirmed(const struct machine *leader, const struct server *s
 
 /* ---- The reads that wait ---- */
 
-/* A query that a trial has held back arrives anew, while the server handles some other letter. */
+/* Returns the record for a read that arrives now. Its sender does not count if the FORWARD has another term. A query
+ * that a trial has held back counts as arriving when it is released. */
 static struct waiting_read arriving(const struct life *life, const struct server *server, const struct letter *letter)
 {
     const struct message *message = server->message;
@@ -114,7 +116,7 @@ static void add_waiting(struct read_record *record, struct waiting_read read)
     record->waiting[record->waiting_count++] = read;
 }
 
-/* Removes the read that has the letter of *read, and copies it there. Changes nothing if that letter does not wait. */
+/* Finds the waiting read with the same letter, moves it into *read, and removes it from the list. There may be none. */
 static void take_waiting(struct read_record *record, struct waiting_read *read)
 {
     for (size_t i = 0; i < record->waiting_count; i++)
@@ -150,7 +152,7 @@ void wrapped_list_add(struct letter_list *list, struct letter *letter) __asm__("
 void real_abandon(struct server *server) __asm__("__real_reads_abandon");
 void wrapped_abandon(struct server *server) __asm__("__wrap_reads_abandon");
 
-/* Returns the running life's server, or NULL if the rules do not apply. They do not if the test plays the voters. */
+/* Returns the running life's server, or NULL if it is not judged, as when the test plays the other nodes. */
 static const struct server *judged_server(void)
 {
     const struct life *life = the_sim != NULL && !the_sim->scripted ? the_sim->life : NULL;

@@ -25,7 +25,8 @@
 #define EVICTIONS_BOOKMARK        "mailraft-move:bookmark"
 #define EVICTIONS_PROTECTED_BYTES 500
 
-/* The flooder's keys. It deletes the large one in the transaction that sets it, so that key never exists before. */
+/* The flooder's keys. The transaction that sets the large key also deletes it. So that key never exists when a
+ * transaction begins. */
 #define EVICTIONS_FLOOD "flood:"
 #define EVICTIONS_LARGE EVICTIONS_FLOOD "large"
 

@@ -425,7 +425,8 @@ struct script_run {
     bool is_refused;  /* a limit has refused one, and the script has not begun to make room since */
 };
 
-/* A removal of expired keys is no certain change, because the real store may have removed them earlier. */
+/* Runs one command of a script, and notes whether it was refused or has changed data. A removal of expired keys does
+ * not count, because the real store may have removed them earlier. */
 static void run_in_script(struct replay *replay, struct script_run *run, const struct text *words, size_t count)
 {
     enum store_op op = command_of(words, count, &replay->out)->op;

@@ -12,7 +12,7 @@
  * Refusals: if the real store refuses a command for lack of room or of a feature level, the twin leaves it out. So
  *           later answers show it if a part of the command took effect. From FEATURE_ATOMICITY on, a lack of room must
  *           refuse a whole transaction. A script that catches the error must change nothing, unless its first change
- *           comes behind the error, and deletes something or takes a job.
+ *           comes after the error, and deletes something or takes a job.
  * Work:     the twin also leaves out a request that is refused as too much work. It counts the work of all other
  *           requests, which must stay within the limit. So a transaction must not go on behind a write that is refused.
  * Memory:   no entry of any client may grow the data beyond the limit and its reserve. A single command that Redis

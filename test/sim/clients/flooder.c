@@ -2,8 +2,8 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
+#include <string.h>
 
-#include "base/buffer.h"
 #include "sim/checks/evictions.h"
 #include "store/feature.h"
 
@@ -65,27 +65,28 @@ static void send_write(struct flooder *flooder, raft_id node)
         bytes, 0, expiry);
 }
 
-/* Writes to several databases in any order. The large value often exceeds the budget of its database. */
+/* Writes to three databases in any order. The large value often exceeds the budget of its database. The small ones
+ * expire soon, so that they take no room after the faults. */
 static void send_transaction(struct flooder *flooder, raft_id node)
 {
     static const int DATABASES[] = {0, OWN_DATABASE, OWN_DATABASE + 1};
     int large = (int)sim_draw(the_sim, 0, 3), first = (int)sim_draw(the_sim, 0, 3);
-    struct mailraft_buffer request = {.bytes = NULL};
+    char request[BALLAST_BYTES_MAX] = "MULTI\r\n";
 
-    buffer_print(&request, "MULTI\r\n");
     for (int i = first; i < first + 3; i++) {
-        buffer_print(&request, "SELECT %d\r\n", DATABASES[i % 3]);
+        size_t size = strlen(request);
+
         if (i % 3 == large)
-            buffer_print(&request, "SET " EVICTIONS_LARGE " %0*d\r\nDEL " EVICTIONS_LARGE "\r\n",
-                         (int)sim_draw(the_sim, VALUE_BYTES_MAX, LARGE_BYTES_MAX), 0);
+            snprintf(request + size, sizeof request - size,
+                     "SELECT %d\r\nSET " EVICTIONS_LARGE " %0*d\r\nDEL " EVICTIONS_LARGE "\r\n", DATABASES[i % 3],
+                     (int)sim_draw(the_sim, VALUE_BYTES_MAX, LARGE_BYTES_MAX), 0);
         else
-            buffer_print(&request, "SET flood:%d x PX " LONG_MS "\r\n", (int)sim_draw(the_sim, 0, KEYS));
+            snprintf(request + size, sizeof request - size, "SELECT %d\r\nSET flood:%d x PX 50\r\n", DATABASES[i % 3],
+                     (int)sim_draw(the_sim, 0, KEYS));
     }
-    buffer_print(&request, "EXEC\r\n");
-    mailraft_buffer_put(&request, "", 1);
     ballast_hang_up(&flooder->transactions);
-    ballast_send(&flooder->transactions, node, (const char *)request.bytes);
-    buffer_fini(&request);
+    ballast_send(&flooder->transactions, node, request);
+    ballast_send(&flooder->transactions, node, "EXEC\r\n");
 }
 
 static const struct store *store_of(raft_id node)

@@ -14,7 +14,8 @@
 /* All zeros: it has no connection. */
 struct flooder {
     struct ballast ballast;
-    struct ballast transactions; /* a new connection for each, because nobody counts their replies */
+    /* Each transaction gets a new connection, because a ballast expects one line for each request. */
+    struct ballast transactions;
 };
 
 enum eviction_policy flooder_draw_policy(struct sim *sim);                    /* one that the run allows */

@@ -5,6 +5,8 @@
  * data must survive a snapshot. Each command must also succeed at least once, because otherwise the test could miss
  * its code unnoticed. If a new command never succeeds, give its arguments a row of VALUES in any_command.c.
  *
+ * The stores have the highest feature level. Commands that a session carries out by itself are not drawn.
+ *
  * A failure prints the seed and the request. The slow test reads these variables:
  *     REQUEST_SEED    the first seed. A seed repeats a failure of a quick test, too.
  *     REQUEST_SEEDS   how many seeds to run. */
@@ -37,7 +39,7 @@
 #define TRANSACTION_COMMANDS_MAX 3
 #define PROCESS_ID               1
 
-/* The remainder of a seed says how it sends its commands. */
+/* seed % MANNER_COUNT selects how the commands are sent. */
 enum manner { ALONE, IN_TRANSACTIONS, IN_SCRIPTS, MIXED_WITH_LOW_LIMITS, MANNER_COUNT };
 
 static struct score {
