@@ -367,8 +367,8 @@ Test(log, emptied_nodes_found_no_cluster_while_the_one_with_the_data_is_down)
 {
     struct cluster *cluster = start(STEADY);
     uint64_t term = cluster->leader_term;
-    for (int id = 1; id <= 3; id++)
-        cluster_kill(cluster, id);
+    for (int i = 0; i < 3; i++) /* the leader comes last, because otherwise the others could elect a new one */
+        cluster_kill(cluster, (cluster->leader + i) % 3 + 1);
     for (int id = 1; id <= 2; id++) {
         empty_folder(cluster, id);
         cluster_start_node(cluster, id, NULL);
