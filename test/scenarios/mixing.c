@@ -72,6 +72,20 @@ Test(mixing, reads_are_logged_after_a_write_and_then_return_to_the_own_copy)
     end();
 }
 
+Test(mixing, a_read_of_a_whole_collection_is_not_logged_only_because_a_write_was_recent)
+{
+    begin(1, 3);
+    for (int i = 0; i < 20; i++) {
+        caller_say(caller, i < 2 ? "DEL n" : "LRANGE n 0 -1");
+        sim_run_us(sim, 50);
+    }
+    while (caller_waits(caller) > 0)
+        cr_assert_neq(caller_wait(caller)[0], '-');
+    cr_assert_gt(taken("raft_path_behind"), 0);
+    cr_assert_eq(taken("raft_path_logged"), 0, "a read of any size was logged");
+    end();
+}
+
 Test(mixing, reads_are_not_logged_while_any_disk_is_short)
 {
     begin(1, 3);
@@ -124,6 +138,95 @@ Test(mixing, each_request_runs_once_and_in_order_through_a_failover, IS_SLOW)
     }
 }
 
+/* ---- How many commits a pipeline takes ---- */
+
+#define TURNS   12         /* the small limits of a simulated node let this many be in flight */
+#define SYNC_US (100 * MS) /* so slow that the time counts the commits */
+
+enum change { NOTHING, LEADER_DIES, LEADER_HANDS_OVER, LINK_BREAKS, OWN_LEAD_ENDS, NODE_DRAINS, CHANGE_COUNT };
+
+/* Keeps the leader from committing what the caller sends next. */
+static void begin_change(enum change change)
+{
+    if (change == OWN_LEAD_ENDS)
+        sim_isolate(sim, leader);
+    else if (change != NOTHING)
+        sim_narrow(sim, node, leader, CHANNEL_CLIENTS, 0);
+}
+
+static void end_change(enum change change)
+{
+    if (change == NODE_DRAINS)
+        sim_stop(sim, node);
+    if (change == LEADER_DIES)
+        sim_kill(sim, leader);
+    if (change == LEADER_HANDS_OVER || change == NODE_DRAINS)
+        sim_order(sim, leader, &(struct admin){ADMIN_TRANSFER, ADMIN_CHECKED, node % 3 + 1, 0, 0});
+    if (change == LINK_BREAKS)
+        sim_break_channel(sim, node, leader, CHANNEL_CLIENTS);
+    if (change == OWN_LEAD_ENDS)
+        sim_run_us(sim, 2 * SECOND);
+    if (change == OWN_LEAD_ENDS || change == LINK_BREAKS)
+        sim_heal(sim);
+}
+
+/* Sends a write and a read in turns. Both must answer with the number of the turn, as the first number in the answer.
+ * Returns how many commits follow the first answer. */
+static int64_t count_commits(const char *write, const char *read, enum change change)
+{
+    begin(1, 3);
+    if (change == OWN_LEAD_ENDS) {
+        caller_close(caller);
+        caller = caller_open(sim, leader);
+    }
+    for (int i = 0; i < 50; i++)
+        caller_ask(caller, "GET n");
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_sync_us(sim, id, SYNC_US, SYNC_US);
+    begin_change(change);
+    for (int turn = 1; turn <= TURNS; turn++) {
+        caller_say(caller, "%s", write);
+        caller_say(caller, "%s", read);
+    }
+    sim_run_us(sim, 10 * MS);
+    end_change(change);
+    int64_t began_us = 0;
+    for (int i = 0; i < 2 * TURNS - (change == NODE_DRAINS); i++) { /* a drain drops the read behind the last write */
+        const char *answer = caller_wait(caller);
+        cr_assert_eq(atoi(answer + strcspn(answer, "0123456789")), i / 2 + 1, "change %d: %s", change, answer);
+        began_us = i == 0 ? sim->now_us : began_us;
+    }
+    int64_t commits = (sim->now_us - began_us) / SYNC_US;
+    end();
+    return commits;
+}
+
+static void check_few_commits(const char *write, const char *read, int64_t most)
+{
+    for (enum change change = 0; change < CHANGE_COUNT; change++) {
+        int64_t commits = count_commits(write, read, change);
+        cr_assert_leq(commits, most, "the pipeline takes %d more commits after change %d", (int)commits, change);
+    }
+}
+
+Test(mixing, writes_and_reads_in_turns_take_few_commits_after_any_change_of_leader)
+{
+    check_few_commits("INCR n", "GET n", 3);
+}
+
+Test(mixing, writes_and_reads_of_a_whole_hash_in_turns_take_few_commits_after_any_change_of_leader)
+{
+    check_few_commits("HINCRBY hash n 1", "HGETALL hash", 3);
+}
+
+/* A simulated script is so slow that a trial takes only a few. */
+Test(mixing, scripts_and_reads_in_turns_take_few_commits_after_any_change_of_leader)
+{
+    check_few_commits(COUNT, "GET n", TURNS * 3 / 4);
+}
+
+/* ---- Transactions between scripts ---- */
+
 /* The script and the transaction gather behind a read, and so leave together. */
 static const char *ask_between_scripts(const char *command)
 {
@@ -162,7 +265,7 @@ Test(mixing, a_transaction_between_scripts_is_tracked)
     cr_assert_str_eq(caller_ask(caller, "CLIENT TRACKING ON REDIRECT %s NOLOOP", caller_ask(listener, "CLIENT ID")),
                      "OK");
     caller_ask(listener, "SUBSCRIBE __redis__:invalidate");
-    cr_assert_str_eq(ask_between_scripts("GET page"), "[nil]");
+    cr_assert_str_eq(ask_between_scripts("EXISTS page"), "[0]");
     cr_assert_str_eq(caller_wait(caller), "2");
     struct caller *other = caller_open(sim, leader);
     cr_assert_str_eq(caller_ask(other, "SET page 1"), "OK");

@@ -37,7 +37,7 @@ static void ask_again(struct exchange *exchange)
 static void retry(struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    if (session->pipeline.flight_view == session->sessions->status.view && !path_is_logged_query(exchange->path))
+    if (session->pipeline.flight_view == session->sessions->status.view)
         session->sessions->resume_us = clock_now_us() + RESUME_US;
     exchange->has_slept |= exchange->is_repeatable;
     ask_again(exchange);
@@ -122,7 +122,7 @@ static bool answers_logged(const struct letter *letter)
 }
 
 /* Returns the outcome that a reply reports, or OUTCOME_UNCERTAIN if the reply does not fit the request. Replies may
- * come from other members, so they are not trusted. */
+ * come from other members, so they are not trusted. A logged query counts as dropped if the log cannot answer it. */
 static enum outcome outcome_of(const struct exchange *exchange, const struct letter *letter)
 {
     static const enum exchange_needs NEEDS[OUTCOME_LAST + 1] = {[OUTCOME_APPLIED] = NEEDS_COMMAND,
@@ -132,8 +132,8 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
                                                                 [OUTCOME_ADMIN] = NEEDS_ADMIN};
     enum outcome outcome = letter->reply.outcome;
     bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
-    if (path_is_logged_query(exchange->path))
-        return answers_logged(letter) && !is_empty ? OUTCOME_READ : OUTCOME_NOT_EXECUTED;
+    if (path_is_logged_query(exchange->path) && outcome != OUTCOME_NOT_EXECUTED)
+        return answers_logged(letter) && !is_empty ? OUTCOME_READ : OUTCOME_DROPPED;
     if (NEEDS[outcome] == NEEDS_NOTHING)
         return outcome; /* it fits any request */
     return NEEDS[outcome] == exchange->needs && !is_empty ? outcome : OUTCOME_UNCERTAIN;
@@ -179,7 +179,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     case OUTCOME_DROPPED:
     case OUTCOME_UNLOGGABLE:
         exchange->was_dropped = true;
-        if (exchange->may_join) /* it has no script, so it can do without a trial */
+        if (exchange->may_join || path_is_logged_query(exchange->path)) /* it can do without a trial, or the log */
             ask_again(exchange);
         else if (outcome == OUTCOME_UNLOGGABLE)
             refuse_unloggable(exchange);

@@ -11,7 +11,7 @@
 
 #define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
 
-#define MIXED_MAX    256 /* takes the place of LOGGED_MAX while path_may_mix() */
+#define MIXED_MAX    256 /* takes the place of LOGGED_MAX for a fast query, while path_may_mix() */
 #define RECENT_REACH 32  /* a request is recent until this many more are sent */
 
 const char *const PATH_NAMES[PATH_COUNT] = {
@@ -69,15 +69,18 @@ static bool command_follows(const struct exchange *exchange)
     return false;
 }
 
-/* Returns whether a query may be logged. It is logged only when it is first sent, because a full disk refuses it. The
- * latest answers must have been small, because the answer to a logged query must be kept until the client reads it. */
+/* Returns whether a query may be logged. The latest answers must have been small, because the answer to a logged query
+ * must be kept until the client reads it. A query that has come back from another path stays out of the log, because
+ * its answer may have been too large. */
 static bool may_log(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
     size_t count = session->pipeline.commands_in_flight;
-    return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
+    if (exchange->was_dropped || (exchange->flight != 0 && !path_is_logged_query(exchange->path)))
+        return false;
+    return exchange->needs == NEEDS_QUERY && exchange->then.finish == NULL &&
            session->pipeline.queries_in_flight == 0 &&
-           (count < LOGGED_MAX || (count < MIXED_MAX && path_may_mix(session->sessions))) &&
+           (count < LOGGED_MAX || (count < MIXED_MAX && exchange->is_fast && path_may_mix(session->sessions))) &&
            session->outcomes.answer_bytes > 0 && session->outcomes.answer_bytes <= ANSWER_SMALL;
 }
 
@@ -106,7 +109,8 @@ static bool joins_trial(const struct exchange *exchange)
 }
 
 /* Returns whether a command is likely to follow a query. Besides the queue, there are two signs of that: a recent query
- * was logged for this reason, or a shared connection has had a recent command. */
+ * was logged for this reason, or a shared connection has had a recent command. The second sign counts only for a fast
+ * query, because any other may answer with a whole collection. */
 static bool is_mixed(const struct exchange *exchange)
 {
     const struct pipeline_state *pipeline = &exchange->session->pipeline;
@@ -114,7 +118,7 @@ static bool is_mixed(const struct exchange *exchange)
         return command_follows(exchange);
     if (pipeline->logged_number > 0 && exchange->number < pipeline->logged_number + LOGGED_REACH)
         return true;
-    bool is_short = exchange->may_join && exchange->bytes.size <= ANSWER_SMALL;
+    bool is_short = exchange->is_fast && exchange->may_join && exchange->bytes.size <= ANSWER_SMALL;
     if (is_short && is_recent(pipeline, pipeline->command_number) && path_is_shared(exchange->session))
         return true;
     return command_follows(exchange);

@@ -7,7 +7,8 @@
  *            another route. And a request that came back is not sent again while a later one is in flight.
  * Mixed:     a command must not overtake a query, so it waits for the query's answer. In a pipeline, that would cost a
  *            commit for each change of kind. So queries between commands are *logged*: they travel like commands.
- *            On a shared connection, so are the queries that follow a recent command.
+ *            On a shared connection, so are the fast queries that follow a recent command. A logged query that
+ *            comes back in a failover is logged again. If the log has refused it, it goes on as a plain query.
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/machine/trials.h). So a session
  *            never has scripts and other requests in flight together. To save a commit at each change of kind, small
  *            requests near a script *join* its trial, and then count as scripts here.

@@ -343,11 +343,11 @@ static void send_request(struct exchange *exchange, enum request_path path)
 
 static const char *why_overtaken(const struct exchange *exchange)
 {
+    if (exchange->needs != NEEDS_COMMAND)
+        return "the answer was lost, and a later command may have been executed";
     if (exchange->was_dropped)
         return "it could not run among the scripts of its pipeline, and a later command may have been executed";
-    if (exchange->needs == NEEDS_COMMAND)
-        return "the leader's refusal was lost, and a later command may have been executed";
-    return "the answer was lost, and a later command may have been executed";
+    return "the leader's refusal was lost, and a later command may have been executed";
 }
 
 static bool needs_new_check(const struct exchange *exchange)

@@ -124,7 +124,7 @@ struct exchange {
     bool has_open_receipt;    /* the client's machine must acknowledge its answer (receipts.h) */
     bool has_script;          /* the command needs a trial at the leader */
     bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
-    bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */
+    bool was_dropped;         /* a trial, or for a query the log, has refused it, so it takes another path */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
     uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */

@@ -354,17 +354,23 @@ static bool has_script(const struct transaction *transaction)
     return false;
 }
 
+/* Returns whether a read answers only with a number or a type, such as TTL. Those are the fast reads that take nothing
+ * but one key, except for the two that return its value. */
+static bool reads_no_value(const struct queued_command *queued)
+{
+    enum store_op op = queued->command->op;
+    return (queued->command->flags & CMD_FAST) != 0 && queued->count == 2 && op != STORE_GET && op != STORE_MGET;
+}
+
 /* Returns whether a transaction of this size may join a trial (pipeline.h). A trial logs the answers, so the
- * transaction may read at most one value. A trial also needs a part of the entry for itself. */
+ * transaction must not read a value. A trial also needs a part of the entry for itself. */
 static bool may_join(const struct transaction *transaction, size_t size)
 {
     const struct sessions *sessions = transaction->session->sessions;
-    size_t reads = 0;
     for (size_t i = 0; i < transaction->count; i++) {
         const struct queued_command *queued = &transaction->list[i];
         enum store_op op = queued->command->op;
-        bool is_about_one_value = (queued->command->flags & CMD_FAST) != 0 && queued->count == 2;
-        if (op == 0 || !store_op_may_join(op) || (store_op_is_read(op) && (++reads > 1 || !is_about_one_value)))
+        if (op == 0 || !store_op_may_join(op) || (store_op_is_read(op) && !reads_no_value(queued)))
             return false;
     }
     return transaction->watches == NULL && size <= sessions->usual_request_bytes / 2 && path_may_mix(sessions);

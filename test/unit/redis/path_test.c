@@ -1,6 +1,10 @@
 #include "redis/queue/path.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "base/buffer.h"
+#include "redis/commands/commands.h"
 #include "store/feature.h"
 #include "unit/lib/desk.h"
 
@@ -20,7 +24,7 @@ static void check(const char *lines, const char *expected)
             buffer_print(&text, "%s ", PATH_NAMES[exchange->path]);
     buffer_print(&text, "held=%s", HOLD_NAMES[session->queue.hold]);
     mailraft_buffer_put(&text, "", 1);
-    cr_assert_str_eq((const char *)text.bytes, expected);
+    cr_assert_str_eq((const char *)text.bytes, expected, "%s: %s", lines, (const char *)text.bytes);
     buffer_fini(&text);
 }
 
@@ -66,6 +70,43 @@ Test(path, only_a_plain_transaction_joins_a_trial_and_not_under_an_older_leader)
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nTTL a\r\nEXEC\r\n", "trial trial held=none");
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nPING\r\nEXEC\r\n", "trial held=trial");
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nSMEMBERS b\r\nEXEC\r\n", "trial held=trial");
-    check("EVAL x 0\r\nMULTI\r\nGET a\r\nGET b\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nGET a\r\nEXPIRE a 9\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nMGET a\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nHGET a b\r\nEXEC\r\n", "trial held=trial");
+    check("EVAL x 0\r\nMULTI\r\nGETDEL a\r\nEXEC\r\n", "trial trial held=none");
     check("EVAL x 0\r\nMULTI\r\nFLUSHDB\r\nEXEC\r\n", "trial held=trial");
+}
+
+Test(path, the_only_reads_of_a_transaction_in_a_trial_are_those_that_return_no_value)
+{
+    static const char WITHOUT_VALUE[] =
+        " exists touch type ttl pttl expiretime pexpiretime strlen llen hlen scard zcard xlen bitfield_ro ";
+    struct status status = desk_sessions()->status;
+    status.feature_level = FEATURE_MIXING;
+    desk_tells(&status);
+    for (const struct command *command = COMMANDS; command->name != NULL; command++) {
+        char lines[100], word[40];
+        if (command->subcommands != NULL || !store_op_is_read(command->op) || !command_takes(command, 2))
+            continue;
+        snprintf(lines, sizeof lines, "EVAL x 0\r\nMULTI\r\nINCR a\r\n%s a\r\nEXEC\r\n", command->name);
+        snprintf(word, sizeof word, " %s ", command->name);
+        bool joins = strstr(WITHOUT_VALUE, word) != NULL;
+        check(lines, joins ? "trial trial held=none" : "trial held=trial");
+    }
+}
+
+Test(path, a_fast_query_may_be_logged_behind_more_commands_than_any_other)
+{
+    struct status status = desk_sessions()->status;
+    status.feature_level = FEATURE_MIXING;
+    desk_tells(&status);
+    for (int is_fast = 0; is_fast <= 1; is_fast++) {
+        struct client *client = client_open();
+        struct session *session = client_session(client);
+        session->outcomes = (struct outcomes_state){.answer_bytes = 10};
+        for (int i = 0; i < 100; i++)
+            client_says(client, "SET a 1\r\n");
+        client_says(client, is_fast ? "GET a\r\nSET a 1\r\n" : "LRANGE a 0 -1\r\nSET a 1\r\n");
+        cr_assert_eq(session->pipeline.commands_in_flight, is_fast ? 102 : 100);
+    }
 }

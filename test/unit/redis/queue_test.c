@@ -123,6 +123,27 @@ Test(queue, a_logged_query_is_still_answered_if_the_disks_are_full)
     cr_assert_str_eq(client_hears(client), "$-1\r\n-MISCONF\r\n$-1\r\n");
 }
 
+Test(queue, a_logged_query_is_logged_again_over_the_next_route)
+{
+    send_mixed_pipeline();
+    desk_status(2, true);
+    for (size_t i = 1; i <= 3; i++)
+        desk_reply(i, NOT_EXECUTED);
+    cr_assert_str_eq(desk_asked(), "get a; incr a; get a");
+    cr_assert_eq(client_session(client)->pipeline.commands_in_flight, 3);
+}
+
+Test(queue, a_logged_query_that_the_leader_does_not_take_is_not_sent_again_at_once)
+{
+    send_mixed_pipeline();
+    desk_applies(1, "$-1\r\n");
+    desk_applies(2, ":1\r\n");
+    desk_reply(3, NOT_EXECUTED);
+    cr_assert_str_eq(desk_asked(), "");
+    desk_pass(100000);
+    cr_assert_str_eq(desk_asked(), "get a");
+}
+
 Test(queue, a_logged_query_that_the_leader_cannot_read_gets_that_error_and_spares_the_others)
 {
     send_mixed_pipeline();
