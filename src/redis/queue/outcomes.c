@@ -179,7 +179,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     case OUTCOME_DROPPED:
     case OUTCOME_UNLOGGABLE:
         exchange->was_dropped = true;
-        if (exchange->may_join || path_is_logged_query(exchange->path)) /* it can do without a trial, or the log */
+        if (exchange->may_join || path_is_logged_query(exchange->path)) /* another path can answer it */
             ask_again(exchange);
         else if (outcome == OUTCOME_UNLOGGABLE)
             refuse_unloggable(exchange);

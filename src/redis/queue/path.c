@@ -70,8 +70,8 @@ static bool command_follows(const struct exchange *exchange)
 }
 
 /* Returns whether a query may be logged. The latest answers must have been small, because the answer to a logged query
- * must be kept until the client reads it. A query that has come back from another path stays out of the log, because
- * its answer may have been too large. */
+ * must be kept until the client reads it. A query that was sent outside the log stays outside, because its answer may
+ * have been too large. So does a query that the log has refused, as on a full disk. */
 static bool may_log(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
@@ -104,13 +104,15 @@ static bool joins_trial(const struct exchange *exchange)
     if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
         session->outcomes.answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
         return false;
+    if (is_behind_trial && session->pipeline.is_mixed_trial && exchange->needs == NEEDS_QUERY && !exchange->is_fast)
+        return false;
     return (is_behind_trial && exchange->number <= session->pipeline.script_number + JOIN_REACH) ||
            script_follows(exchange);
 }
 
 /* Returns whether a command is likely to follow a query. Besides the queue, there are two signs of that: a recent query
- * was logged for this reason, or a shared connection has had a recent command. The second sign counts only for a fast
- * query, because any other may answer with a whole collection. */
+ * was logged for this reason, or a shared connection has had a recent command. A recent command counts only for a
+ * fast query, because other queries may return a whole collection. */
 static bool is_mixed(const struct exchange *exchange)
 {
     const struct pipeline_state *pipeline = &exchange->session->pipeline;

@@ -113,6 +113,10 @@ bool pipeline_depart(struct exchange *exchange, enum request_path path)
     struct session *session = exchange->session;
     const struct status *status = &session->sessions->status;
     bool needs_order = path_is_tried(path) && status->has_tags, must_log = needs_order && is_pipelined(session);
+    bool is_joined_transaction = path == PATH_TRIAL && !exchange->has_script && !exchange->is_plain;
+    if (session->pipeline.commands_in_flight == 0)
+        session->pipeline.is_mixed_trial = must_log && session->queue.unsent == NULL;
+    session->pipeline.is_mixed_trial |= is_joined_transaction;
     path_take(exchange, path);
     session->pipeline.is_script_alone = needs_order && !must_log;
     session->pipeline.flight_view = status->view;

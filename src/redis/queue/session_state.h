@@ -124,7 +124,7 @@ struct exchange {
     bool has_open_receipt;    /* the client's machine must acknowledge its answer (receipts.h) */
     bool has_script;          /* the command needs a trial at the leader */
     bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
-    bool was_dropped;         /* a trial, or for a query the log, has refused it, so it takes another path */
+    bool was_dropped;         /* a trial has dropped it, or the log could not answer it, so it takes another path */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
     uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */
@@ -182,6 +182,9 @@ struct pipeline_state {
     uint64_t handed_flight;  /* of the last query that local_reads.c has handed to the applier; 0: none */
     enum request_path path;  /* of the request that was sent last. If it is local, so are all others in flight */
     bool is_script_alone;    /* that request is a script that may leave no entry, so nothing is sent behind it */
+    /* The requests in flight are in a trial that needs path_may_mix(): it has a joined transaction, or its first script
+     * left before the next request came. A query joins such a trial only if it is fast. */
+    bool is_mixed_trial;
 };
 
 /* outcomes.c */

@@ -354,8 +354,8 @@ static bool has_script(const struct transaction *transaction)
     return false;
 }
 
-/* Returns whether a read answers only with a number or a type, such as TTL. Those are the fast reads that take nothing
- * but one key, except for the two that return its value. */
+/* Returns whether a read answers only with a number or a type, as TTL does. All fast reads with a single
+ * argument do, except GET and MGET. */
 static bool reads_no_value(const struct queued_command *queued)
 {
     enum store_op op = queued->command->op;
@@ -363,7 +363,7 @@ static bool reads_no_value(const struct queued_command *queued)
 }
 
 /* Returns whether a transaction of this size may join a trial (pipeline.h). A trial logs the answers, so the
- * transaction must not read a value. A trial also needs a part of the entry for itself. */
+ * transaction must have no read-only command that returns a value. A trial also needs a part of the entry. */
 static bool may_join(const struct transaction *transaction, size_t size)
 {
     const struct sessions *sessions = transaction->session->sessions;

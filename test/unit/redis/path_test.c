@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "redis/commands/commands.h"
+#include "redis/queue/queue.h"
 #include "store/feature.h"
 #include "unit/lib/desk.h"
 
@@ -26,6 +27,14 @@ static void check(const char *lines, const char *expected)
     mailraft_buffer_put(&text, "", 1);
     cr_assert_str_eq((const char *)text.bytes, expected, "%s: %s", lines, (const char *)text.bytes);
     buffer_fini(&text);
+}
+
+static void allow_mixing(bool is_follower)
+{
+    struct status status = desk_sessions()->status;
+    status.feature_level = FEATURE_MIXING;
+    status.has_tags = is_follower;
+    desk_tells(&status);
 }
 
 Test(path, follows_the_neighbours_in_a_pipeline)
@@ -81,9 +90,7 @@ Test(path, the_only_reads_of_a_transaction_in_a_trial_are_those_that_return_no_v
 {
     static const char WITHOUT_VALUE[] =
         " exists touch type ttl pttl expiretime pexpiretime strlen llen hlen scard zcard xlen bitfield_ro ";
-    struct status status = desk_sessions()->status;
-    status.feature_level = FEATURE_MIXING;
-    desk_tells(&status);
+    allow_mixing(false);
     for (const struct command *command = COMMANDS; command->name != NULL; command++) {
         char lines[100], word[40];
         if (command->subcommands != NULL || !store_op_is_read(command->op) || !command_takes(command, 2))
@@ -97,16 +104,55 @@ Test(path, the_only_reads_of_a_transaction_in_a_trial_are_those_that_return_no_v
 
 Test(path, a_fast_query_may_be_logged_behind_more_commands_than_any_other)
 {
-    struct status status = desk_sessions()->status;
-    status.feature_level = FEATURE_MIXING;
-    desk_tells(&status);
+    allow_mixing(false);
     for (int is_fast = 0; is_fast <= 1; is_fast++) {
         struct client *client = client_open();
         struct session *session = client_session(client);
-        session->outcomes = (struct outcomes_state){.answer_bytes = 10};
+        session->outcomes = (struct outcomes_state){.answer_bytes = 10, .unproven_bytes = ANSWERS_MAX / EXCHANGES_MAX};
         for (int i = 0; i < 100; i++)
             client_says(client, "SET a 1\r\n");
         client_says(client, is_fast ? "GET a\r\nSET a 1\r\n" : "LRANGE a 0 -1\r\nSET a 1\r\n");
         cr_assert_eq(session->pipeline.commands_in_flight, is_fast ? 102 : 100);
     }
+}
+
+Test(path, only_a_fast_query_joins_a_trial_behind_a_transaction)
+{
+    allow_mixing(false);
+    check("EVAL x 0\r\nLRANGE a 0 -1\r\n", "trial joined held=none");
+    check("EVAL x 0\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\nLRANGE a 0 -1\r\n", "trial trial joined held=trial");
+}
+
+Test(path, only_a_fast_query_joins_the_trial_of_a_shared_connections_last_script)
+{
+    allow_mixing(true);
+    struct client *client = client_open();
+    client_says(client, "INCR a\r\n");
+    client_says(client, "INCR a\r\n");
+    desk_applies(0, ":1\r\n");
+    desk_applies(1, ":2\r\n");
+    client_says(client, "EVAL x 0\r\n");
+    client_says(client, "GET a\r\nLRANGE a 0 -1\r\n");
+    cr_assert_eq(client_session(client)->pipeline.commands_in_flight, 2);
+    cr_assert_eq(client_session(client)->queue.hold, HOLD_TRIAL);
+}
+
+Test(path, a_long_pipeline_of_writes_and_reads_of_a_whole_hash_takes_few_commits)
+{
+    allow_mixing(false);
+    struct client *client = client_open();
+    struct session *session = client_session(client);
+    struct mailraft_buffer lines = {.bytes = NULL};
+    session->outcomes = (struct outcomes_state){.answer_bytes = 10, .unproven_bytes = ANSWERS_MAX / EXCHANGES_MAX};
+    for (int i = 0; i < 120; i++)
+        buffer_print(&lines, "HSET h f %d\r\nHGETALL h\r\n", i);
+    client_says_bytes(client, lines.bytes, lines.size);
+    buffer_fini(&lines);
+    int commits = 0;
+    for (size_t question = 0; question < desk_questions(); commits++)
+        for (size_t end = desk_questions(); question < end; question++)
+            (path_is_proposed(STAILQ_FIRST(&session->queue.exchanges)->path) ? desk_applies : desk_reads)(question,
+                                                                                                          ":1\r\n");
+    cr_assert(STAILQ_EMPTY(&session->queue.exchanges));
+    cr_assert_leq(commits, 4);
 }
