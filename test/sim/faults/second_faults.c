@@ -105,6 +105,18 @@ static bool are_elections_fast(const struct swarm *swarm)
     return 20 * swarm->delay_mended_us < swarm->timeout_us - swarm->sim->machines[0]->settings.election_timeout_min_us;
 }
 
+/* A node that has just started knows of no rival until the others have connected to it. */
+static bool hears_other_voters(struct sim *sim, raft_id id)
+{
+    const struct server *server = sim_server(sim, id);
+
+    for (int i = 0; i < server->peer_count; i++)
+        if (i != server->self && ids_have(sim->lineup.voters, server->peers[i].id) &&
+            !server->peers[i].connected[CHANNEL_URGENT])
+            return false;
+    return true;
+}
+
 void second_faults_hit_replay(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -120,9 +132,11 @@ void second_faults_hit_replay(struct swarm *swarm)
     sim_run_until(sim, 4 * swarm->timeout_us, is_replaying, late);
     sim_run_us(sim, swarm_draw_times(swarm, 0, 1));
     if (is_replaying(sim, late) && sim_leader(sim) != NO_ONE) {
+        bool must_stand_back = can_pass_entries && are_elections_fast(swarm) && hears_other_voters(sim, late->id);
+
         sim_trace(sim, "a second fault hits the leader while node %d applies its log", late->id);
         sim->tally.situations[SITUATION_REPLAY] = true;
-        if (replace_leader(swarm) == late && is_replaying(sim, late) && can_pass_entries && are_elections_fast(swarm))
+        if (replace_leader(swarm) == late && is_replaying(sim, late) && must_stand_back)
             sim_fail("node %d has won while it still applies its log, beside a node that is ready", late->id);
     }
     mend_all(swarm);
