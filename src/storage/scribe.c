@@ -43,6 +43,9 @@ struct scribe {
     struct file_maker *maker; /* makes the next segment */
     struct thread thread;
 
+    struct mutex mutex;           /* guards the next field, and the offset in that letter */
+    struct letter *queued_offset; /* the last LETTER_SAVE_OFFSET, until the scribe begins with it; otherwise NULL */
+
     /* Only its own thread uses the rest. */
     size_t entry_bytes_max; /* the next segment gets room for such an entry; grows if a larger entry comes */
     size_t waiting_bytes;   /* as in struct file_needs */
@@ -596,6 +599,15 @@ static bool do_work(struct scribe *scribe, struct letter *request, int64_t now_u
            promote_next_file(scribe, err);
 }
 
+/* Ends the time in which scribe_merge_offset() may change a request. */
+static void claim_offset(struct scribe *scribe, const struct letter *request)
+{
+    mutex_lock(&scribe->mutex);
+    if (scribe->queued_offset == request)
+        scribe->queued_offset = NULL;
+    mutex_unlock(&scribe->mutex);
+}
+
 /* Opens the folder, and handles requests until LETTER_NO_MORE. After a failure it ignores them. */
 static void work(struct scribe *scribe)
 {
@@ -612,6 +624,8 @@ static void work(struct scribe *scribe)
             delay(scribe, letter);
             continue;
         }
+        if (letter != NULL && letter->kind == LETTER_SAVE_OFFSET)
+            claim_offset(scribe, letter);
         more = letter == NULL || letter->kind != LETTER_NO_MORE;
         if (works && !do_work(scribe, letter, now_us, &err)) {
             report_failure(scribe, &err);
@@ -654,6 +668,7 @@ static void scribe_main(void *context)
 static void scribe_free(struct scribe *scribe)
 {
     pile_free(scribe->pile);
+    mutex_fini(&scribe->mutex);
     memory_free(scribe);
 }
 
@@ -662,6 +677,7 @@ struct scribe *scribe_start(const struct scribe_settings *settings, struct pile 
     struct scribe *scribe = memory_new(sizeof *scribe);
     scribe->settings = *settings;
     scribe->pile = pile_new();
+    mutex_init(&scribe->mutex);
     scribe->answers = answers;
     scribe->entry_bytes_max = settings->entry_bytes_max;
     scribe->surplus_bytes = UINT64_MAX;
@@ -689,7 +705,21 @@ void scribe_save_offset(struct scribe *scribe, struct clock_offset offset)
 {
     struct letter *letter = letter_new(LETTER_SAVE_OFFSET);
     letter->clock_offset = offset;
+    mutex_lock(&scribe->mutex);
+    scribe->queued_offset = letter;
+    mutex_unlock(&scribe->mutex);
     pile_put(scribe->pile, LANE_INNER, letter);
+}
+
+void scribe_merge_offset(struct scribe *scribe, struct clock_offset offset)
+{
+    mutex_lock(&scribe->mutex);
+    bool is_queued = scribe->queued_offset != NULL;
+    if (is_queued)
+        scribe->queued_offset->clock_offset = offset;
+    mutex_unlock(&scribe->mutex);
+    if (!is_queued)
+        scribe_save_offset(scribe, offset);
 }
 
 void scribe_mark_contradicted(struct scribe *scribe)

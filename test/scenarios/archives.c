@@ -843,3 +843,19 @@ Test(archives, a_follower_that_was_away_sends_all_acknowledged_writes_as_rdb)
                               9));
     sim_free(sim);
 }
+
+Test(archives, a_history_does_not_make_a_follower_with_a_slow_disk_fall_ever_further_behind)
+{
+    struct sim *sim = open_cluster(3, HOUR, 0);
+    raft_id leader = sim_leader(sim), slow = leader % 3 + 1;
+    struct caller *caller = caller_open(sim, leader);
+    sim_disk_sync_us(sim, slow, SECOND, SECOND);
+    for (int i = 0; i < 150; i++) {
+        cr_assert_str_eq(caller_ask(caller, "SET key %d", i), "OK");
+        sim_run_us(sim, SECOND / 5);
+    }
+    raft_index lag = sim_server(sim, leader)->commit_index - sim_server(sim, slow)->raft_log.durable_index;
+    cr_assert_lt(lag, 25, "the follower lacks %d entries", (int)lag);
+    caller_close(caller);
+    sim_free(sim);
+}

@@ -405,3 +405,53 @@ Test(outages, a_voter_that_has_missed_the_suspension_of_the_leader_does_not_brin
     miss_a_suspension(false);
     miss_a_suspension(true);
 }
+
+/* ---- Uneven networks ---- */
+
+/* Lets the delay of all messages change between none and this much. Each delay lasts for 300 ms longer. */
+static void run_with_jitter(int64_t jitter_us, int64_t us)
+{
+    for (int64_t end_us = sim_now_us(sim) + us; sim_now_us(sim) < end_us; sim_run_us(sim, 10 * (int64_t)MS)) {
+        sim_network(sim)->delay_min_us = 100 + jitter_us * (sim_now_us(sim) / (jitter_us + 300 * (int64_t)MS) % 2);
+        sim_network(sim)->delay_max_us = sim_network(sim)->delay_min_us + 100;
+    }
+}
+
+/* The longer jitter is more than AGREEMENT_US, so the offset is saved in both directions. */
+Test(outages, jitter_does_not_clog_a_slow_disk)
+{
+    static const int64_t JITTER_US[] = {40 * (int64_t)MS, 400 * (int64_t)MS}, SYNC_US[] = {300000, 600000},
+                         WRITE_US[] = {700000, 5000000};
+    for (int i = 0; i < 2; i++) {
+        sim = served_cluster_patient(1, 3, 60 * (int64_t)SECOND);
+        for (raft_id id = 1; id <= 3; id++) {
+            struct node_settings *settings = &sim_server(sim, id)->settings;
+            settings->counts_downtime = true;
+            settings->election_timeout_min_us = 2 * (int64_t)SECOND;
+            settings->election_timeout_max_us = 3 * (int64_t)SECOND;
+            sim_machine(sim, id)->settings = *settings;
+        }
+        sim_run_us(sim, SECOND);
+        for (raft_id id = 1; id <= 3; id++)
+            sim_disk_sync_us(sim, id, SYNC_US[i], SYNC_US[i]);
+        run_with_jitter(JITTER_US[i], 28 * (int64_t)SECOND);
+        int64_t began_us = sim_now_us(sim);
+        set_key();
+        cr_assert_lt(sim_now_us(sim) - began_us, WRITE_US[i], "a write waits for %ld ms",
+                     (long)((sim_now_us(sim) - began_us) / MS));
+        sim_free(sim);
+    }
+}
+
+Test(outages, an_offset_that_jitter_has_raised_lets_no_key_expire_early_and_falls_again)
+{
+    for (int calm_s = 0; calm_s <= 11; calm_s += 11) {
+        begin(2, 3);
+        run_with_jitter(80 * (int64_t)MS, 3 * (int64_t)SECOND);
+        run_with_jitter(0, calm_s * (int64_t)SECOND + 100 * (int64_t)MS);
+        stop(ALL);
+        start(ALL);
+        cr_assert_lt(delay_us(), calm_s == 0 ? 80 * MS + SKEW_US : SKEW_US);
+        sim_free(sim);
+    }
+}

@@ -158,10 +158,12 @@ void healing_read(struct server *server)
 
 /* ---- Healing ---- */
 
-/* Returns whether the archive should learn of the last commit now. Under load, the next frame would tell it anyway. */
+/* Returns whether the archive should learn of the last commit now. While entries wait for the disk, their frames tell
+ * it. A standing between them would cost another sync, and a slow disk would fall ever further behind. */
 static bool archive_is_behind(const struct server *server)
 {
     return server->settings.history_us > 0 && server->commit_index > server->healing.standing.commit_index &&
+           server->raft_log.durable_index == raft_log_last_index(&server->raft_log) &&
            server->room.own == MAILRAFT_ROOM_ENOUGH && server->now_us >= server->healing.noted_us + NOTE_COMMIT_US;
 }
 

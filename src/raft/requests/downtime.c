@@ -9,16 +9,24 @@
 #define MOVED_US     20000  /* a smaller change of the offset is not saved */
 #define MOVED_FOR_US 200000 /* nor a shorter one, as by a late heartbeat, unless the clock was set */
 
+/* A fall by less than AGREEMENT_US must last this long, because jitter would otherwise keep the disk busy. An offset
+ * that is too high lets nothing expire early. */
+#define FALLEN_FOR_US 10000000
+
 #define AGREEMENT_US 250000   /* estimates that differ by more show that time may be lost */
 #define SET_BACK_US  60000000 /* see Set back in downtime.h */
 
 /* ---- Our offset ---- */
 
-static void save(struct server *server, struct clock_offset offset)
+/* A new epoch, or the offset of a clock that was set, never overtakes entries that were asked for earlier. */
+static void save(struct server *server, struct clock_offset offset, bool is_clock_set)
 {
+    if (is_clock_set || offset.epoch != server->downtime.saved.epoch)
+        scribe_save_offset(server->scribe, offset);
+    else
+        scribe_merge_offset(server->scribe, offset);
     server->downtime.saved = offset;
     server->downtime.moved_us = 0;
-    scribe_save_offset(server->scribe, offset);
 }
 
 void downtime_begin(struct server *server, const struct storage_opened *opened)
@@ -44,19 +52,21 @@ void downtime_watch_clock(struct server *server)
     if (downtime->heard_term == 0)
         return;
     int64_t now_us = clock_now_us(), wall_us = clock_wall_us();
-    int64_t patience_us = llabs(wall_us - now_us - downtime->wall_lead_us) < MOVED_US ? MOVED_FOR_US : 0;
+    bool is_clock_set = llabs(wall_us - now_us - downtime->wall_lead_us) >= MOVED_US;
     struct clock_offset offset = {downtime->epoch, .us = wall_us - cluster_time_now(&server->time, now_us)};
     offset.former_us = keeps_former(downtime, offset.us) ? downtime->saved.former_us : offset.us;
     downtime->wall_lead_us = wall_us - now_us;
     if (!server->settings.counts_downtime || llabs(offset.us) > WALL_OFFSET_US_MAX)
         offset = (struct clock_offset){.epoch = 0};
-    if (llabs(offset.us - downtime->saved.us) < MOVED_US)
+    int64_t fall_us = downtime->saved.us - offset.us;
+    int64_t patience_us = is_clock_set ? 0 : fall_us > 0 && fall_us < AGREEMENT_US ? FALLEN_FOR_US : MOVED_FOR_US;
+    if (llabs(fall_us) < MOVED_US)
         downtime->moved_us = 0;
     else if (downtime->moved_us == 0)
         downtime->moved_us = server->now_us;
     if (offset.epoch != downtime->saved.epoch ||
         (downtime->moved_us != 0 && server->now_us >= downtime->moved_us + patience_us))
-        save(server, offset);
+        save(server, offset, is_clock_set);
 }
 
 /* ---- Our count ---- */

@@ -461,6 +461,40 @@ static struct scene play(void (*part)(struct scene *))
     return play_with(SEGMENT_BYTES, part);
 }
 
+static int64_t offset_on_disk(const struct scene *scene)
+{
+    int64_t offset_us = 0;
+    sim_disk_read(scene->sim, 1, BALLOT, 52, &offset_us, sizeof offset_us);
+    return offset_us;
+}
+
+static void merge_offsets(struct scene *scene)
+{
+    expect(scene, "opened");
+    expect_nothing(scene, MAKER_US);
+    sim_disk_sync_us(scene->sim, 1, 1000, 1000);
+    int64_t began_us = clock_now_us();
+    for (int64_t us = 1; us <= 50; us++)
+        scribe_merge_offset(scene->scribe, (struct clock_offset){.epoch = 1, .us = us});
+    save(scene, 1, 1, 1, 1, 100);
+    scribe_save_offset(scene->scribe, (struct clock_offset){.epoch = 2, .us = 200});
+    scribe_save_ballot(scene->scribe, 1, (struct ballot){2, 3});
+    scribe_merge_offset(scene->scribe, (struct clock_offset){.epoch = 2, .us = 201});
+    expect(scene, "entries 1: 1-1");
+    cr_assert_lt(clock_now_us() - began_us, 10000);
+    cr_assert_eq(offset_on_disk(scene), 50);
+    expect(scene, "ballot 1");
+    cr_assert_eq(offset_on_disk(scene), 201);
+    scribe_merge_offset(scene->scribe, (struct clock_offset){.epoch = 2, .us = 202}); /* none waits any more */
+    end(scene);
+    cr_assert_eq(offset_on_disk(scene), 202);
+}
+
+Test(scribe, an_offset_is_merged_only_into_the_last_one_that_waits)
+{
+    sim_free(play(merge_offsets).sim);
+}
+
 /* Compares the frames of a segment. Each is "FIRST-LAST" or "witness". */
 static void expect_frames(const struct scene *scene, uint64_t file, const char *expected)
 {
