@@ -4,21 +4,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/credit.h"
 #include "base/memory.h"
+#include "mail/refusals.h"
 
-#define DUPLICATE_US        8000000  /* a process must be refused for this long before it is reported */
-#define DUPLICATE_MEMORY_US 12000000 /* is longer, so that the report has no gap if the two change places */
+/* An alarm outlasts the last refusal by this much, so that it has no gap if the two processes change places. */
+#define ALARM_US (REFUSALS_CLONE_US + 4000000)
 
-/* An unbroken series of refusals because another process with the same id is connected. */
-struct refusals {
-    uint64_t incarnation; /* of the connected process */
-    int64_t first_us, last_us;
-    uint64_t bytes; /* that the connected process had sent at the last refusal */
+struct alarm {
     struct duplicate report;
-    int64_t reported_until_us;
+    int64_t until_us;
 };
 
 TAILQ_HEAD(arrival_list, arrival);
@@ -34,7 +32,9 @@ struct arrivals {
     bool shut;
     raft_id ids[PEERS_MAX];                           /* the peer that had each position last */
     struct arrival *newest[PEERS_MAX][CHANNEL_COUNT]; /* the admitted one of each peer and channel; NULL: none */
+    int silent_count[PEERS_MAX];                      /* open arrivals that have was_silent */
     struct refusals refusals[PEERS_MAX];
+    struct alarm alarms[PEERS_MAX];
 };
 
 struct arrivals *arrivals_new(struct mailbox_shared *shared)
@@ -137,7 +137,7 @@ static void shut_older(struct arrivals *arrivals, const struct arrival *than)
     struct arrival *arrival;
     TAILQ_FOREACH (arrival, &arrivals->open, in_list)
         if (arrival->admitted && arrival->link.peer == than->link.peer && arrival->link.channel == than->link.channel &&
-            arrival->link.connection < than->link.connection)
+            arrival->link.incarnation == than->link.incarnation && arrival->link.connection < than->link.connection)
             stream_shutdown(arrival->stream);
 }
 
@@ -160,6 +160,7 @@ static void close_arrival(struct arrivals *arrivals, struct arrival *arrival)
         shut_older(arrivals, arrival); /* in case its reader failed before it called arrivals_replace() */
         if (*newest == arrival)
             *newest = NULL;
+        arrivals->silent_count[arrival->position] -= arrival->was_silent;
     } else {
         arrivals->stranger_count--;
     }
@@ -195,24 +196,6 @@ void arrivals_leave(struct arrival *arrival)
 
 /* ---- Admission ---- */
 
-/* Checks that a connection is newer than those that its peer has open now, one per channel. The mutex is held. Closed
- * connections do not count. Otherwise one wrong, high number would keep a peer out for good. */
-static bool check_newer(struct arrival *const open[CHANNEL_COUNT], const struct hello *hello,
-                        struct mailraft_error *err)
-{
-    for (int channel = 0; channel < CHANNEL_COUNT; channel++)
-        if (open[channel] != NULL && open[channel]->link.incarnation != hello->incarnation)
-            return error_raise(err, &PROTOCOL_ERROR, "another process with the id %" PRId32 " is connected from %s",
-                               hello->sender, stream_peer(open[channel]->stream));
-    const struct arrival *present = open[hello->channel];
-    if (present != NULL && hello->connection <= present->link.connection)
-        return error_raise(err, &PROTOCOL_ERROR,
-                           "connection %" PRIu64 " of member %" PRId32
-                           " is not newer than its open connection %" PRIu64,
-                           hello->connection, hello->sender, present->link.connection);
-    return true;
-}
-
 /* A clone may have the config of its original. Then only the hosts that they call from tell them apart. */
 static void describe(const struct arrival *arrival, const struct arrival *other, char text[ADDRESS_TEXT_MAX])
 {
@@ -223,26 +206,84 @@ static void describe(const struct arrival *arrival, const struct arrival *other,
         address_format(&arrival->said, text, ADDRESS_TEXT_MAX);
 }
 
-/* The mutex is held. */
-static void note_refusal(const struct arrival *refused, int position, const struct hello *hello)
+/* Returns whether bytes wait for a reader, or it waits for the server. The mutex is held. */
+static bool is_behind(const struct arrival *arrival)
 {
-    const struct arrival *connected = refused->arrivals->newest[position][CHANNEL_URGENT];
-    struct refusals *refusals = &refused->arrivals->refusals[position];
-    if (connected == NULL || connected->link.incarnation == hello->incarnation)
-        return;
-    int64_t now_us = clock_now_us();
-    uint64_t bytes = stream_bytes_read(connected->stream);
-    if (refusals->incarnation != connected->link.incarnation || now_us > refusals->last_us + DUPLICATE_US) {
-        refusals->incarnation = connected->link.incarnation;
-        refusals->first_us = now_us;
-    } else if (now_us >= refusals->first_us + DUPLICATE_US && bytes != refusals->bytes) {
-        refusals->reported_until_us = now_us + DUPLICATE_MEMORY_US;
-        refusals->report.id = hello->sender;
-        describe(connected, refused, refusals->report.connected);
-        describe(refused, connected, refusals->report.refused);
+    return stream_has_unread(arrival->stream) ||
+           credit_is_used_up(arrival->shared->credits[arrival->position][arrival->link.channel]);
+}
+
+/* Finds the process that has open connections at a position. Returns one of them, or NULL. The mutex is held. */
+static const struct arrival *find_connected(const struct arrivals *arrivals, int position, int64_t now_us,
+                                            struct connected_process *process)
+{
+    const struct arrival *found = NULL;
+    *process = (struct connected_process){.heard_us = INT64_MIN};
+    for (int channel = CHANNEL_COUNT; channel-- > 0;) {
+        const struct arrival *arrival = arrivals->newest[position][channel];
+        if (arrival == NULL)
+            continue;
+        found = arrival;
+        int64_t heard_us = now_us - stream_silent_us(arrival->stream);
+        if (channel == CHANNEL_URGENT)
+            process->heard_urgent_us = heard_us;
+        if (!arrival->sends_probes || is_behind(arrival)) /* then silence is no sign of death */
+            heard_us = now_us;
+        process->incarnation = arrival->link.incarnation;
+        process->heard_us = MAX(process->heard_us, heard_us);
     }
-    refusals->last_us = now_us;
-    refusals->bytes = bytes;
+    return found;
+}
+
+/* Shuts down the connections of a silent process, and frees its position. The mutex is held. */
+static void shut_silent(struct arrivals *arrivals, int position)
+{
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
+        struct arrival *arrival = arrivals->newest[position][channel];
+        if (arrival == NULL)
+            continue;
+        arrival->was_silent = true;
+        stream_shutdown(arrival->stream);
+        arrivals->newest[position][channel] = NULL;
+        arrivals->silent_count[position]++;
+    }
+}
+
+/* Checks that no other process with the caller's id is connected, or else replaces that process. The mutex is held. */
+static bool check_process(const struct arrival *caller, int position, const struct hello *hello,
+                          struct mailraft_error *err)
+{
+    struct arrivals *arrivals = caller->arrivals;
+    int64_t now_us = clock_now_us();
+    struct connected_process process;
+    const struct arrival *connected = find_connected(arrivals, position, now_us, &process);
+    if (connected == NULL || process.incarnation == hello->incarnation)
+        return true;
+    enum refusal_verdict verdict = refusals_judge(&arrivals->refusals[position], hello->incarnation, &process, now_us);
+    if (verdict == REFUSAL_REPLACE) {
+        shut_silent(arrivals, position);
+        return true;
+    }
+    if (verdict == REFUSAL_ALARM) {
+        struct alarm *alarm = &arrivals->alarms[position];
+        alarm->until_us = now_us + ALARM_US;
+        alarm->report.id = hello->sender;
+        describe(connected, caller, alarm->report.connected);
+        describe(caller, connected, alarm->report.refused);
+    }
+    return error_raise(err, &PROTOCOL_ERROR, "another process with the id %" PRId32 " is connected from %s",
+                       hello->sender, stream_peer(connected->stream));
+}
+
+/* Checks that a connection is newer than the one that its process has open on this channel. The mutex is held. Closed
+ * connections do not count. Otherwise one wrong, high number would keep a peer out for good. */
+static bool check_newer(const struct arrival *present, const struct hello *hello, struct mailraft_error *err)
+{
+    if (present == NULL || hello->connection > present->link.connection)
+        return true;
+    return error_raise(err, &PROTOCOL_ERROR,
+                       "connection %" PRIu64 " of member %" PRId32 " is not newer than its open connection %" PRIu64,
+                       hello->connection, hello->sender, present->link.connection);
 }
 
 struct duplicate arrivals_duplicate(struct arrivals *arrivals)
@@ -251,8 +292,8 @@ struct duplicate arrivals_duplicate(struct arrivals *arrivals)
     int64_t now_us = clock_now_us();
     mutex_lock(&arrivals->mutex);
     for (int i = 0; i < PEERS_MAX; i++)
-        if (now_us < arrivals->refusals[i].reported_until_us)
-            duplicate = arrivals->refusals[i].report;
+        if (now_us < arrivals->alarms[i].until_us)
+            duplicate = arrivals->alarms[i].report;
     mutex_unlock(&arrivals->mutex);
     return duplicate;
 }
@@ -278,20 +319,23 @@ bool arrivals_admit(struct arrival *arrival, const struct hello *hello, struct m
     mutex_lock(&arrivals->mutex);
     arrival->said = hello->peer;
     int position = find_position(arrivals, hello->sender);
-    bool good = position >= 0 && check_newer(arrivals->newest[position], hello, err);
+    bool good = position >= 0 && check_process(arrival, position, hello, err) &&
+                check_newer(arrivals->newest[position][hello->channel], hello, err);
     if (position < 0)
         error_raise(err, &PROTOCOL_ERROR, "%d other nodes are connected already", PEERS_MAX);
-    else if (!good)
-        note_refusal(arrival, position, hello);
     if (good) {
         arrivals->ids[position] = hello->sender;
         arrival->admitted = true;
         arrival->link = (struct link){hello->sender, hello->channel, hello->incarnation, hello->connection};
         arrival->position = position;
+        arrival->sends_probes = message_type_is_known(LINK_PROBE, hello->version_highest);
         arrivals->newest[position][hello->channel] = arrival;
         arrivals->stranger_count--;
         wake_all(&arrivals->changed);
     }
+    /* The server must get the last letter of a replaced process before the first one of its successor. */
+    while (good && arrivals->silent_count[position] > 0)
+        wake_wait_until(&arrivals->changed, &arrivals->mutex, CLOCK_NEVER);
     mutex_unlock(&arrivals->mutex);
     return good;
 }
@@ -311,13 +355,11 @@ struct intake arrivals_intake(struct arrivals *arrivals, raft_id id, enum channe
     const struct arrival *arrival = position >= 0 ? arrivals->newest[position][channel] : NULL;
     if (arrival != NULL) {
         /* Bytes that the reader takes between these two calls show in the count. */
-        intake.reader_is_behind = stream_has_unread(arrival->stream);
+        intake.reader_is_behind = is_behind(arrival);
         intake.bytes = stream_bytes_read(arrival->stream);
         intake.connection = arrival->link.connection;
     }
     mutex_unlock(&arrivals->mutex);
-    if (intake.connection != 0 && credit_is_used_up(arrivals->shared->credits[position][channel]))
-        intake.reader_is_behind = true;
     return intake;
 }
 

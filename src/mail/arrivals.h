@@ -4,8 +4,7 @@
  *            connection per channel, and a newer one of the same process replaces it. Refused are: a connection that is
  *            not newer than the present one, and a connection of another process with the same id, while any connection
  *            of the first process is open. So of two processes with one id, only one is heard.
- * Duplicate: a node that has restarted or moved may be refused, too, until its old connections end. So two processes
- *            are reported only if one has been refused for several seconds, and the other one still sends.
+ * Duplicate: refusals.h decides when two such processes are reported, and when the first one is replaced.
  * Threads:   the listener calls await_room, start and sweep. Each reader calls admit, replace and leave, for its own
  *            arrival. The server calls intake and duplicate. The thread that stops the mailbox calls shut and
  *            free.
@@ -35,6 +34,9 @@ struct arrival {
     struct link link;    /* who is connected, and over which connection */
     int position;        /* below PEERS_MAX; the same for all open connections of a peer */
     struct address said; /* its address for peers, as its config has it */
+    bool sends_probes;   /* so its process is never silent for long */
+
+    _Atomic bool was_silent; /* another reader has shut it down, because its process was replaced */
 };
 
 struct arrivals *arrivals_new(struct mailbox_shared *shared);

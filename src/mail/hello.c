@@ -148,6 +148,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
 struct introduction hello_introduction(const struct hello *hello)
 {
     return (struct introduction){
+        .incarnation = hello->incarnation,
         .data_id = hello->data_id,
         .cluster_uuid = hello->cluster_uuid,
         .rejoin_empty = hello->rejoin_empty,

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "mail/handshake.h"
 #include "mail/namesake.h"
+#include "mail/refusals.h"
 
 #define BUFFER_BYTES_MIN 512 /* enough for each message of an election */
 #define PORTION_BYTES    (64 * 1024)
@@ -202,6 +203,9 @@ void reader_main(void *context)
     struct hello hello;
     if (shake_hands(arrival, &hello, &err))
         read_connection(arrival, &hello, &err);
+    if (arrival->was_silent)
+        error_raise(&err, &PROTOCOL_ERROR, "it has been silent for %d seconds, so a new process takes its place",
+                    REFUSALS_SILENCE_US / 1000000);
     log_end(arrival, &err);
     arrivals_leave(arrival);
 }

@@ -317,6 +317,14 @@ bool stream_has_unread(const struct stream *stream)
     return ioctl(stream->fd, FIONREAD, &count) == 0 && count > 0;
 }
 
+int64_t stream_silent_us(const struct stream *stream)
+{
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    return getsockopt(stream->fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_last_data_recv * INT64_C(1000)
+                                                                            : 0;
+}
+
 bool stream_write_parts(struct stream *stream, struct iovec *parts, size_t count, size_t *written,
                         struct mailraft_error *err)
 {

@@ -5,7 +5,7 @@
  * Errors:    NETWORK_ERROR or a class below it. A call that was interrupted by a signal goes on. No write raises
  *            SIGPIPE.
  * Options:   bytes leave at once (TCP_NODELAY). If the other machine is gone, the stream breaks after about four
- *            seconds (keepalive, TCP_USER_TIMEOUT). */
+ *            seconds (keepalive, TCP_USER_TIMEOUT). Behind a proxy, that machine is the proxy's. */
 #ifndef NET_STREAM_H
 #define NET_STREAM_H
 
@@ -81,6 +81,9 @@ bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t d
  * count, too. Any thread may call them after stream_begin_tls(). */
 uint64_t stream_bytes_read(const struct stream *stream);
 bool stream_has_unread(const struct stream *stream);
+
+/* Returns how long ago the last byte arrived at a TCP socket, read or not; 0: unknown. Any thread may call it. */
+int64_t stream_silent_us(const struct stream *stream);
 
 /* Writes as many bytes as the socket takes without waiting, perhaps none. */
 bool stream_write_some(struct stream *stream, const void *bytes, size_t size, size_t *written,

@@ -4,7 +4,8 @@
 #include "raft/replication.h"
 #include "raft/members/roster.h"
 
-/* A member has started anew: the connections of its earlier process are closed, or will be. */
+/* A member has started anew. The connections from its earlier process are closed. Ours to that process may still be
+ * open, because a proxy takes their bytes. */
 static void begin_incarnation(struct server *server, struct peer *peer, uint64_t incarnation)
 {
     evidence_restarted(server, peer);
@@ -22,6 +23,8 @@ static void begin_incarnation(struct server *server, struct peer *peer, uint64_t
     for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
         peer->connected[channel] = false;
         peer->connection[channel] = 0;
+        if (peer->reached[channel] != 0 && peer->reached_incarnation[channel] != incarnation)
+            mailbox_reconnect(server->mailbox, peer->id, (enum channel)channel);
     }
 }
 
@@ -69,6 +72,7 @@ static void note_reached(struct server *server, struct peer *peer, int position)
     if (letter->link.connection < peer->reached[letter->link.channel])
         return; /* we have hung up and called again since */
     peer->reached[letter->link.channel] = letter->link.connection;
+    peer->reached_incarnation[letter->link.channel] = letter->hello.incarnation;
     peer->reached_folder = letter->hello.data_id;
     peer->reached_born = !cluster_uuid_is_none(&letter->hello.cluster_uuid);
     membership_warn(server);

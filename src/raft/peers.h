@@ -29,14 +29,15 @@ struct peer {
     bool connected[CHANNEL_COUNT];      /* ... and whether it is still open */
     uint64_t reached[CHANNEL_COUNT];    /* number of our own connection to it; 0: it has none */
     struct introduction hello;          /* what it said of itself when it last connected; data_id zeros: never */
-    struct data_id reached_folder;      /* the folder of the process that we last reached */
-    bool reached_born;                  /* it knew the cluster's uuid when we last reached it */
-    uint64_t warned_incarnation;        /* the process about whose empty data folder we logged a warning */
-    uint64_t told_incarnation;          /* the process that we have told that it is not a member ... */
-    int64_t tell_us;                    /* ... and when to tell it again */
-    int64_t spoke_us;                   /* when its last message arrived ... */
-    raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
-    int64_t closed_us;                  /* when its urgent connection last closed right after a message; 0: never */
+    uint64_t reached_incarnation[CHANNEL_COUNT]; /* the process at the other end of each of our connections */
+    struct data_id reached_folder;               /* the folder of the process that we last reached */
+    bool reached_born;                           /* it knew the cluster's uuid when we last reached it */
+    uint64_t warned_incarnation;                 /* the process about whose empty data folder we logged a warning */
+    uint64_t told_incarnation;                   /* the process that we have told that it is not a member ... */
+    int64_t tell_us;                             /* ... and when to tell it again */
+    int64_t spoke_us;                            /* when its last message arrived ... */
+    raft_term spoke_term; /* ... and evidence.term then, if it or we led that term; otherwise 0 */
+    int64_t closed_us;    /* when its urgent connection last closed right after a message; 0: never */
 
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;

@@ -22,6 +22,7 @@ SUBJECTS = {
     "moving": ["src/move/*", "src/rdb/*"],
     "network": ["src/mail/*"],
     "pages": ["README.md", "conf/manual/outbox-and-timers.md"],
+    "proxies": ["src/mail/arrivals.*", "src/mail/refusals.*", "src/raft/peers.*"],
     "release": ["src/store/feature.h", "src/*/configuration.*", "src/mail/hello.*", "src/storage/identity.*"],
     "sharding": ["conf/manual/production.md", "conf/haproxy.cfg"],
     "slips": ["src/tool/*"],

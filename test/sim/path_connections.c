@@ -107,12 +107,51 @@ void path_notice_fire(struct event *event)
     path_retry(the_sim, path, RETRY_US_MIN, RETRY_US_MAX);
 }
 
+/* Returns whether a proxy keeps the connection of a dead process open at a receiver that still runs. */
+static bool is_half_open(const struct path *path)
+{
+    return path->is_kept && path->closing != NULL && is_process(path->to, path->closing->to_life);
+}
+
 void path_hasten_closing(struct sim *sim, const struct path *path)
 {
     int64_t soon_us = sim->now_us + NOTICE_US_MAX;
 
+    if (is_half_open(path))
+        return;
     if (path->closing != NULL && path->closing->event.place != 0 && path->closing->event.due_us > soon_us)
         event_schedule(sim, &path->closing->event, soon_us > path->latest_us ? soon_us : path->latest_us);
+}
+
+/* Lets the receiver close the connections that a proxy keeps for a dead process, if mail/refusals.h says so. */
+static void judge_caller(struct sim *sim, const struct path *path)
+{
+    struct connected_process dead = {.incarnation = 0};
+    struct mailbox *receiver = path->to->life->mailbox;
+
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
+        const struct path *other = path_between(sim, path->from, path->to, (enum channel)channel);
+
+        if (!is_half_open(other))
+            continue;
+        dead.incarnation = other->link.incarnation;
+        dead.heard_us = latest(dead.heard_us, other->latest_us);
+        if (channel == CHANNEL_URGENT && other->latest_us <= sim->now_us)
+            dead.heard_urgent_us = other->latest_us;
+    }
+    if (dead.incarnation == 0)
+        return;
+    sim->paths->refused_us = sim->now_us;
+    enum refusal_verdict verdict = refusals_judge(&receiver->refusals[path->from->position],
+                                                  path->from->life->mailbox->incarnation, &dead, sim->now_us);
+    if (verdict == REFUSAL_ALARM)
+        sim_fail("node %d takes the only process of node %d for a clone", path->to->id, path->from->id);
+    for (int channel = 0; channel < CHANNEL_COUNT && verdict == REFUSAL_REPLACE; channel++) {
+        struct path *other = path_between(sim, path->from, path->to, (enum channel)channel);
+
+        other->is_kept = false;
+        path_hasten_closing(sim, other);
+    }
 }
 
 /* While the receiver still has a connection to an earlier process of the same node, it refuses a new one as a
@@ -162,7 +201,8 @@ static struct introduction introduce(const struct mailbox *mailbox)
                                  network_version(settings->feature_highest),
                                  settings->lease_us,
                                  settings->format_allowed,
-                                 mailbox->stance};
+                                 mailbox->stance,
+                                 mailbox->incarnation};
 }
 
 static void path_connect(struct sim *sim, struct path *path)
@@ -175,6 +215,7 @@ static void path_connect(struct sim *sim, struct path *path)
     path->link.connection = path->link.incarnation == mailbox->incarnation ? path->link.connection + 1 : 1;
     path->link.incarnation = mailbox->incarnation;
     path->open = true;
+    path->is_kept = false;
     path->to_life = path->to->life->number;
     /* The real receiver never hears of a connection after a newer one: it refuses a hello that comes so late
      * (mail/arrivals.h). */
@@ -230,6 +271,7 @@ void path_retry_fire(struct event *event)
     if (reaches)
         meet_namesake(the_sim, path);
     if (reaches && belong_together(path->from->life->mailbox, path->to->life->mailbox)) {
+        judge_caller(the_sim, path);
         path_hasten_closing(the_sim, path);
         if (!is_refused_as_duplicate(the_sim, path)) {
             path_connect(the_sim, path);
@@ -257,8 +299,20 @@ void path_keepalive_fire(struct event *event)
 /* The process at the receiving end has ended. The sender has not noticed yet. */
 static void path_end_died(struct sim *sim, struct path *path, bool silently)
 {
-    if (path->open)
+    if (!path->open || path->is_kept)
+        return;
+    path->is_kept = silently && sim->network.has_proxies;
+    if (!path->is_kept)
         event_schedule(sim, &path->notice, path_notice_us(sim, path_back(sim, path), silently));
+}
+
+/* The process at the sending end has ended. */
+static void path_beginning_died(struct sim *sim, struct path *path, bool silently)
+{
+    if (path->open)
+        path->is_kept = silently && sim->network.has_proxies;
+    path_close(sim, path, path->is_kept ? sim->now_us + PROXY_TIMEOUT_US : path_notice_us(sim, path, silently));
+    parcels_empty(&path->held);
 }
 
 void paths_of_life_close(struct sim *sim, struct machine *machine, bool silently)
@@ -267,8 +321,7 @@ void paths_of_life_close(struct sim *sim, struct machine *machine, bool silently
         for (int channel = 0; channel < CHANNEL_COUNT && i != machine->position; channel++) {
             struct path *out = path_between(sim, machine, sim->machines[i], (enum channel)channel);
 
-            path_close(sim, out, path_notice_us(sim, out, silently));
-            parcels_empty(&out->held);
+            path_beginning_died(sim, out, silently);
             path_end_died(sim, path_back(sim, out), silently);
         }
 }
@@ -277,8 +330,30 @@ void path_reset(struct sim *sim, struct path *path)
 {
     const struct life *life = path->to->life;
 
-    if (path->open && life != NULL && life->mailbox != NULL && life->number != path->to_life)
+    if (path->open && !path->is_kept && life != NULL && life->mailbox != NULL && life->number != path->to_life)
         event_schedule(sim, &path->notice, sim->now_us + sim_draw(sim, 10, NOTICE_US_MAX));
+}
+
+bool sim_refuses_a_successor(struct sim *sim)
+{
+    return sim->paths->refused_us != 0 && sim->now_us - sim->paths->refused_us <= 2 * (int64_t)RETRY_US_MAX;
+}
+
+void sim_time_out_proxies(struct sim *sim)
+{
+    for (int i = 0; i < sim->machine_count; i++)
+        for (int j = 0; j < sim->machine_count; j++)
+            for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
+                struct path *path = &sim->paths->paths[i][j][channel];
+                const struct life *successor = sim->machines[path->open ? j : i]->life;
+
+                if (!path->is_kept ||
+                    (successor != NULL && successor->mailbox != NULL && successor->mailbox->called[path->open ? i : j]))
+                    continue;
+                path->is_kept = false;
+                path_hasten_closing(sim, path);
+                path_break(sim, path);
+            }
 }
 
 static void mail_forget(struct events *events)

@@ -8,6 +8,9 @@
  *              MAILBOX_BULK_BYTES of messages, and an open clients connection everything.
  * Dead peers:  if a process dies, its peers notice at once. During a cut or after a power cut, they notice after the
  *              keepalive time, or when the machine runs again.
+ * Proxies:     with sim_network.has_proxies, nobody notices a power cut. The connections from the dead process stay
+ *              open until its successor replaces it (mail/refusals.h). Those to it swallow all messages until their
+ *              sender gives them up.
  * Lost mail:   an urgent connection can lose single messages, because outboxes drop them. Other connections lose
  *              messages only when they break.
  * Narrow:      a path may pass only small messages. The first larger one blocks its connection, as in TCP: all later
@@ -20,6 +23,7 @@
 #define SIM_PATHS_H
 
 #include "mail/mailbox.h"
+#include "mail/refusals.h"
 #include "sim/hop.h"
 #include "sim/world.h"
 
@@ -33,6 +37,8 @@
 #define AFTER_PAUSE_US 3000 /* time in which a resumed process reads the mail that has arrived during a pause */
 #define BREAK_SHARE    0.1  /* share of losses that break a connection of another channel than the urgent one */
 
+#define PROXY_TIMEOUT_US (3600 * INT64_C(1000000))
+
 struct mailbox {
     struct life *life;
     struct mailbox_settings settings;
@@ -41,6 +47,7 @@ struct mailbox {
     enum stance stance;
     struct pile *pile;
     bool called[MEMBERS_MAX]; /* the machines to which it keeps connections, by their position */
+    struct refusals refusals[MEMBERS_MAX];
 };
 
 /* The path from one machine to another over one channel. */
@@ -56,6 +63,7 @@ struct path {
     int64_t bytes_per_second;  /* 0: any number */
     int64_t busy_us;           /* until when the messages so far take the whole rate */
     bool open;                 /* as the sender sees it */
+    bool is_kept;              /* a proxy keeps the connection open, although one of its ends has died */
     uint64_t to_life;          /* number of the receiver's life */
     struct link link;          /* the present connection, or the last one */
     struct delivery *closing;  /* on its way to the receiver: the last connection has closed; NULL: none */
@@ -81,6 +89,7 @@ struct keepalive {
 struct network {
     struct path paths[MEMBERS_MAX][MEMBERS_MAX][CHANNEL_COUNT]; /* [from][to], by position in sim->machines */
     struct keepalive keepalives[MEMBERS_MAX][MEMBERS_MAX];
+    int64_t refused_us; /* when a process last called in vain because a proxy keeps its predecessor; 0: never */
 };
 
 struct delivery {

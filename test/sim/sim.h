@@ -168,8 +168,13 @@ struct sim_network {
     double loss, duplication;
     bool reordering; /* messages of a connection can overtake each other */
     /* Forwarded requests and replies never arrive twice, and stay in order. */
+    bool has_proxies; /* they keep the connections of a machine open when it loses its power */
 };
 struct sim_network *sim_network(struct sim *sim); /* may be changed at any time */
+bool sim_refuses_a_successor(struct sim *sim);    /* a process calls in vain, because a proxy keeps its predecessor */
+/* Lets the proxies end each connection with a dead process whose successor does not call the other end. That end has
+ * no way to learn of the death. */
+void sim_time_out_proxies(struct sim *sim);
 
 void sim_cut(struct sim *sim, raft_id from, raft_id to);      /* in one direction */
 void sim_isolate(struct sim *sim, raft_id id);                /* from and to all machines, in both directions */

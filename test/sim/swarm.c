@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mail/refusals.h"
 #include "sim/faults/damage.h"
 #include "sim/faults/deposal.h"
 #include "sim/faults/dilemma.h"
@@ -267,6 +268,24 @@ static void mend(struct swarm *swarm)
     swarm_draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
         faults_mend(swarm->faults, sim->machines[i]);
+}
+
+static bool admits_all(struct sim *sim, void *context)
+{
+    (void)context;
+    return !sim_refuses_a_successor(sim);
+}
+
+/* Waits until the nodes have replaced the dead processes whose connections the proxies keep. Clients rest
+ * meanwhile, because so many calls would make the seed slow. */
+static void await_successors(struct swarm *swarm)
+{
+    sim_run_us(swarm->sim, 2 * (int64_t)SETTLING_US + 3 * swarm->timeout_us);
+    event_cancel(swarm->sim, &swarm->next_proposal);
+    if (!sim_run_until(swarm->sim, REFUSALS_SILENCE_US + 1000000, admits_all, NULL))
+        sim_fail("a node that has lost its power behind a proxy is still refused");
+    sim_time_out_proxies(swarm->sim);
+    event_schedule(swarm->sim, &swarm->next_proposal, swarm->sim->now_us);
 }
 
 static void depose_leaders(struct swarm *swarm)
@@ -992,6 +1011,8 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     sim_run_until(swarm->sim, least(swarm_draw_times(swarm, 10, 60), plan->until_us), watch_step, swarm);
     squeeze_mend(&swarm->squeeze);
     mend(swarm);
+    if (swarm->has.proxies)
+        await_successors(swarm);
     if (faults_include(swarm->faults, DEPOSAL))
         depose_leaders(swarm);
     if (swarm->has.changes)

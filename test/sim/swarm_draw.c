@@ -72,6 +72,7 @@ static void draw_network(struct swarm *swarm, int64_t delay_max_us)
         network->loss = 0.1;
     if (faults_include(swarm->faults, DUPLICATION))
         network->duplication = 0.05;
+    network->has_proxies = swarm->has.proxies;
     network->reordering = faults_include(swarm->faults, REORDERING);
 }
 
@@ -285,12 +286,12 @@ static void trace_traits(struct sim *sim, const struct traits *has)
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
               " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d library=%d "
-              "shipped=%d disconnects=%d redelivers=%d",
+              "shipped=%d disconnects=%d redelivers=%d proxies=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
               has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
               has->tenants, has->locked, has->evictions, has->priorities, has->library, has->shipped, has->disconnects,
-              has->redelivers);
+              has->redelivers, has->proxies);
 }
 
 static void trace_swarm(const struct swarm *swarm)
@@ -338,6 +339,8 @@ void swarm_draw(struct swarm *swarm)
 
     swarm->timeout_us = timeouts->max_us;
     swarm->has = draw_traits(sim);
+    /* A successor waits for 20 seconds. With short heartbeats, that would be far longer than the rest of the seed. */
+    swarm->has.proxies = sim->seed % 31 < 6 && timeouts->heartbeat_us >= 20000;
     draw_members(swarm);
     swarm->delay_mended_us = timeouts->delay_mended_us;
     swarm->faults = faults_new(sim, swarm->plan);

@@ -33,6 +33,7 @@ struct traits {
     bool small_cache;  /* they keep only a few entries in memory */
     bool old_programs; /* they begin with the lowest feature level */
     bool library;      /* the nodes run inside programs (clients/embedder.c), only with a counter */
+    bool proxies;      /* they hide power cuts while the faults last */
     bool recovery;     /* the run ends with one (survivor.h) */
 
     /* These count only with the service. */

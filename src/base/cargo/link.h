@@ -35,6 +35,7 @@ struct introduction {
     uint32_t lease_us;                /* the longest lease that it allows (raft/requests/lease.h); 0: none */
     uint32_t format_allowed;          /* the highest format that it lets the cluster use (configuration.h) */
     uint32_t stance;                  /* enum stance, or a number of a later program */
+    uint64_t incarnation;             /* of its process */
 };
 
 #endif
