@@ -206,7 +206,7 @@ static void describe(const struct arrival *arrival, const struct arrival *other,
         address_format(&arrival->said, text, ADDRESS_TEXT_MAX);
 }
 
-/* Returns whether bytes wait for a reader, or it waits for the server. The mutex is held. */
+/* Returns whether a reader has not taken all bytes, or has to wait for the server. The mutex is held. */
 static bool is_behind(const struct arrival *arrival)
 {
     return stream_has_unread(arrival->stream) ||
@@ -218,19 +218,18 @@ static const struct arrival *find_connected(const struct arrivals *arrivals, int
                                             struct connected_process *process)
 {
     const struct arrival *found = NULL;
-    *process = (struct connected_process){.heard_us = INT64_MIN};
+    *process = (struct connected_process){.heard_us = 0};
     for (int channel = CHANNEL_COUNT; channel-- > 0;) {
         const struct arrival *arrival = arrivals->newest[position][channel];
         if (arrival == NULL)
             continue;
         found = arrival;
-        int64_t heard_us = now_us - stream_silent_us(arrival->stream);
+        bool may_be_silent = arrival->sends_probes && !is_behind(arrival);
+        int64_t read_us = stream_read_us(arrival->stream); /* now it includes the bytes that is_behind() has missed */
         if (channel == CHANNEL_URGENT)
-            process->heard_urgent_us = heard_us;
-        if (!arrival->sends_probes || is_behind(arrival)) /* then silence is no sign of death */
-            heard_us = now_us;
+            process->heard_urgent_us = read_us;
         process->incarnation = arrival->link.incarnation;
-        process->heard_us = MAX(process->heard_us, heard_us);
+        process->heard_us = MAX(process->heard_us, may_be_silent ? read_us : now_us);
     }
     return found;
 }
@@ -334,7 +333,7 @@ bool arrivals_admit(struct arrival *arrival, const struct hello *hello, struct m
         wake_all(&arrivals->changed);
     }
     /* The server must get the last letter of a replaced process before the first one of its successor. */
-    while (good && arrivals->silent_count[position] > 0)
+    while (good && !arrival->was_silent && arrivals->silent_count[position] > 0)
         wake_wait_until(&arrivals->changed, &arrivals->mutex, CLOCK_NEVER);
     mutex_unlock(&arrivals->mutex);
     return good;

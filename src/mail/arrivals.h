@@ -2,9 +2,9 @@
  *
  * Admission: a new connection is a stranger until its hello has been accepted (arrivals_admit). A peer has one admitted
  *            connection per channel, and a newer one of the same process replaces it. Refused are: a connection that is
- *            not newer than the present one, and a connection of another process with the same id, while any connection
- *            of the first process is open. So of two processes with one id, only one is heard.
- * Duplicate: refusals.h decides when two such processes are reported, and when the first one is replaced.
+ *            not newer than the present one, and a connection of another process with the same id, while the first
+ *            process is connected. So of two processes with one id, only one is heard.
+ * Duplicate: refusals.h decides when two such processes are reported, and when the second one replaces the first.
  * Threads:   the listener calls await_room, start and sweep. Each reader calls admit, replace and leave, for its own
  *            arrival. The server calls intake and duplicate. The thread that stops the mailbox calls shut and
  *            free.
@@ -34,7 +34,7 @@ struct arrival {
     struct link link;    /* who is connected, and over which connection */
     int position;        /* below PEERS_MAX; the same for all open connections of a peer */
     struct address said; /* its address for peers, as its config has it */
-    bool sends_probes;   /* so its process is never silent for long */
+    bool sends_probes;   /* an older program does not, and may be silent although it runs */
 
     _Atomic bool was_silent; /* another reader has shut it down, because its process was replaced */
 };

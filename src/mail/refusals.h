@@ -6,8 +6,8 @@
  * Clone:     the connected process still sends after the caller has been refused for REFUSALS_CLONE_US. Then both are
  *            alive. Only the urgent channel counts, because a slow link may carry a dead node's entries for longer.
  * Successor: the connected process has sent nothing on any channel for REFUSALS_SILENCE_US. Then it counts as dead, and
- *            the caller replaces it. A living process sends a probe at least once a second (raft/repair/links.h).
- * Never:     silence does not admit a known clone. Its original may only be paused, and the clone lacks acknowledged
+ *            the caller replaces it. Even an idle process sends a probe every second (raft/repair/links.h).
+ * Exception: silence does not admit a known clone. Its original may only be paused, and the clone lacks acknowledged
  *            writes. For the same reason, a process that was replaced counts as a known clone.
  * Threads:   one at a time. There is no system call here, so the simulator uses this file, too. */
 #ifndef MAIL_REFUSALS_H
@@ -18,7 +18,9 @@
 
 #define REFUSALS_CLONE_US   8000000
 #define REFUSALS_SILENCE_US 20000000
-#define REFUSALS_MAX        8 /* processes are remembered; the one whose last call is the oldest is forgotten first */
+
+/* How many processes with one id are remembered. The one whose last call is the oldest is forgotten first. */
+#define REFUSALS_MAX 8
 
 /* The process that is connected. */
 struct connected_process {

@@ -24,8 +24,9 @@
 
 struct stream {
     int fd;
-    struct tls_socket *tls;       /* NULL: plain */
-    _Atomic uint64_t bytes_read;  /* without TLS, which counts for itself */
+    struct tls_socket *tls;      /* NULL: plain */
+    _Atomic uint64_t bytes_read; /* without TLS, which counts for itself */
+    _Atomic int64_t read_us;
     char peer[ENDPOINT_TEXT_MAX]; /* see stream_peer() */
 };
 
@@ -299,10 +300,13 @@ bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t d
                       struct mailraft_error *err)
 {
     int flags = deadline_us == CLOCK_NEVER && stop == NULL ? 0 : MSG_DONTWAIT;
-    for (size_t at = 0, got; at < size; at += got)
+    for (size_t at = 0, got; at < size; at += got) {
         if (!await_bytes(stream, deadline_us, stop, err) ||
             !read_some(stream, (uint8_t *)bytes + at, size - at, flags, &got, err))
             return false;
+        if (got > 0)
+            atomic_store_explicit(&stream->read_us, clock_now_us(), memory_order_relaxed);
+    }
     return true;
 }
 
@@ -311,18 +315,15 @@ uint64_t stream_bytes_read(const struct stream *stream)
     return stream->tls != NULL ? tls_bytes_read(stream->tls) : stream->bytes_read;
 }
 
+int64_t stream_read_us(const struct stream *stream)
+{
+    return stream->read_us;
+}
+
 bool stream_has_unread(const struct stream *stream)
 {
     int count = 0;
     return ioctl(stream->fd, FIONREAD, &count) == 0 && count > 0;
-}
-
-int64_t stream_silent_us(const struct stream *stream)
-{
-    struct tcp_info info;
-    socklen_t size = sizeof info;
-    return getsockopt(stream->fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_last_data_recv * INT64_C(1000)
-                                                                            : 0;
 }
 
 bool stream_write_parts(struct stream *stream, struct iovec *parts, size_t count, size_t *written,

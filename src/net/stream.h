@@ -82,8 +82,7 @@ bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t d
 uint64_t stream_bytes_read(const struct stream *stream);
 bool stream_has_unread(const struct stream *stream);
 
-/* Returns how long ago the last byte arrived at a TCP socket, read or not; 0: unknown. Any thread may call it. */
-int64_t stream_silent_us(const struct stream *stream);
+int64_t stream_read_us(const struct stream *stream); /* when a read last got bytes; any thread may call it */
 
 /* Writes as many bytes as the socket takes without waiting, perhaps none. */
 bool stream_write_some(struct stream *stream, const void *bytes, size_t size, size_t *written,

@@ -121,8 +121,7 @@ static bool is_lost(const struct server *server)
 {
     peer_set hopes = server->campaign.granted;
     for (int i = 0; i < server->peer_count; i++)
-        if (server->peers[i].connected[CHANNEL_URGENT] && quorum_counts(server, i) &&
-            (server->campaign.refused >> i & 1U) == 0)
+        if (peers_is_alive(server, i) && quorum_counts(server, i) && (server->campaign.refused >> i & 1U) == 0)
             hopes |= 1ULL << i;
     return !quorum_has(server, hopes);
 }

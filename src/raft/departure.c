@@ -62,7 +62,7 @@ static bool may_reach_leader(const struct server *server)
 {
     peer_set connected = 0;
     for (int i = 0; i < server->peer_count; i++)
-        if (i == server->self || server->peers[i].connected[CHANNEL_URGENT])
+        if (i == server->self || peers_is_alive(server, i))
             connected |= (peer_set)quorum_is_voter(server, i) << i;
     return (server->role != LEADER && server->routing.route.open) || quorum_has(server, connected);
 }

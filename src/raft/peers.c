@@ -1,5 +1,6 @@
 #include "raft/peers.h"
 
+#include "mail/refusals.h"
 #include "raft/members/joining.h"
 #include "raft/replication.h"
 #include "raft/members/roster.h"
@@ -114,6 +115,14 @@ void peers_note(struct server *server)
         break;
     }
     forward_check(server, position);
+}
+
+bool peers_is_alive(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    bool is_silent =
+        peer->place >= 0 && peer->probed_us != 0 && server->now_us - peer->probed_us >= REFUSALS_SILENCE_US;
+    return peer->connected[CHANNEL_URGENT] && !is_silent;
 }
 
 const struct member *peers_said(const struct server *server, int position)

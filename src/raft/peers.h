@@ -94,6 +94,10 @@ struct peer {
  * LETTER_LOST. */
 void peers_note(struct server *server);
 
+/* Returns whether a member is connected, and has not been silent for so long that it counts as dead (mail/refusals.h).
+ * A connection alone says little, because a proxy may keep that of a dead member open. */
+bool peers_is_alive(const struct server *server, int position);
+
 /* Returns what a peer has said of itself, or else what our config says of it. */
 const struct member *peers_said(const struct server *server, int position);
 

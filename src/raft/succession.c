@@ -158,7 +158,7 @@ void succession_watch(struct server *server)
 
 static bool is_superior(const struct server *server, int position)
 {
-    return quorum_counts(server, position) && server->peers[position].connected[CHANNEL_URGENT] &&
+    return quorum_counts(server, position) && peers_is_alive(server, position) &&
            succession_priority(server, position) > succession_priority(server, server->self);
 }
 
@@ -186,7 +186,7 @@ static bool has_ready_rival(const struct server *server)
 {
     for (int i = 0; i < server->peer_count; i++)
         if (i != server->self && server->peers[i].id != server->leader_id && quorum_counts(server, i) &&
-            server->peers[i].connected[CHANNEL_URGENT] && !server->peers[i].links.declines_lead)
+            peers_is_alive(server, i) && !server->peers[i].links.declines_lead)
             return true;
     return false;
 }

@@ -66,8 +66,8 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
 /* Asks for the offset to be made durable, before the entries of later requests. There is no answer. */
 void scribe_save_offset(struct scribe *scribe, struct clock_offset offset);
 
-/* Works like scribe_save_offset(). But if the last such request still waits, this offset takes the place of that
- * request's. So the caller may call faster than the disk syncs. */
+/* Works like scribe_save_offset(). But if the last such request still waits, changes the offset in that request
+ * instead. So the caller may call faster than the disk syncs. */
 void scribe_merge_offset(struct scribe *scribe, struct clock_offset offset);
 
 /* Asks for the mark `contradicted` (folder.h). There is no answer. */

@@ -69,6 +69,19 @@ Test(proxies, a_node_that_returns_late_does_not_wait_and_silence_alone_closes_no
     sim_free(sim);
 }
 
+Test(proxies, a_follower_stops_reporting_a_dead_member_as_connected)
+{
+    struct sim *sim = open_cluster(4);
+    raft_id dead = sim_leader(sim) % 3 + 1;
+    struct caller *caller = caller_open(sim, dead % 3 + 1);
+    sim_power_cut(sim, dead);
+    cr_assert_null(strstr(caller_ask(caller, "INFO raft"), "connected=0"));
+    sim_run_us(sim, REFUSALS_SILENCE_US + SECOND);
+    cr_assert_not_null(strstr(caller_ask(caller, "INFO raft"), "connected=0"));
+    caller_close(caller);
+    sim_free(sim);
+}
+
 Test(proxies, an_ordinary_restart_costs_one_new_connection_per_channel)
 {
     for (uint64_t seed = 1; seed <= 5; seed++) {

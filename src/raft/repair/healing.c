@@ -158,8 +158,9 @@ void healing_read(struct server *server)
 
 /* ---- Healing ---- */
 
-/* Returns whether the archive should learn of the last commit now. While entries wait for the disk, their frames tell
- * it. A standing between them would cost another sync, and a slow disk would fall ever further behind. */
+/* Returns whether the archive should learn of the last commit now. It need not while entries wait for the disk,
+ * because each frame carries the commit index. A standing would split such entries into two frames, each with a sync,
+ * and a slow disk would fall ever further behind. */
 static bool archive_is_behind(const struct server *server)
 {
     return server->settings.history_us > 0 && server->commit_index > server->healing.standing.commit_index &&

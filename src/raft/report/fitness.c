@@ -77,7 +77,7 @@ static enum fitness fitness_of(const struct server *server, int position)
         return have_lost_folder(server)
                    ? FITNESS_LOST_FOLDER
                    : fitness_from(healing_is_due(server), server->digests.parted, server->room.own);
-    if (!peer->connected[CHANNEL_URGENT])
+    if (!peers_is_alive(server, position))
         return namesakes_include(server, position) ? FITNESS_OTHER_CLUSTER : FITNESS_DOWN;
     if (!membership_is_same_cluster(server, position))
         return FITNESS_OTHER_CLUSTER;

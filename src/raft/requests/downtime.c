@@ -18,7 +18,8 @@
 
 /* ---- Our offset ---- */
 
-/* A new epoch, or the offset of a clock that was set, never overtakes entries that were asked for earlier. */
+/* Asks the scribe to save an offset. A merged save overtakes the entries that were asked for since the last one. A new
+ * epoch, or the offset of a clock that was set, must not do that. */
 static void save(struct server *server, struct clock_offset offset, bool is_clock_set)
 {
     if (is_clock_set || offset.epoch != server->downtime.saved.epoch)
@@ -59,7 +60,9 @@ void downtime_watch_clock(struct server *server)
     if (!server->settings.counts_downtime || llabs(offset.us) > WALL_OFFSET_US_MAX)
         offset = (struct clock_offset){.epoch = 0};
     int64_t fall_us = downtime->saved.us - offset.us;
-    int64_t patience_us = is_clock_set ? 0 : fall_us > 0 && fall_us < AGREEMENT_US ? FALLEN_FOR_US : MOVED_FOR_US;
+    int64_t patience_us = fall_us > 0 && fall_us < AGREEMENT_US ? FALLEN_FOR_US : MOVED_FOR_US;
+    if (is_clock_set)
+        patience_us = 0;
     if (llabs(fall_us) < MOVED_US)
         downtime->moved_us = 0;
     else if (downtime->moved_us == 0)

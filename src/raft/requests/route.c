@@ -55,8 +55,8 @@ bool route_is_same(const struct route *left, const struct route *right)
 
 static bool is_connected(const struct server *server, int position)
 {
-    return position == server->self || (server->peers[position].connected[CHANNEL_URGENT] &&
-                                        (server->role != LEADER || server_is_answered(server, position)));
+    return position == server->self ||
+           (peers_is_alive(server, position) && (server->role != LEADER || server_is_answered(server, position)));
 }
 
 const char *route_state_of(const struct server *server, int position)
