@@ -82,6 +82,8 @@ static bool has_reason(const struct machine *machine, int64_t asked_us, const ch
     if (machine->ghost.is_excused || machine->ghost.excused_us >= asked_us ||
         (sim_server(the_sim, machine->id) == NULL && !is_stop))
         return true;
+    if (machine->ghost.stop_asked && strstr(error, "node stops") != NULL) /* the server may not have left RUNNING yet */
+        return machine->ghost.is_drain_excused || machine->ghost.outage_us >= machine->ghost.stop_asked_us;
     if (strstr(error, "no answer from a leader within") != NULL || strstr(error, "does not know its users") != NULL)
         return has_timed_out(asked_us);
     if (strstr(error, "a later command may have") != NULL)
