@@ -1,5 +1,6 @@
 #include "base/pile.h"
 
+#include "base/busy_poll.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
@@ -11,7 +12,8 @@
  *
  * If letters have usually come soon, the owner stays awake for twice the usual time instead. The writer of the letter
  * may have to be woken on another core first, which takes about 30 us. If the owner expects a letter (pile_expect), it
- * stays awake for all of busy_poll_us. No owner stays awake for longer than that. */
+ * stays awake for all of busy_poll_us. No owner stays awake for longer than that, and none at all unless it pays
+ * (busy_poll.h). */
 #define PASSES_MAX      15
 #define PASSES_US_MAX   50
 #define SOON_US         50  /* letters come soon if they usually take less than this */
@@ -38,9 +40,10 @@ struct pile {
     struct letter_list collected[LANE_COUNT]; /* older than the incoming letters of the same lane */
     int clients_in_a_row;                     /* client letters taken since the last collection */
     bool expects;                             /* see pile_expect() */
-    int64_t usual_us;                         /* how long letters took to come in the last waits */
-    int64_t stalled_deadline_us;              /* the last deadline that was moved after a stall ... */
-    int64_t moved_deadline_us;                /* ... and where it was moved to */
+    struct busy_poll poll;
+    int64_t usual_us;            /* how long letters took to come in the last waits */
+    int64_t stalled_deadline_us; /* the last deadline that was moved after a stall ... */
+    int64_t moved_deadline_us;   /* ... and where it was moved to */
 };
 
 static int64_t busy_poll_us = PILE_BUSY_POLL_US;
@@ -143,24 +146,25 @@ static bool wait_awake(struct pile *pile, enum lane upto, int64_t deadline_us, i
 {
     bool soon = pile->usual_us < SOON_US;
     int passes_max = soon || pile->expects ? SOON_PASSES_MAX : PASSES_MAX;
+    if (!busy_poll_pays(&pile->poll, now_us))
+        passes_max = 0;
     int64_t awake_us = soon ? 2 * pile->usual_us + SOON_EXTRA_US : PASSES_US_MAX;
     int64_t until_us = now_us + (pile->expects || awake_us > busy_poll_us ? busy_poll_us : awake_us);
     for (int passes = 0; passes < passes_max && now_us < until_us && now_us < deadline_us; passes++) {
         if (has_news(pile, upto))
             return true;
         mutex_unlock(&pile->mutex);
-        thread_pass();
-        now_us = clock_now_us();
+        now_us = busy_poll_pass(now_us);
         mutex_lock(&pile->mutex);
     }
     return has_news(pile, upto);
 }
 
-/* Updates usual_us after a wait. Its length is measured up to the moment when the letter was put, because the time that
+/* Learns from a wait. Its length is measured up to the moment when the letter was put, because the time that
  * it takes to wake the owner says nothing about the writers. The caller holds the mutex. */
 static void learn_from_wait(struct pile *pile, enum lane upto, int64_t began_us)
 {
-    int64_t took_us = USUAL_US_MAX;
+    int64_t took_us = CLOCK_NEVER;
     for (enum lane lane = LANE_CONTROL; lane <= upto; lane++) {
         const struct letter *first = pile->incoming[lane].first;
         if (first != NULL && first->put_us - began_us < took_us)
@@ -168,7 +172,8 @@ static void learn_from_wait(struct pile *pile, enum lane upto, int64_t began_us)
     }
     if (took_us < 0)
         took_us = 0; /* the letter was put before the wait began, but after the last collection */
-    pile->usual_us += (took_us - pile->usual_us) / USUAL_SHARE;
+    busy_poll_note_wait(&pile->poll, took_us);
+    pile->usual_us += ((took_us < USUAL_US_MAX ? took_us : USUAL_US_MAX) - pile->usual_us) / USUAL_SHARE;
 }
 
 /* Waits for a letter in the lanes up to `upto`, for the end of the pile, or for the deadline. */

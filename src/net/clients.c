@@ -9,6 +9,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "base/busy_poll.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
@@ -51,7 +52,8 @@ struct clients {
 
     /* The fields below belong to the thread. */
     struct epoll_event events[EVENTS_MAX];
-    int ready;                   /* how many events there are */
+    int ready; /* how many events there are */
+    struct busy_poll poll;
     struct letter *early_letter; /* taken while looking for work; NULL: none */
     int64_t accept_us;           /* when to accept clients again; 0: now, CLOCK_NEVER: no more */
     size_t count_at_pause;       /* how many connections there were when accepting failed */
@@ -326,12 +328,14 @@ static int await_events(struct clients *clients, int64_t deadline_us)
 static bool linger(struct clients *clients, int64_t now_us)
 {
     int64_t until_us = now_us + clock_earlier(PASSES_US_MAX, pile_busy_poll_us());
+    if (!busy_poll_pays(&clients->poll, now_us))
+        return false;
     for (int passes = 0; passes < PASSES_MAX && now_us < until_us; passes++) {
         clients->ready = poll_events(clients, 0);
         clients->early_letter = pile_try(clients->pile, LANE_CLIENTS, &now_us);
         if (clients->ready > 0 || clients->early_letter != NULL)
             return true;
-        thread_pass();
+        now_us = busy_poll_pass(now_us);
     }
     return false;
 }
@@ -340,15 +344,16 @@ static bool linger(struct clients *clients, int64_t now_us)
 static void await_work(struct clients *clients)
 {
     int64_t now_us = clock_now_us(), deadline_us = next_deadline_us(clients);
-    if (connections_busy(&clients->connections) || deadline_us <= now_us)
+    if (connections_busy(&clients->connections) || deadline_us <= now_us) {
         clients->ready = poll_events(clients, 0);
-    else if (linger(clients, now_us))
         return;
-    else if (pile_arm(clients->pile)) {
+    }
+    clients->ready = 0;
+    if (!linger(clients, now_us) && pile_arm(clients->pile)) {
         clients->ready = await_events(clients, deadline_us);
         pile_disarm(clients->pile);
-    } else
-        clients->ready = 0;
+    }
+    busy_poll_note_wait(&clients->poll, clock_now_us() - now_us);
 }
 
 /* ---- Rounds ---- */
