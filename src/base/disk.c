@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/trash.h"
 
 /* Only the node's own user may read what the node stores. */
 #define FILE_MODE   0600
@@ -35,6 +36,16 @@ static bool fail(struct mailraft_error *err, const char *verb, const char *path)
     return error_raise_os(err, error_class(), "Couldn't %s %s", verb, path);
 }
 
+/* Returns whether a failed call is worth repeating: it was interrupted, or it lacked space or a descriptor, and the
+ * trash has given some back. */
+static bool may_repeat(void)
+{
+    int cause = errno;
+    bool may = cause == EINTR || ((cause == ENOSPC || cause == EDQUOT || cause == EMFILE) && trash_empty());
+    errno = cause;
+    return may;
+}
+
 /* ---- Files ---- */
 
 struct disk_file *disk_open(const char *path, enum disk_open_mode mode, struct mailraft_error *err)
@@ -48,7 +59,7 @@ struct disk_file *disk_open(const char *path, enum disk_open_mode mode, struct m
     int fd;
     do
         fd = open(path, O_CLOEXEC | FLAGS[mode], FILE_MODE);
-    while (fd < 0 && errno == EINTR);
+    while (fd < 0 && may_repeat());
     if (fd < 0) {
         fail(err, "open", path);
         return NULL;
@@ -113,7 +124,7 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
         ssize_t result = pwrite(file->fd, at + written, size - written, (off_t)(offset + written));
         if (result < 0 && errno == EINVAL && set_direct(file, false))
             continue;
-        if (result < 0 && errno != EINTR)
+        if (result < 0 && !may_repeat())
             return fail(err, "write", file->path);
         if (result > 0)
             written += (size_t)result;
@@ -170,14 +181,18 @@ bool disk_exists(const char *path, bool *exists, struct mailraft_error *err)
 
 bool disk_rename(const char *from, const char *to, struct mailraft_error *err)
 {
-    if (rename(from, to) == 0)
-        return true;
-    return error_raise_os(err, error_class(), "Couldn't rename %s to %s", from, to);
+    int replaced = trash_open(to);
+    bool is_renamed = rename(from, to) == 0;
+    trash_put(replaced, to);
+    return is_renamed || error_raise_os(err, error_class(), "Couldn't rename %s to %s", from, to);
 }
 
 bool disk_unlink(const char *path, struct mailraft_error *err)
 {
-    return unlink(path) == 0 || fail(err, "remove", path);
+    int fd = trash_open(path);
+    bool is_removed = unlink(path) == 0;
+    trash_put(fd, path);
+    return is_removed || fail(err, "remove", path);
 }
 
 /* ---- Folders ---- */
@@ -197,7 +212,7 @@ uint64_t disk_space(const char *path)
     struct statvfs space;
     if (statvfs(path, &space) != 0 || space.f_blocks == 0) /* a tmpfs without a limit has 0 blocks */
         return UINT64_MAX;
-    return (uint64_t)space.f_bavail * space.f_frsize; /* f_bfree would count what is reserved for root */
+    return (uint64_t)space.f_bavail * space.f_frsize + trash_bytes(path); /* f_bfree would count root's reserve */
 }
 
 static bool is_folder(const char *path)

@@ -74,8 +74,8 @@ bool disk_unlink(const char *path, struct mailraft_error *err);
 bool disk_make_folder(const char *path, struct mailraft_error *err);
 bool disk_sync_folder(const char *path, struct mailraft_error *err);
 
-/* Returns how many bytes are free on the file system of a folder, for this process. A quota can allow less. UINT64_MAX:
- * the file system has no limit, or reports none. */
+/* Returns how many bytes are free on the file system of a folder, for this process. A quota can allow less. What the
+ * trash holds counts as free (trash.h). UINT64_MAX: the file system has no limit, or reports none. */
 uint64_t disk_space(const char *path);
 
 /* A folder that is a file system of its own has this subfolder. */

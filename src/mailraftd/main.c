@@ -20,6 +20,7 @@
 #include "admin/space.h"
 #include "admin/survey.h"
 #include "base/footprint.h"
+#include "base/trash.h"
 #include "mailraftd/allocator.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
@@ -375,6 +376,7 @@ static int serve(struct config *config)
     signals_prepare();
     stream_raise_file_limit();
     stream_reserve_descriptors(service_files_max(&config->service));
+    trash_start();
     static struct headroom headroom; /* static, because a thread that was left behind may still use it */
     config->node.headroom = &headroom;
     config->service.clients.headroom = config->service.sessions.headroom = &headroom;

@@ -1,0 +1,213 @@
+#include "base/trash.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <linux/magic.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/disk.h"
+#include "base/memory.h"
+#include "base/thread.h"
+
+#define STEP_BYTES   (INT64_C(1) << 20)
+#define REST_FACTOR  7 /* a rest lasts this many times as long as the step before it */
+#define REST_US_MAX  20000
+#define SETTLE_US    50000 /* before the first step, because the remover may be about to close its own descriptor */
+#define ROOMY_BYTES  (INT64_C(1) << 30) /* a disk is tight unless this much is free, ... */
+#define ROOMY_FACTOR 8                  /* ... and this many times what is held */
+
+struct held_file {
+    int fd;
+    dev_t device;
+    int64_t bytes;      /* that are left; only the thread changes it */
+    int64_t free_bytes; /* of the disk, when the file lost its name */
+    int64_t put_us;
+    char folder[];
+};
+
+static struct {
+    bool is_started;
+    struct mutex mutex;                       /* guards the rest, and the `bytes` of each file */
+    struct wake changed;                      /* a file has come or gone, or `is_emptied` was set */
+    struct held_file *files[TRASH_FILES_MAX]; /* a ring; the thread works on the first */
+    int first, count;
+    bool is_emptied; /* trash_empty() waits */
+} trash;
+
+/* The mutex is held. */
+static int64_t held_bytes(dev_t device)
+{
+    int64_t bytes = 0;
+    for (int i = 0; i < trash.count; i++) {
+        const struct held_file *file = trash.files[(trash.first + i) % TRASH_FILES_MAX];
+        bytes += file->device == device ? file->bytes : 0;
+    }
+    return bytes;
+}
+
+/* Returns the free space of a file's disk, or 0 if files are not shortened there. */
+static int64_t free_bytes_of(int fd)
+{
+    struct statfs disk;
+    if (fstatfs(fd, &disk) != 0 || (disk.f_type != EXT4_SUPER_MAGIC && disk.f_type != XFS_SUPER_MAGIC))
+        return 0;
+    return (int64_t)disk.f_bavail * disk.f_bsize;
+}
+
+static bool is_tight(int64_t free_bytes, int64_t held)
+{
+    return free_bytes < MAX(ROOMY_BYTES, ROOMY_FACTOR * held);
+}
+
+/* ---- The thread ---- */
+
+/* Notes a file's new size, and waits. Returns false if the file must go at once. */
+static bool rest_until(struct held_file *file, int64_t bytes_left, int64_t until_us)
+{
+    int64_t free_bytes = free_bytes_of(file->fd);
+    mutex_lock(&trash.mutex);
+    file->bytes = bytes_left;
+    bool may_stay = !is_tight(free_bytes, held_bytes(file->device));
+    while (may_stay && !trash.is_emptied && wake_wait_until(&trash.changed, &trash.mutex, until_us))
+        continue;
+    may_stay &= !trash.is_emptied;
+    mutex_unlock(&trash.mutex);
+    return may_stay;
+}
+
+/* Returns whether nobody else can read the file, now or after a power cut. The kernel grants a write lease only if
+ * there is no other open file. It reports a later opener with a signal, and SIGURG is ignored by default. */
+static bool is_last_user(const struct held_file *file)
+{
+    struct stat status;
+    struct mailraft_error ignored;
+    return fstat(file->fd, &status) == 0 && status.st_nlink == 0 && disk_sync_folder(file->folder, &ignored) &&
+           fcntl(file->fd, F_SETSIG, SIGURG) == 0 && fcntl(file->fd, F_SETLEASE, F_WRLCK) == 0;
+}
+
+/* Each step is synced, because the file system would otherwise gather the freed blocks until its next commit. */
+static void shorten(struct held_file *file)
+{
+    int64_t left = file->bytes;
+    if (!rest_until(file, left, file->put_us + SETTLE_US) || !is_last_user(file))
+        return;
+    while (left > STEP_BYTES && fcntl(file->fd, F_GETLEASE) == F_WRLCK) {
+        int64_t began_us = clock_now_us();
+        left = (left - 1) / STEP_BYTES * STEP_BYTES;
+        if (ftruncate(file->fd, left) != 0 || fdatasync(file->fd) != 0)
+            return;
+        int64_t ended_us = clock_now_us();
+        bool is_behind = free_bytes_of(file->fd) < file->free_bytes;
+        if (!rest_until(file, left, is_behind ? 0 : ended_us + MIN(REST_FACTOR * (ended_us - began_us), REST_US_MAX)))
+            return;
+    }
+}
+
+static void trash_main(void *nothing)
+{
+    (void)nothing;
+    for (;;) {
+        mutex_lock(&trash.mutex);
+        while (trash.count == 0)
+            wake_wait_until(&trash.changed, &trash.mutex, CLOCK_NEVER);
+        struct held_file *file = trash.files[trash.first];
+        mutex_unlock(&trash.mutex);
+        shorten(file);
+        close(file->fd);
+        mutex_lock(&trash.mutex);
+        trash.first = (trash.first + 1) % TRASH_FILES_MAX;
+        trash.is_emptied &= --trash.count > 0;
+        wake_all(&trash.changed);
+        mutex_unlock(&trash.mutex);
+        memory_free(file);
+    }
+}
+
+/* ---- Called by others ---- */
+
+void trash_start(void)
+{
+    struct thread thread;
+    struct mailraft_error ignored;
+    if (trash.is_started)
+        return;
+    mutex_init(&trash.mutex);
+    wake_init(&trash.changed);
+    trash.is_started = thread_start(&thread, "trash", trash_main, NULL, &ignored);
+    if (trash.is_started)
+        thread_abandon(&thread);
+}
+
+int trash_open(const char *path)
+{
+    struct stat status;
+    if (!trash.is_started || lstat(path, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size <= STEP_BYTES)
+        return -1;
+    return open(path, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+}
+
+/* Returns whether the thread takes the file. */
+static bool hold(int fd, const char *path)
+{
+    struct stat status;
+    char copy[DISK_PATH_MAX];
+    if (fstat(fd, &status) != 0 || status.st_nlink != 0)
+        return false;
+    snprintf(copy, sizeof copy, "%s", path);
+    const char *folder = dirname(copy);
+    struct held_file *file = memory_new(sizeof *file + strlen(folder) + 1);
+    *file = (struct held_file){fd, status.st_dev, status.st_size, free_bytes_of(fd), clock_now_us()};
+    strcpy(file->folder, folder);
+    mutex_lock(&trash.mutex);
+    bool is_held = trash.count < TRASH_FILES_MAX && !trash.is_emptied &&
+                   !is_tight(file->free_bytes, held_bytes(file->device) + file->bytes);
+    if (is_held) {
+        trash.files[(trash.first + trash.count++) % TRASH_FILES_MAX] = file;
+        wake_all(&trash.changed);
+    }
+    mutex_unlock(&trash.mutex);
+    if (!is_held)
+        memory_free(file);
+    return is_held;
+}
+
+void trash_put(int fd, const char *path)
+{
+    int cause = errno;
+    if (fd >= 0 && !hold(fd, path))
+        close(fd);
+    errno = cause;
+}
+
+uint64_t trash_bytes(const char *path)
+{
+    struct stat status;
+    if (!trash.is_started || stat(path, &status) != 0)
+        return 0;
+    mutex_lock(&trash.mutex);
+    int64_t bytes = held_bytes(status.st_dev);
+    mutex_unlock(&trash.mutex);
+    return (uint64_t)bytes;
+}
+
+bool trash_empty(void)
+{
+    if (!trash.is_started)
+        return false;
+    mutex_lock(&trash.mutex);
+    bool had_any = trash.count > 0;
+    trash.is_emptied = had_any;
+    wake_all(&trash.changed);
+    while (trash.is_emptied)
+        wake_wait_until(&trash.changed, &trash.mutex, CLOCK_NEVER);
+    mutex_unlock(&trash.mutex);
+    return had_any;
+}

@@ -1,0 +1,31 @@
+/* trash.h - gives the space of large removed files back in steps, as RocksDB's DeleteScheduler does.
+ *
+ * A file system that is mounted with `discard` tells the disk of all freed blocks at once, and each sync of the log
+ * waits for that. So disk.c holds a file open while it loses its name, and a thread then shortens it piece by piece.
+ *
+ * Safety:    a file is shortened only if it has no name, nobody else has it open, and its folder is synced. Otherwise
+ *            it is just closed. Only ext4 and XFS count, because on a shared file system we would miss other readers.
+ * Space:     nothing is held on a tight disk. The thread does not rest while the disk fills faster than it frees, so
+ *            the peak of the usage does not grow. The end of the process frees the rest.
+ * Threads:   any. Until trash_start(), these functions hold nothing. The library never calls it. */
+#ifndef BASE_TRASH_H
+#define BASE_TRASH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define TRASH_FILES_MAX 64 /* each takes a descriptor */
+
+void trash_start(void); /* once, before other threads run. Without a thread, files are freed at once */
+
+/* Call these two around the system call that may remove the name `path`. The first returns a descriptor, or -1, and the
+ * second takes it, and keeps errno. */
+int trash_open(const char *path);
+void trash_put(int fd, const char *path);
+
+uint64_t trash_bytes(const char *path); /* returns how much is held on the file system of this path */
+
+/* Frees all that is held, and waits for that. Returns whether there was anything. */
+bool trash_empty(void);
+
+#endif

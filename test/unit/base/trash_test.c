@@ -1,0 +1,156 @@
+#include "base/trash.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/disk.h"
+#include "check.h"
+
+#define MIB         (INT64_C(1) << 20)
+#define SMALL_BYTES (4 * MIB)
+#define PATIENCE_US 60000000
+
+static char folder[] = "/tmp/mailraft-trash-XXXXXX";
+static struct mailraft_error err;
+static bool is_used;        /* the test's disk is one on which files are held; otherwise each goes at once */
+static int64_t large_bytes; /* such a file is held for many seconds */
+
+static void begin(void)
+{
+    struct statfs disk;
+    cr_assert_not_null(mkdtemp(folder));
+    cr_assert_eq(chdir(folder), 0);
+    cr_assert_eq(statfs(".", &disk), 0);
+    large_bytes = (int64_t)disk.f_bavail * disk.f_bsize / 16;
+    is_used = (disk.f_type == EXT4_SUPER_MAGIC || disk.f_type == XFS_SUPER_MAGIC) && large_bytes > 256 * MIB;
+    trash_start();
+}
+
+static void end(void)
+{
+    unlink("link");
+    unlink("file");
+    cr_assert_eq(rmdir(folder), 0);
+}
+
+TestSuite(trash, .init = begin, .fini = end, .timeout = 120);
+
+/* Makes a file that is all holes. Returns a descriptor that shows its size, but does not count as a reader. */
+static int make_file(const char *path, int64_t bytes)
+{
+    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    cr_assert_eq(ftruncate(fd, bytes), 0);
+    close(fd);
+    return open(path, O_PATH | O_CLOEXEC);
+}
+
+static int64_t size_of(int fd)
+{
+    struct stat status;
+    cr_assert_eq(fstat(fd, &status), 0);
+    return status.st_size;
+}
+
+static void await_held_below(int64_t bytes)
+{
+    for (int64_t until_us = clock_now_us() + PATIENCE_US; (int64_t)trash_bytes(".") >= bytes; usleep(1000))
+        cr_assert_lt(clock_now_us(), until_us);
+}
+
+static int64_t final_size_of(int fd)
+{
+    await_held_below(1);
+    return size_of(fd);
+}
+
+Test(trash, a_file_that_is_removed_or_replaced_is_shortened)
+{
+    int removed = make_file("removed", SMALL_BYTES), replaced = make_file("file", SMALL_BYTES);
+    int renamed = make_file("new", SMALL_BYTES);
+    cr_assert(disk_unlink("removed", &err) && disk_rename("new", "file", &err));
+    cr_assert_eq(final_size_of(removed), is_used ? MIB : SMALL_BYTES);
+    cr_assert_eq(final_size_of(replaced), is_used ? MIB : SMALL_BYTES);
+    cr_assert_eq(final_size_of(renamed), SMALL_BYTES);
+}
+
+Test(trash, a_file_that_still_has_a_name_stays_whole)
+{
+    int fd = make_file("file", SMALL_BYTES);
+    cr_assert_eq(link("file", "link"), 0);
+    cr_assert(disk_rename("link", "file", &err), "two names of one file, so nothing happens");
+    cr_assert_not(disk_rename("missing", "file", &err));
+    cr_assert(disk_unlink("file", &err));
+    cr_assert_eq(symlink("link", "file"), 0);
+    cr_assert(disk_unlink("file", &err));
+    cr_assert_eq(final_size_of(fd), SMALL_BYTES);
+}
+
+Test(trash, a_file_that_is_open_or_mapped_stays_whole)
+{
+    int read = make_file("read", SMALL_BYTES), mapped = make_file("mapped", SMALL_BYTES);
+    int reader = open("read", O_RDONLY | O_CLOEXEC), mapper = open("mapped", O_RDONLY | O_CLOEXEC);
+    cr_assert_neq(mmap(NULL, SMALL_BYTES, PROT_READ, MAP_SHARED, mapper, 0), MAP_FAILED);
+    close(mapper);
+    cr_assert(disk_unlink("read", &err) && disk_unlink("mapped", &err));
+    cr_assert_eq(final_size_of(read), SMALL_BYTES);
+    cr_assert_eq(final_size_of(mapped), SMALL_BYTES);
+    close(reader);
+}
+
+Test(trash, a_file_whose_folder_cannot_be_synced_stays_whole)
+{
+    cr_assert_eq(mkdir("gone", 0700), 0);
+    int fd = make_file("gone/file", SMALL_BYTES), held = trash_open("gone/file");
+    cr_assert(unlink("gone/file") == 0 && rmdir("gone") == 0);
+    trash_put(held, "gone/file");
+    cr_assert_eq(final_size_of(fd), SMALL_BYTES);
+}
+
+Test(trash, a_late_reader_ends_the_shortening_and_not_the_process)
+{
+    char path[40];
+    int fd = make_file("file", large_bytes);
+    cr_assert(disk_unlink("file", &err));
+    await_held_below(large_bytes);
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    int reader = open(path, O_RDONLY | O_CLOEXEC);
+    int64_t opened_bytes = size_of(reader);
+    cr_assert_gt(opened_bytes, MIB);
+    cr_assert_eq(final_size_of(fd), opened_bytes);
+    close(reader);
+}
+
+Test(trash, nothing_is_held_that_would_make_the_disk_tight)
+{
+    int fd = make_file("file", 4 * large_bytes);
+    cr_assert(disk_unlink("file", &err));
+    cr_assert_eq(trash_bytes("."), 0u);
+    cr_assert_eq(size_of(fd), 4 * large_bytes);
+}
+
+Test(trash, what_is_held_counts_as_free_and_goes_when_a_call_fails_for_its_sake)
+{
+    struct rlimit files;
+    int64_t free_bytes = (int64_t)disk_space(".");
+    close(make_file("file", large_bytes));
+    cr_assert(disk_unlink("file", &err));
+    cr_assert(!is_used || (int64_t)disk_space(".") > free_bytes + large_bytes / 2);
+    await_held_below(large_bytes);
+    int lowest_free = dup(0);
+    close(lowest_free);
+    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
+    cr_assert_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)lowest_free, files.rlim_max}), 0);
+    struct disk_file *file = disk_open("file", DISK_CREATE, &err);
+    cr_assert_eq(setrlimit(RLIMIT_NOFILE, &files), 0);
+    cr_assert_eq(file != NULL, is_used, "%s", err.message);
+    cr_assert_eq(trash_bytes("."), 0u);
+    disk_close(file);
+}
