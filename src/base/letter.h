@@ -80,6 +80,7 @@ enum letter_kind {
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* send a LETTER_STATUS to proposer.pile, or to the watcher if that is NULL */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: committed; it should hold it] */
+    LETTER_SAVE_AWAITED,  /* a stop waits for the snapshot that is being written */
     LETTER_FETCH,         /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
 
     /* Among the requests that wait in the server. */
@@ -128,7 +129,8 @@ enum letter_kind {
     LETTER_SCRUB, /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
 
     /* To the applier, in the control lane. */
-    LETTER_PORTION_SAVED, /* the answer to LETTER_SAVE_PORTION [error: NULL, or why the snapshot was given up] */
+    /* The answer to LETTER_SAVE_PORTION [number: its time in us; error: NULL, or why the snapshot was given up]. */
+    LETTER_PORTION_SAVED,
 
     /* To the proposer, in the inner lane. */
     LETTER_REPLY, /* what became of a request [number: the proposer's, reply] */
@@ -224,6 +226,7 @@ struct letter {
             struct snapshot *snapshot; /* comes with the first portion; otherwise NULL */
             struct mailraft_buffer bytes;
             bool last;
+            bool rests;                     /* clients are active (raft/machine/snapshotter.h) */
             struct pile *applier;           /* where the answer goes */
             struct mailraft_error *failure; /* the snapshot is given up, and this is the reason; NULL: it is not */
         } portion;

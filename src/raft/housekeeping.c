@@ -143,6 +143,9 @@ void housekeeping_open_letter(struct server *server)
     case LETTER_SAVE_WANTED:
         compaction_ask(server);
         break;
+    case LETTER_SAVE_AWAITED:
+        server->compaction.is_awaited = true;
+        break;
     case LETTER_FETCH:
         keeper_fetch(server->keeper, letter->number, &letter->fetch);
         break;

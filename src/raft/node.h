@@ -27,11 +27,11 @@ struct node *node_new(const struct node_settings *settings, struct log *log);
 bool node_run(struct node *node, struct mailraft_error *err);
 
 /* Hands the server many letters of clients at once, in their order: LETTER_PROPOSE, LETTER_READ, LETTER_BARRIER,
- * LETTER_REPLICAS, LETTER_ADMIN, LETTER_STATUS_WANTED, LETTER_SAVE_WANTED and LETTER_FETCH. Empties the list. A
- * LETTER_DIARIES_WANTED must be alone in its list, and may come only after the first LETTER_STATUS. It takes the
- * control lane, so that a server whose disk hangs still answers it. A LETTER_PROPOSE that `overtakes` must be alone,
- * too, and so must a LETTER_CLIENTS_WANTED or LETTER_CLIENTS_LISTED. They take the inner lane. The proposer of a
- * LETTER_PROPOSE gets exactly one LETTER_REPLY with the outcome, unless the node ends first. */
+ * LETTER_REPLICAS, LETTER_ADMIN, LETTER_STATUS_WANTED, LETTER_SAVE_WANTED, LETTER_SAVE_AWAITED and LETTER_FETCH.
+ * Empties the list. A LETTER_DIARIES_WANTED must be alone in its list, and may come only after the first LETTER_STATUS.
+ * It takes the control lane, so that a server whose disk hangs still answers it. A LETTER_PROPOSE that `overtakes` must
+ * be alone, too, and so must a LETTER_CLIENTS_WANTED or LETTER_CLIENTS_LISTED. They take the inner lane. The proposer
+ * of a LETTER_PROPOSE gets exactly one LETTER_REPLY with the outcome, unless the node ends first. */
 void node_ask(struct node *node, struct letter_list *letters);
 
 /* Returns the shortcut for queries (shortcut.h), borrowed until node_free(). NULL: there is no state machine. */

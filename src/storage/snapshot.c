@@ -212,7 +212,7 @@ static bool write_buffer(struct snapshot_writer *writer, size_t skipped, struct 
     if (!disk_write(writer->file, writer->size, buffer->bytes + skipped, buffer->size - skipped, err))
         return false;
     writer->size += buffer->size - skipped;
-    if (writer->size - writer->synced < BYTES_BEFORE_SYNC)
+    if (writer->size - writer->synced < (writer->syncs_often ? BYTES_BEFORE_SYNC / 4 : BYTES_BEFORE_SYNC))
         return true;
     writer->synced = writer->size;
     return disk_sync(writer->file, err);

@@ -83,6 +83,7 @@ struct snapshot_writer {
     uint64_t size;          /* of what was written */
     uint64_t synced;        /* how much of it is durable */
     uint64_t checksum;      /* the last one */
+    bool syncs_often;       /* four times as often; the caller may set it at any time */
     struct mailraft_buffer buffer;
 };
 

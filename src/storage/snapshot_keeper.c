@@ -122,6 +122,7 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
         *err = *letter->portion.failure;
         return false;
     }
+    keeper->writer.syncs_often = letter->portion.rests;
     return snapshot_writer_add(&keeper->writer, &letter->portion.bytes, letter->portion.last, err) &&
            (!letter->portion.last ||
             snapshot_publish(keeper->data_dir, path, keeper->written->index, keeper->written->term, err));
@@ -133,7 +134,9 @@ static void save_portion(struct snapshot_keeper *keeper, struct letter *letter)
     struct letter *answer = letter_new(LETTER_PORTION_SAVED);
     struct mailraft_error err;
     if (letter->portion.snapshot != NULL || keeper->written != NULL) {
+        int64_t began_us = clock_now_us();
         bool written = write_portion(keeper, letter, &err);
+        answer->number = (uint64_t)(clock_now_us() - began_us);
         if (!written)
             answer->error = copy_error(&err);
         pile_put(letter->portion.applier, LANE_CONTROL, answer); /* before the server can ask for the next snapshot */
@@ -567,13 +570,14 @@ struct snapshot_keeper *keeper_start(const char *data_dir, const struct machine_
 }
 
 void keeper_write(struct snapshot_keeper *keeper, struct pile *applier, struct snapshot *snapshot,
-                  struct mailraft_buffer *bytes, bool last, struct mailraft_error *failure)
+                  struct mailraft_buffer *bytes, bool last, bool rests, struct mailraft_error *failure)
 {
     struct letter *letter = letter_new(LETTER_SAVE_PORTION);
     letter->portion.applier = applier;
     letter->portion.snapshot = snapshot;
     letter->portion.bytes = *bytes;
     letter->portion.last = last;
+    letter->portion.rests = rests;
     letter->portion.failure = failure;
     *bytes = (struct mailraft_buffer){.bytes = NULL};
     pile_put(keeper->pile, LANE_INNER, letter);

@@ -41,7 +41,7 @@ struct snapshot_keeper *keeper_start(const char *data_dir, const struct machine_
 /* Adds a portion of this node's snapshot. snapshot: its description, with the first portion; otherwise NULL. failure:
  * the snapshot is given up for this reason; otherwise NULL. Takes over snapshot, bytes and failure. */
 void keeper_write(struct snapshot_keeper *keeper, struct pile *applier, struct snapshot *snapshot,
-                  struct mailraft_buffer *bytes, bool last, struct mailraft_error *failure);
+                  struct mailraft_buffer *bytes, bool last, bool rests, struct mailraft_error *failure);
 
 /* Adds a part of the leader's snapshot, whose bytes are moved out of `part`. */
 void keeper_save_part(struct snapshot_keeper *keeper, struct part *part);

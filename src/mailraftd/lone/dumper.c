@@ -71,6 +71,8 @@ static bool make_snapshot(struct dumper *dumper, struct mailraft_error *err)
     send_letter(dumper, LETTER_SAVE_WANTED);
     do {
         take_letter(dumper, POLL_US);
+        if (dumper->state.stop != STOP_NEVER)
+            send_letter(dumper, LETTER_SAVE_AWAITED);
         if (!fetch_status(dumper, err))
             return false;
     } while (snapshot->asked);

@@ -657,7 +657,8 @@ static struct letter *await_next(struct applier *applier)
     applier->rests++;
     struct letter *letter = pile_take(applier->pile, lane_upto(applier), due_us, &now_us);
     applier->rests++;
-    shortcut_lend(applier->shortcut, (struct read_point){0});
+    if (shortcut_lend(applier->shortcut, (struct read_point){0}))
+        snapshotter_note_client(applier->snapshotter);
     return letter == NULL || take_control(applier, letter) ? NULL : letter;
 }
 
@@ -665,6 +666,8 @@ static struct letter *await_next(struct applier *applier)
 static size_t handle(struct applier *applier, struct letter *letter)
 {
     size_t entry_bytes = 0;
+    if (letter->kind == LETTER_QUERY || letter->kind == LETTER_TRY || letter->kind == LETTER_BARRIER)
+        snapshotter_note_client(applier->snapshotter);
     switch (letter->kind) {
     case LETTER_QUERY:
         answer_some(applier, letter);
@@ -811,6 +814,11 @@ void applier_save(struct applier *applier, struct snapshot *snapshot)
     struct letter *letter = letter_new(LETTER_SAVE_SNAPSHOT);
     letter->saved.snapshot = snapshot;
     pile_put(applier->pile, LANE_INNER, letter);
+}
+
+void applier_hurry(struct applier *applier, bool hurries)
+{
+    snapshotter_hurry(applier->snapshotter, hurries);
 }
 
 void applier_scrub(struct applier *applier, struct letter *step)

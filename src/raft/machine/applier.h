@@ -6,8 +6,8 @@
  *            Small answers to this node's own forwarded commands share a LETTER_OWN_ANSWERS instead. Then it tells the
  *            server how far it is, with a LETTER_APPLIED. LETTER_QUERY: it asks the state machine, and answers with a
  *            LETTER_REPLY. LETTER_APPLIER_ENDED is its last letter, after applier_close().
- * Snapshots: applier_save() begins a snapshot. The applier writes it in portions, with pauses while there are entries
- *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
+ * Snapshots: applier_save() begins a snapshot. The applier writes it in portions, with pauses while clients are
+ *            active. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,
  *            entries wait. They also wait if they come so fast that the log would outgrow its bound (compaction.h).
  *            snapshotter.h does this work, and that of the scrub.
@@ -71,6 +71,7 @@ bool applier_has_snapshots(const struct mailraft_machine *machine);
 /* Begins a snapshot of the state after all entries that came before this call. The applier adds the times to the
  * description, and takes it over. The keeper must have reported the previous snapshot as saved or given up. */
 void applier_save(struct applier *applier, struct snapshot *snapshot);
+void applier_hurry(struct applier *applier, bool hurries); /* with the snapshot (snapshotter.h) */
 
 /* Takes over a LETTER_SCRUB, and sends it back as a LETTER_SCRUBBED. The state machine must have snapshots. */
 void applier_scrub(struct applier *applier, struct letter *step);

@@ -19,6 +19,8 @@
 /* A disk has much room if its surplus is three times the state plus this. A long log then raises no alert. */
 #define ROOMY_BYTES (512 * 1024 * 1024)
 
+#define RESTING_SHARE 8 /* see Hurry in compaction.h */
+
 /* ---- When ---- */
 
 /* Returns by how much the state must change before that matters for the disk. */
@@ -92,13 +94,18 @@ static bool is_old(const struct server *server)
     return over_us > 0 && !server->settings.is_embedded && over_us > AGE_STEP_US * place(server);
 }
 
+static bool is_disk_short(const struct server *server, uint64_t waste)
+{
+    return server->room.own != MAILRAFT_ROOM_ENOUGH || waste > server->compaction.surplus_bytes / 2;
+}
+
 /* See When in compaction.h. */
 static bool is_due(const struct server *server)
 {
     const struct compaction *compaction = &server->compaction;
     uint64_t state = server->machine.bytes, deleted = compaction->state_bytes - MIN(compaction->state_bytes, state);
     uint64_t waste = compaction->log_bytes + deleted, surplus = compaction->surplus_bytes;
-    if ((server->room.own != MAILRAFT_ROOM_ENOUGH || waste > surplus / 2) && makes_room(server, deleted))
+    if (is_disk_short(server, waste) && makes_room(server, deleted))
         return true;
     if (outgrows_history(server))
         return true;
@@ -188,7 +195,7 @@ static const char *find_obstacle(const struct server *server, const struct entry
 
 /* The snapshot shows the state after the last entry that was handed to the applier. All of them are committed, so the
  * CONFIG entry is, too. */
-void compaction_save(struct server *server)
+static void begin_snapshot(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
     struct entry *config = config_at(&server->raft_log, server->handed_index);
@@ -208,11 +215,28 @@ void compaction_save(struct server *server)
                                   .written_us = clock_wall_us(),
                                   .config = entry_hold(config)};
     compaction->saving_bytes = server->machine.bytes;
+    compaction->began_log_bytes = compaction->log_bytes;
+    compaction->is_awaited = false;
     compaction->status.saving = true;
     compaction->status.began_us = server->now_us;
     log_info(server->log, "Writing a snapshot index=%" PRIu64 " log_bytes=%" PRIu64, snapshot->index,
              compaction->log_bytes);
     applier_save(server->applier, snapshot);
+}
+
+void compaction_save(struct server *server)
+{
+    begin_snapshot(server);
+    server->compaction.is_awaited = true;
+}
+
+/* See Hurry in compaction.h. */
+static bool must_hurry(const struct server *server)
+{
+    const struct compaction *compaction = &server->compaction;
+    return compaction->is_awaited || is_disk_short(server, compaction->log_bytes) || outgrows_history(server) ||
+           compaction->log_bytes > compaction->began_log_bytes + compaction->saving_bytes / RESTING_SHARE ||
+           headroom_is_below(server->settings.headroom, WATERMARK_TIGHT);
 }
 
 void compaction_ask(struct server *server)
@@ -260,7 +284,7 @@ static void save_if_asked(struct server *server)
         return;
     compaction->asked_us = 0;
     compaction->owed_index = 0;
-    compaction_save(server);
+    begin_snapshot(server);
 }
 
 void compaction_saved(struct server *server)
@@ -378,5 +402,7 @@ void compaction_go_on(struct server *server)
         compaction->due_index = server->raft_log.durable_index;
     if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
         server->applied_index > compaction->status.index && compaction_may_retry(server))
-        compaction_save(server);
+        begin_snapshot(server);
+    if (compaction->status.saving)
+        applier_hurry(server->applier, must_hurry(server));
 }

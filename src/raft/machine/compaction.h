@@ -11,6 +11,8 @@
  *            also due when the entries take half of what the last snapshot leaves of that limit.
  * Age:       in mailraftd, a snapshot is also due after half a day with changes, because the usual alerts for Redis
  *            expect a save each day.
+ * Hurry:     a snapshot rests for the sake of clients (snapshotter.h), unless the log has grown by an eighth of the
+ *            state meanwhile, or the disk, the memory or the history runs short, or a stop or a repair waits for it.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
  *            stays within three times the size of the data, plus a constant.
@@ -36,6 +38,8 @@ struct compaction {
     uint64_t surplus_bytes;        /* of the disk, when the last file of the log was made; UINT64_MAX: unknown */
     uint64_t state_bytes;          /* how large the state in that snapshot is ... */
     uint64_t saving_bytes;         /* ... and in the one that is being written */
+    uint64_t began_log_bytes;      /* log_bytes when that one began */
+    bool is_awaited;               /* a stop or a repair waits for that one */
     raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
     int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
@@ -71,7 +75,7 @@ void compaction_ask(struct server *server);
  * a copy until the snapshot is written, and a follower may wait for it. */
 bool compaction_may_retry(const struct server *server);
 
-/* Begins a snapshot now, unless one is being written. If this node cannot write one, logs why. */
+/* Begins a snapshot for a repair, or hurries the one that is being written. If this node cannot write one, logs why. */
 void compaction_save(struct server *server);
 
 /* The present letter is a LETTER_SNAPSHOT_SAVED about a snapshot that this node has written, or given up. */

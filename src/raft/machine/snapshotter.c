@@ -1,6 +1,8 @@
 #include "raft/machine/snapshotter.h"
 
 #include <assert.h>
+#include <stdatomic.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -12,6 +14,7 @@
 #define PORTIONS_AHEAD     64                 /* at most this many portions wait for the keeper: up to 4 MiB */
 #define PAUSE_FACTOR       2                  /* a pause lasts this many times as long as the portion before it took */
 #define PAUSE_US_MAX       50000              /* the process may have stood still during that portion */
+#define ACTIVE_US          1000000            /* clients count as active for this long after a request */
 #define KEPT_BYTES_LEAST   (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
 #define LOG_BYTES_FREE     (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
 #define OWED_BYTES_MAX     (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
@@ -23,6 +26,7 @@ struct snapshotter {
     struct pile *pile;
     struct mailraft_standing *standing;
     _Atomic uint64_t *calls;
+    atomic_bool hurries;
 
     /* The snapshot that is being written. */
     bool saving;
@@ -31,6 +35,9 @@ struct snapshotter {
     unsigned portions_ahead;   /* portions that wait for the keeper, including those of an abandoned snapshot */
     int64_t write_due_us;      /* when the pause after the last portion ends */
     bool applied_since;        /* entries were applied after the last portion */
+    bool asked_since;          /* a client was served after the last portion */
+    int64_t active_until_us;   /* see ACTIVE_US */
+    bool rests;                /* the last portion was followed by a pause, whether or not entries were applied */
     int64_t owed_bytes;        /* bytes of entries applied beyond what pace_bytes() allows; may be negative */
 
     bool scrubbing; /* `saved` is the scrub's snapshot; never together with `saving` */
@@ -118,7 +125,7 @@ static void abandon_saving(struct snapshotter *snapshotter)
         return;
     }
     error_raise(failure, &SERVER_ERROR, "the state was replaced by a snapshot of the leader");
-    keeper_write(snapshotter->keeper, snapshotter->pile, snapshotter->snapshot, &none, true, failure);
+    keeper_write(snapshotter->keeper, snapshotter->pile, snapshotter->snapshot, &none, true, false, failure);
     snapshotter->snapshot = NULL;
     snapshotter->portions_ahead++;
     end_saving(snapshotter);
@@ -139,11 +146,23 @@ void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapsho
     snapshotter->saving = true;
     snapshotter->write_due_us = clock_now_us();
     snapshotter->owed_bytes = 0;
+    snapshotter->asked_since = false;
+    snapshotter->active_until_us = 0;
+}
+
+void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries)
+{
+    atomic_store_explicit(&snapshotter->hurries, hurries, memory_order_relaxed);
+}
+
+void snapshotter_note_client(struct snapshotter *snapshotter)
+{
+    snapshotter->asked_since = true;
 }
 
 void snapshotter_applied(struct snapshotter *snapshotter, size_t entry_bytes)
 {
-    snapshotter->applied_since = true;
+    snapshotter->applied_since = snapshotter->asked_since = true;
     snapshotter->owed_bytes += (int64_t)entry_bytes;
     if (snapshotter->standing->snapshot_bytes >= KEPT_BYTES_LEAST)
         end_scrubbing(snapshotter);
@@ -162,11 +181,22 @@ static int64_t pace_bytes(const struct snapshotter *snapshotter, uint64_t size)
     return (int64_t)(size / 2 + size * LOG_BYTES_FREE / (snapshotter->standing->memory_bytes + PORTION_BYTES));
 }
 
+/* See Pace in snapshotter.h. */
+static bool must_rest(struct snapshotter *snapshotter, int64_t now_us)
+{
+    if (snapshotter->asked_since)
+        snapshotter->active_until_us = now_us + ACTIVE_US;
+    snapshotter->asked_since = false;
+    return now_us < snapshotter->active_until_us && !snapshotter->hurries &&
+           snapshotter->standing->snapshot_bytes < KEPT_BYTES_LEAST;
+}
+
 void snapshotter_write(struct snapshotter *snapshotter, int64_t began_us)
 {
     struct mailraft_buffer bytes = {.bytes = NULL};
     struct mailraft_error *failure = memory_new(sizeof *failure);
-    size_t size = snapshotter->applied_since ? BUSY_PORTION_BYTES : PORTION_BYTES;
+    bool rests = snapshotter->rests = must_rest(snapshotter, began_us);
+    size_t size = snapshotter->applied_since && !rests ? BUSY_PORTION_BYTES : PORTION_BYTES;
     bool more = false;
     (*snapshotter->calls)++;
     bool good = snapshotter->machine->snapshot_write(snapshotter->machine->context, snapshotter->saved, size, &bytes,
@@ -180,7 +210,7 @@ void snapshotter_write(struct snapshotter *snapshotter, int64_t began_us)
     size_t *kept = &snapshotter->standing->snapshot_bytes;
     *kept -= bytes.size < *kept ? bytes.size : *kept; /* what was kept is written first */
     if (bytes.size > 0 || !more || !good) {
-        keeper_write(snapshotter->keeper, snapshotter->pile, snapshotter->snapshot, &bytes, !more, failure);
+        keeper_write(snapshotter->keeper, snapshotter->pile, snapshotter->snapshot, &bytes, !more, rests, failure);
         snapshotter->snapshot = NULL;
         snapshotter->portions_ahead++;
     }
@@ -188,7 +218,7 @@ void snapshotter_write(struct snapshotter *snapshotter, int64_t began_us)
     if (!good || !more)
         end_saving(snapshotter);
     int64_t ended_us = clock_now_us();
-    int64_t pause_us = snapshotter->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0;
+    int64_t pause_us = rests || snapshotter->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0;
     snapshotter->write_due_us = ended_us + (pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX);
     snapshotter->applied_since = false;
 }
@@ -207,6 +237,10 @@ bool snapshotter_is_due(const struct snapshotter *snapshotter)
 
 void snapshotter_portion_saved(struct snapshotter *snapshotter, const struct letter *letter)
 {
+    if (snapshotter->rests) { /* the log needs the same disk */
+        int64_t now_us = clock_now_us(), due_us = MAX(snapshotter->write_due_us, now_us);
+        snapshotter->write_due_us = MIN(due_us + PAUSE_FACTOR * (int64_t)letter->number, now_us + PAUSE_US_MAX);
+    }
     snapshotter->portions_ahead--;
     if (letter->error != NULL) /* the keeper has told the server, too */
         end_saving(snapshotter);

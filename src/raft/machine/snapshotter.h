@@ -1,7 +1,10 @@
 /* snapshotter.h - the applier's work on snapshots (applier.h): it writes them in portions, scrubs the state by writing
  * one that is thrown away, and loads them. The state machine has at most one snapshot open at a time.
  *
- * Threads:   the applier's thread, except for new and free.
+ * Pace:      while clients are active, the pause after a portion is twice its time, plus twice the disk's time.
+ *            Without clients, or in a hurry, there is a pause only if entries came since the last portion, and the
+ *            disk's time does not count. There is none at all while the log grows too fast.
+ * Threads:   the applier's thread, except for new, free and hurry.
  * Machine:   begin, scrub and load need a state machine that has snapshots (applier_has_snapshots). */
 #ifndef RAFT_SNAPSHOTTER_H
 #define RAFT_SNAPSHOTTER_H
@@ -28,6 +31,9 @@ void snapshotter_end(struct snapshotter *snapshotter);
 /* Begins a snapshot of the present state, and takes its description. No other one may be being written. */
 void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapshot);
 
+void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries);
+void snapshotter_note_client(struct snapshotter *snapshotter); /* a query or a trial has come */
+
 /* Notes that entries were applied. They set the pace of a snapshot, and may end a scrub. */
 void snapshotter_applied(struct snapshotter *snapshotter, size_t entry_bytes);
 
@@ -38,8 +44,7 @@ bool snapshotter_holds_entries(const struct snapshotter *snapshotter);
 /* Gives the portion that is due to the keeper. The pause after it depends on the time since began_us. */
 void snapshotter_write(struct snapshotter *snapshotter, int64_t began_us);
 
-/* Returns when the next portion is due; 0: at once. Clients should notice little of a snapshot, so the applier pauses
- * between portions, unless the log grows too fast. */
+/* Returns when the next portion is due; 0: at once. */
 int64_t snapshotter_due_us(const struct snapshotter *snapshotter);
 bool snapshotter_is_due(const struct snapshotter *snapshotter); /* reads the clock only during a snapshot */
 

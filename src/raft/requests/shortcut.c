@@ -12,6 +12,7 @@ struct shortcut {
     struct mutex machine_mutex; /* guards the rest. It is held during a query, so that the applier stays out */
     const struct mailraft_machine *machine;
     struct read_point applied;
+    bool has_read; /* since the last shortcut_lend() */
 };
 
 struct shortcut *shortcut_new(const struct mailraft_machine *machine)
@@ -41,13 +42,16 @@ void shortcut_permit(struct shortcut *shortcut, struct read_permit permit)
     mutex_unlock(&shortcut->permit_mutex);
 }
 
-void shortcut_lend(struct shortcut *shortcut, struct read_point applied)
+bool shortcut_lend(struct shortcut *shortcut, struct read_point applied)
 {
     if (shortcut == NULL)
-        return;
+        return false;
     mutex_lock(&shortcut->machine_mutex);
+    bool has_read = shortcut->has_read;
+    shortcut->has_read = false;
     shortcut->applied = applied;
     mutex_unlock(&shortcut->machine_mutex);
+    return has_read;
 }
 
 /* The permit may be taken back before the query runs. That does no harm, because it was valid after the query came. */
@@ -106,8 +110,9 @@ void shortcut_prefetch(const struct shortcut *shortcut, const struct mailraft_bu
         machine->prefetch_queries(machine->context, queries, count);
 }
 
-bool shortcut_try_read(const struct shortcut *shortcut, const struct mailraft_buffer *query, int64_t time_us,
+bool shortcut_try_read(struct shortcut *shortcut, const struct mailraft_buffer *query, int64_t time_us,
                        struct mailraft_buffer *reply)
 {
+    shortcut->has_read = true;
     return deferral_try_read(shortcut->machine, query, time_us, reply) == 0;
 }

@@ -33,8 +33,9 @@ void shortcut_free(struct shortcut *shortcut);
 
 void shortcut_permit(struct shortcut *shortcut, struct read_permit permit);
 
-/* Lends the applier's part: the state machine, with all entries up to this one. Zeros: takes it back. */
-void shortcut_lend(struct shortcut *shortcut, struct read_point applied);
+/* Lends the applier's part: the state machine, with all entries up to this one. Zeros: takes it back. Returns whether
+ * a query has come since the last call. */
+bool shortcut_lend(struct shortcut *shortcut, struct read_point applied);
 
 /* Appends the answer to a query to `reply`, which is empty. Returns false without a lease, or without a part. */
 bool shortcut_read(struct shortcut *shortcut, const struct mailraft_buffer *query, struct mailraft_buffer *reply);
@@ -50,7 +51,7 @@ bool shortcut_borrow_behind(struct shortcut *shortcut, struct read_point *point)
 /* These two need the borrowed machine. The second returns false, and leaves the empty `reply` as it is, if the query
  * has to wait for an entry (raft/machine/deferral.h). */
 void shortcut_prefetch(const struct shortcut *shortcut, const struct mailraft_buffer *const *queries, size_t count);
-bool shortcut_try_read(const struct shortcut *shortcut, const struct mailraft_buffer *query, int64_t time_us,
+bool shortcut_try_read(struct shortcut *shortcut, const struct mailraft_buffer *query, int64_t time_us,
                        struct mailraft_buffer *reply);
 
 #endif

@@ -77,7 +77,7 @@ static void give(raft_index index, size_t size, bool last, struct mailraft_error
         *snapshot = (struct snapshot){.index = index, .term = 3, .config = entry_new(ENTRY_CONFIG, 1, 1, 0, "", 0)};
     }
     memset(portion.bytes, (int)index, size);
-    keeper_write(scene.leader, scene.applier, snapshot, &portion, last, failure);
+    keeper_write(scene.leader, scene.applier, snapshot, &portion, last, false, failure);
 }
 
 /* Takes the letters after a portion. Returns whether it was written. */

@@ -1,0 +1,92 @@
+/* Scenarios about the pace of a snapshot (raft/machine/snapshotter.h). */
+#include "base/headroom.h"
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+
+#define KEYS        200
+#define VALUE_BYTES 60000
+#define SYNC_US     2000
+
+static struct sim *sim;
+static struct server *server;
+static struct caller *caller;
+static int64_t idle_us; /* of a snapshot without clients */
+
+/* Returns how long a snapshot takes while a client repeats a command; NULL: none does. prepare: called once the
+ * snapshot has begun; may be NULL. */
+static int64_t time_snapshot(const char *command, void (*prepare)(void))
+{
+    uint64_t ended = server->compaction.status.ended;
+    pile_put(server->pile, LANE_CLIENTS, letter_new(LETTER_SAVE_WANTED));
+    sim_run_us(sim, 100);
+    cr_assert(server->compaction.status.saving);
+    if (prepare != NULL)
+        prepare();
+    while (server->compaction.status.ended == ended) {
+        if (command != NULL)
+            cr_assert_neq(caller_ask(caller, "%s", command)[0], '-');
+        sim_run_us(sim, MS);
+    }
+    cr_assert_not(server->compaction.status.failed);
+    return server->compaction.status.took_us;
+}
+
+static void begin(void)
+{
+    sim = served_cluster(1, 1);
+    server = sim_server(sim, 1);
+    caller = caller_open(sim, 1);
+    for (int i = 0; i < KEYS; i++)
+        cr_assert_str_eq(caller_ask(caller, "SETRANGE key%d %d x", i, VALUE_BYTES - 1), "60000");
+    sim_disk_sync_us(sim, 1, SYNC_US, SYNC_US);
+    idle_us = time_snapshot(NULL, NULL);
+}
+
+static void end(void)
+{
+    caller_close(caller);
+    sim_free(sim);
+}
+
+TestSuite(resting, .init = begin, .fini = end, .timeout = 120);
+
+Test(resting, a_snapshot_rests_for_readers_and_writers_and_not_once_they_have_left)
+{
+    cr_assert_gt(time_snapshot("GET missing", NULL), 3 * idle_us);
+    cr_assert_gt(time_snapshot("INCR count", NULL), 3 * idle_us);
+    cr_assert_lt(time_snapshot(NULL, NULL), idle_us * 5 / 4);
+}
+
+static void await_for_a_stop(void)
+{
+    pile_put(server->pile, LANE_CLIENTS, letter_new(LETTER_SAVE_AWAITED));
+}
+
+static void fill_disk(void)
+{
+    server->compaction.surplus_bytes = 0;
+    server->compaction.log_bytes = server->compaction.began_log_bytes = 1;
+}
+
+static void grow_log(void)
+{
+    server->compaction.log_bytes += KEYS * VALUE_BYTES / 4;
+}
+
+static void fill_memory(void)
+{
+    static struct headroom headroom = {.bytes = 1 << 20, .margin_bytes = 1 << 20};
+    server->settings.headroom = &headroom;
+}
+
+Test(resting, a_snapshot_hurries_for_a_stop_and_when_something_runs_short)
+{
+    static void (*const CAUSES[])(void) = {await_for_a_stop, grow_log, fill_memory, fill_disk};
+    for (size_t i = 0; i < sizeof CAUSES / sizeof *CAUSES; i++) {
+        cr_assert_gt(time_snapshot("GET missing", NULL), 3 * idle_us, "before cause %zu", i);
+        cr_assert_lt(time_snapshot("GET missing", CAUSES[i]), idle_us * 5 / 4, "cause %zu", i);
+        server->settings.headroom = NULL;
+    }
+}
