@@ -569,15 +569,16 @@ static void flood_cache(struct sim *sim, int segments)
     sim_run_us(sim, SECOND);
 }
 
-/* Returns the index of the flush. */
+/* Returns the index of the flush. The store's next entry may be committed already, and no pin keeps that one. */
 static raft_index flush(struct sim *sim, int database)
 {
     struct caller *caller = caller_open(sim, 1);
     caller_ask(caller, "SELECT %d", database);
     caller_ask(caller, "SET job 1");
+    raft_index index = raft_log_last_index(&sim_server(sim, 1)->raft_log) + 1;
     cr_assert_str_eq(caller_ask(caller, "FLUSHDB"), "OK");
     caller_close(caller);
-    return sim_server(sim, 1)->commit_index;
+    return index;
 }
 
 /* Restarts the node. */
@@ -637,7 +638,7 @@ Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_momen
     sim_run_us(sim, 22 * SECOND);
     cr_assert(can_undo(sim, large), "the large flush is gone");
     cr_assert(can_undo(sim, recent), "the latest moments are gone");
-    cr_assert(can_undo(sim, flushes[29]) && can_undo(sim, flushes[28]) && !can_undo(sim, flushes[5]));
+    cr_assert(can_undo(sim, flushes[29]) && can_undo(sim, flushes[28]) && !can_undo(sim, flushes[1]));
     cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)44 * SEGMENT);
     sim_free(sim);
 }
