@@ -7,7 +7,7 @@ BASELINE        = $(lastword $(RELEASES))
 BASELINE_FOLDER = .build/baselines/$(BASELINE)
 
 BENCH_USUAL := PEERS SUBMIT ELECTIONS FAILOVER MEMBERS TLS MOVES
-BENCH_PARTS := $(BENCH_USUAL) GROWTH ROWS RELEASED EVICTION MEMORY LARGE
+BENCH_PARTS := $(BENCH_USUAL) GROWTH ROWS RELEASED EVICTION MEMORY LARGE STEADY
 BENCH_ASKED := $(foreach part,$(BENCH_PARTS),$(if $($(part)),$(part)))
 # $(call bench_if,PARTS,TEXT) is TEXT if one of these parts runs.
 bench_if      = $(if $(filter $(1),$(or $(strip $(BENCH_ASKED)),$(BENCH_USUAL))),$(2))
@@ -21,11 +21,15 @@ BENCH_IN_C    = $(strip $(call bench_if,ELECTIONS,--elections) $(call bench_if,F
 # GROWTH alone needs no other servers and no other clients, so $(call bench_full,TEXT) is empty then.
 bench_full    = $(call bench_if,$(filter-out GROWTH,$(BENCH_PARTS)),$(1))
 
-# A quick run of PEERS leaves the committed page alone.
+$(B)/steady-load: $(call objects,test/bench/peers/steady_load.c)
+	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ -lhiredis -lm
+
+# A quick run of PEERS leaves the committed page alone. A quick or partial run of STEADY leaves its plot alone.
 bench:
 	$(if $(filter-out bulk crowd keys,$(LARGE)),$(error LARGE must be bulk, crowd or keys))
 	@bin/install-packages $(RUN_PACKAGES) python3-redis $(call bench_full,$(BENCH_PACKAGES))
-	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,slow_disk.so $(call bench_full,bench library-bench zone-load))
+	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,slow_disk.so $(call bench_full,bench library-bench zone-load)) \
+	    $(call bench_if,STEADY,$(B)/steady-load)
 	@$(call bench_if,GROWTH ROWS RELEASED,bin/install-packages $(RELEASE_PACKAGES) && \
 	    CCACHE='$(CCACHE)' test/cluster/releases/build $(BASELINE) $(BASELINE_FOLDER))
 	@$(call bench_full,test/cluster/clients/install .build/clients)
@@ -36,5 +40,7 @@ bench:
 	$(call bench_if,EVICTION,$(call bench_script,eviction,$(BENCH_OPTIONS)))
 	$(call bench_if,MEMORY,$(call bench_script,memory,$(BENCH_OPTIONS)))
 	$(call bench_if,LARGE,$(call bench_script,$(LARGE),$(BENCH_OPTIONS) $(KEYS:%=--keys=%)))
+	$(call bench_if,STEADY,$(call bench_script,steady,$(BENCH_OPTIONS) $(KEYS:%=--keys=%) $(ROUNDS:%=--rounds=%)) \
+	    $(if $(QUICK)$(ONLY),$(B),test/bench))
 	$(call bench_if,SUBMIT,rm -rf $(B)/library-data && $(B)/library-bench $(B)/library-data && rm -r $(B)/library-data)
 	$(if $(BENCH_IN_C),$(B)/bench $(BENCH_QUICK) $(BENCH_IN_C) $(B)/mailraftd $(B))
