@@ -10,10 +10,12 @@
 #define WAIT_US_MAX  2000 /* a longer wait counts as one of this length */
 #define WAIT_SHARE   32   /* each wait moves the usual time by this share of the difference */
 
-#define LONG_PASS_US 1000    /* a longer pass has lost the core to a busy thread */
-#define PAUSE_FACTOR 100     /* a long pass stops the polling for this many times its length, ... */
-#define GRACE_US     1000000 /* ... less what a second without long passes has saved up, ... */
-#define PAUSE_US_MAX 1000000 /* ... and for this long at most */
+/* A long pass has lost the core to a busy thread. Such passes may take a hundredth of the time: each one puts resume_us
+ * off by a hundred times its length. resume_us lags at most GRACE_US behind the clock, so a few are free. */
+#define LONG_PASS_US 1000
+#define PAUSE_FACTOR 100
+#define GRACE_US     1000000
+#define PAUSE_US_MAX 1000000
 
 static _Atomic int64_t resume_us = INT64_MIN; /* no thread polls before this time; races only shift it a little */
 

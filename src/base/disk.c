@@ -36,14 +36,10 @@ static bool fail(struct mailraft_error *err, const char *verb, const char *path)
     return error_raise_os(err, error_class(), "Couldn't %s %s", verb, path);
 }
 
-/* Returns whether a failed call is worth repeating: it was interrupted, or it lacked space or a descriptor, and the
- * trash has given some back. */
-static bool may_repeat(void)
+/* Returns whether a failed call is worth repeating. *retries: how often the trash was asked to give way for it. */
+static bool may_repeat(int *retries)
 {
-    int cause = errno;
-    bool may = cause == EINTR || ((cause == ENOSPC || cause == EDQUOT || cause == EMFILE) && trash_empty());
-    errno = cause;
-    return may;
+    return errno == EINTR || ((*retries)++ == 0 && trash_give_way());
 }
 
 /* ---- Files ---- */
@@ -56,10 +52,10 @@ struct disk_file *disk_open(const char *path, enum disk_open_mode mode, struct m
         [DISK_REPLACE] = O_RDWR | O_CREAT | O_TRUNC,
         [DISK_READ] = O_RDONLY | O_NONBLOCK, /* otherwise opening a named pipe would wait for its writer */
     };
-    int fd;
+    int fd, retries = 0;
     do
         fd = open(path, O_CLOEXEC | FLAGS[mode], FILE_MODE);
-    while (fd < 0 && may_repeat());
+    while (fd < 0 && may_repeat(&retries));
     if (fd < 0) {
         fail(err, "open", path);
         return NULL;
@@ -120,11 +116,12 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
 {
     const uint8_t *at = bytes;
     size_t written = 0;
+    int retries = 0;
     while (written < size) {
         ssize_t result = pwrite(file->fd, at + written, size - written, (off_t)(offset + written));
         if (result < 0 && errno == EINVAL && set_direct(file, false))
             continue;
-        if (result < 0 && !may_repeat())
+        if (result < 0 && !may_repeat(&retries))
             return fail(err, "write", file->path);
         if (result > 0)
             written += (size_t)result;

@@ -80,7 +80,7 @@ enum letter_kind {
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* send a LETTER_STATUS to proposer.pile, or to the watcher if that is NULL */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: committed; it should hold it] */
-    LETTER_SAVE_AWAITED,  /* a stop waits for the snapshot that is being written */
+    LETTER_SAVE_AWAITED,  /* somebody waits for the present snapshot, or for the one that was just asked for */
     LETTER_FETCH,         /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
 
     /* Among the requests that wait in the server. */
@@ -129,7 +129,8 @@ enum letter_kind {
     LETTER_SCRUB, /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
 
     /* To the applier, in the control lane. */
-    /* The answer to LETTER_SAVE_PORTION [number: its time in us; error: NULL, or why the snapshot was given up]. */
+    /* The answer to LETTER_SAVE_PORTION [number: the microseconds that the keeper took; error: NULL, or why the
+     * snapshot was given up]. */
     LETTER_PORTION_SAVED,
 
     /* To the proposer, in the inner lane. */

@@ -17,8 +17,10 @@
 #include "base/memory.h"
 #include "base/thread.h"
 
-#define STEP_BYTES   (INT64_C(1) << 20)
-#define REST_FACTOR  7 /* a rest lasts this many times as long as the step before it */
+#define STEP_BYTES   (INT64_C(2) << 20) /* a huge page, so no cut zeroes one that sendfile(2) still sends */
+#define FILES_MAX    64
+#define FILES_SHARE  32 /* of the descriptors that the process may open, at most */
+#define REST_FACTOR  7  /* a rest lasts this many times as long as the step before it */
 #define REST_US_MAX  20000
 #define SETTLE_US    50000 /* before the first step, because the remover may be about to close its own descriptor */
 #define ROOMY_BYTES  (INT64_C(1) << 30) /* a disk is tight unless this much is free, ... */
@@ -27,7 +29,7 @@
 struct held_file {
     int fd;
     dev_t device;
-    int64_t bytes;      /* that are left; only the thread changes it */
+    int64_t bytes;      /* its present size; only the thread changes it */
     int64_t free_bytes; /* of the disk, when the file lost its name */
     int64_t put_us;
     char folder[];
@@ -35,11 +37,12 @@ struct held_file {
 
 static struct {
     bool is_started;
-    struct mutex mutex;                       /* guards the rest, and the `bytes` of each file */
-    struct wake changed;                      /* a file has come or gone, or `is_emptied` was set */
-    struct held_file *files[TRASH_FILES_MAX]; /* a ring; the thread works on the first */
+    int count_max;
+    struct mutex mutex;                 /* guards the rest, and the `bytes` of each file */
+    struct wake changed;                /* a file has come or gone, or `must_empty` was set */
+    struct held_file *files[FILES_MAX]; /* a ring; the thread works on the first */
     int first, count;
-    bool is_emptied; /* trash_empty() waits */
+    bool must_empty; /* trash_give_way() waits */
 } trash;
 
 /* The mutex is held. */
@@ -47,7 +50,7 @@ static int64_t held_bytes(dev_t device)
 {
     int64_t bytes = 0;
     for (int i = 0; i < trash.count; i++) {
-        const struct held_file *file = trash.files[(trash.first + i) % TRASH_FILES_MAX];
+        const struct held_file *file = trash.files[(trash.first + i) % FILES_MAX];
         bytes += file->device == device ? file->bytes : 0;
     }
     return bytes;
@@ -76,16 +79,16 @@ static bool rest_until(struct held_file *file, int64_t bytes_left, int64_t until
     mutex_lock(&trash.mutex);
     file->bytes = bytes_left;
     bool may_stay = !is_tight(free_bytes, held_bytes(file->device));
-    while (may_stay && !trash.is_emptied && wake_wait_until(&trash.changed, &trash.mutex, until_us))
+    while (may_stay && !trash.must_empty && wake_wait_until(&trash.changed, &trash.mutex, until_us))
         continue;
-    may_stay &= !trash.is_emptied;
+    may_stay &= !trash.must_empty;
     mutex_unlock(&trash.mutex);
     return may_stay;
 }
 
-/* Returns whether nobody else can read the file, now or after a power cut. The kernel grants a write lease only if
- * there is no other open file. It reports a later opener with a signal, and SIGURG is ignored by default. */
-static bool is_last_user(const struct held_file *file)
+/* Makes sure that nobody else can read the file, now or after a power cut. The kernel grants a write lease only if
+ * nobody else has it open. It reports a later opener with a signal, and SIGURG is ignored by default. */
+static bool claim(const struct held_file *file)
 {
     struct stat status;
     struct mailraft_error ignored;
@@ -93,20 +96,20 @@ static bool is_last_user(const struct held_file *file)
            fcntl(file->fd, F_SETSIG, SIGURG) == 0 && fcntl(file->fd, F_SETLEASE, F_WRLCK) == 0;
 }
 
-/* Each step is synced, because the file system would otherwise gather the freed blocks until its next commit. */
+/* Each step is synced, because the file system would otherwise gather the freed blocks until its next commit. A step
+ * also makes up for what the disk has lost in free space since the file came. */
 static void shorten(struct held_file *file)
 {
     int64_t left = file->bytes;
-    if (!rest_until(file, left, file->put_us + SETTLE_US) || !is_last_user(file))
+    if (!rest_until(file, left, file->put_us + SETTLE_US) || !claim(file))
         return;
-    while (left > STEP_BYTES && fcntl(file->fd, F_GETLEASE) == F_WRLCK) {
-        int64_t began_us = clock_now_us();
-        left = (left - 1) / STEP_BYTES * STEP_BYTES;
-        if (ftruncate(file->fd, left) != 0 || fdatasync(file->fd) != 0)
+    while (fcntl(file->fd, F_GETLEASE) == F_WRLCK) {
+        int64_t began_us = clock_now_us(), lost_bytes = file->free_bytes - free_bytes_of(file->fd);
+        left = (left - MAX(lost_bytes, 1)) / STEP_BYTES * STEP_BYTES;
+        if (left <= 0 || ftruncate(file->fd, left) != 0 || fdatasync(file->fd) != 0)
             return;
         int64_t ended_us = clock_now_us();
-        bool is_behind = free_bytes_of(file->fd) < file->free_bytes;
-        if (!rest_until(file, left, is_behind ? 0 : ended_us + MIN(REST_FACTOR * (ended_us - began_us), REST_US_MAX)))
+        if (!rest_until(file, left, ended_us + MIN(REST_FACTOR * (ended_us - began_us), REST_US_MAX)))
             return;
     }
 }
@@ -123,8 +126,8 @@ static void trash_main(void *nothing)
         shorten(file);
         close(file->fd);
         mutex_lock(&trash.mutex);
-        trash.first = (trash.first + 1) % TRASH_FILES_MAX;
-        trash.is_emptied &= --trash.count > 0;
+        trash.first = (trash.first + 1) % FILES_MAX;
+        trash.must_empty &= --trash.count > 0;
         wake_all(&trash.changed);
         mutex_unlock(&trash.mutex);
         memory_free(file);
@@ -139,6 +142,7 @@ void trash_start(void)
     struct mailraft_error ignored;
     if (trash.is_started)
         return;
+    trash.count_max = (int)MIN(FILES_MAX, sysconf(_SC_OPEN_MAX) / FILES_SHARE);
     mutex_init(&trash.mutex);
     wake_init(&trash.changed);
     trash.is_started = thread_start(&thread, "trash", trash_main, NULL, &ignored);
@@ -167,10 +171,10 @@ static bool hold(int fd, const char *path)
     *file = (struct held_file){fd, status.st_dev, status.st_size, free_bytes_of(fd), clock_now_us()};
     strcpy(file->folder, folder);
     mutex_lock(&trash.mutex);
-    bool is_held = trash.count < TRASH_FILES_MAX && !trash.is_emptied &&
+    bool is_held = trash.count < trash.count_max && !trash.must_empty &&
                    !is_tight(file->free_bytes, held_bytes(file->device) + file->bytes);
     if (is_held) {
-        trash.files[(trash.first + trash.count++) % TRASH_FILES_MAX] = file;
+        trash.files[(trash.first + trash.count++) % FILES_MAX] = file;
         wake_all(&trash.changed);
     }
     mutex_unlock(&trash.mutex);
@@ -198,16 +202,17 @@ uint64_t trash_bytes(const char *path)
     return (uint64_t)bytes;
 }
 
-bool trash_empty(void)
+bool trash_give_way(void)
 {
-    if (!trash.is_started)
+    int cause = errno;
+    if (!trash.is_started || (cause != ENOSPC && cause != EDQUOT && cause != EMFILE))
         return false;
     mutex_lock(&trash.mutex);
-    bool had_any = trash.count > 0;
-    trash.is_emptied = had_any;
+    trash.must_empty = trash.count > 0;
     wake_all(&trash.changed);
-    while (trash.is_emptied)
+    while (trash.must_empty)
         wake_wait_until(&trash.changed, &trash.mutex, CLOCK_NEVER);
     mutex_unlock(&trash.mutex);
-    return had_any;
+    errno = cause;
+    return true;
 }

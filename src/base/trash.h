@@ -5,8 +5,8 @@
  *
  * Safety:    a file is shortened only if it has no name, nobody else has it open, and its folder is synced. Otherwise
  *            it is just closed. Only ext4 and XFS count, because on a shared file system we would miss other readers.
- * Space:     nothing is held on a tight disk. The thread does not rest while the disk fills faster than it frees, so
- *            the peak of the usage does not grow. The end of the process frees the rest.
+ * Space:     nothing is held on a tight disk. The thread frees at least as fast as the disk fills, so the peak of
+ *            the usage does not grow. The end of the process frees the rest.
  * Threads:   any. Until trash_start(), these functions hold nothing. The library never calls it. */
 #ifndef BASE_TRASH_H
 #define BASE_TRASH_H
@@ -14,18 +14,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define TRASH_FILES_MAX 64 /* each takes a descriptor */
-
 void trash_start(void); /* once, before other threads run. Without a thread, files are freed at once */
 
-/* Call these two around the system call that may remove the name `path`. The first returns a descriptor, or -1, and the
- * second takes it, and keeps errno. */
+/* Opens a file before a system call that may remove its name. Returns a descriptor for trash_put(), or -1. */
 int trash_open(const char *path);
+
+/* Takes that descriptor after the system call, and holds the file if it has no name any more. Keeps errno. */
 void trash_put(int fd, const char *path);
 
 uint64_t trash_bytes(const char *path); /* returns how much is held on the file system of this path */
 
-/* Frees all that is held, and waits for that. Returns whether there was anything. */
-bool trash_empty(void);
+/* Frees all that is held, if errno says that a call has lacked space or a descriptor. A quota shows in no other way.
+ * Returns whether the caller should try once more. Keeps errno. */
+bool trash_give_way(void);
 
 #endif

@@ -57,6 +57,7 @@ static bool await_snapshot(struct call *call, struct mailraft_error *err)
         has_asked = true;
         ended = snapshot.ended;
         call_send(call, letter);
+        call_send(call, letter_new(LETTER_SAVE_AWAITED)); /* the call has a deadline */
     }
     calls_give_up(call->node, false, err);
     return false;

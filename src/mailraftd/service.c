@@ -7,7 +7,6 @@
 #include <sys/resource.h>
 
 #include "base/memory.h"
-#include "base/trash.h"
 #include "mail/arrivals.h"
 #include "redis/commands/acl_check.h"
 #include "redis/commands/commands.h"
@@ -19,7 +18,7 @@
 /* File descriptors that clients may not use. The node needs some for its files, and some for each member. */
 #define NODE_FILES    32
 #define MEMBER_FILES  10
-#define OWN_FILES_MAX (NODE_FILES + MEMBER_FILES * MEMBERS_MAX + ARRIVALS_STRANGERS_MAX + TRASH_FILES_MAX)
+#define OWN_FILES_MAX (NODE_FILES + MEMBER_FILES * MEMBERS_MAX + ARRIVALS_STRANGERS_MAX)
 
 struct service {
     struct service_settings settings;

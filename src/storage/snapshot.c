@@ -6,9 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "storage/archive.h"
 
@@ -19,6 +21,7 @@
 #define PORTION_HEAD_BYTES 8
 #define SUM_BYTES          8
 #define BYTES_BEFORE_SYNC  (1024 * 1024)
+#define SLOW_SYNC_US       5000 /* more syncs would then cost much, and hardly shorten each one */
 #define STREAM_STEP_BYTES  (64 * 1024)
 #define SET_ASIDE          ".damaged"
 
@@ -212,10 +215,15 @@ static bool write_buffer(struct snapshot_writer *writer, size_t skipped, struct 
     if (!disk_write(writer->file, writer->size, buffer->bytes + skipped, buffer->size - skipped, err))
         return false;
     writer->size += buffer->size - skipped;
-    if (writer->size - writer->synced < (writer->syncs_often ? BYTES_BEFORE_SYNC / 4 : BYTES_BEFORE_SYNC))
+    bool is_slow_disk = writer->fastest_sync_us > SLOW_SYNC_US;
+    if (writer->size - writer->synced < (writer->rests && !is_slow_disk ? BYTES_BEFORE_SYNC / 4 : BYTES_BEFORE_SYNC))
         return true;
+    int64_t began_us = clock_now_us();
+    bool is_synced = disk_sync(writer->file, err);
+    int64_t took_us = clock_now_us() - began_us;
+    writer->fastest_sync_us = writer->synced == 0 ? took_us : MIN(writer->fastest_sync_us, took_us);
     writer->synced = writer->size;
-    return disk_sync(writer->file, err);
+    return is_synced;
 }
 
 static void put_checksum(struct mailraft_buffer *buffer)

@@ -122,7 +122,7 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
         *err = *letter->portion.failure;
         return false;
     }
-    keeper->writer.syncs_often = letter->portion.rests;
+    keeper->writer.rests = letter->portion.rests;
     return snapshot_writer_add(&keeper->writer, &letter->portion.bytes, letter->portion.last, err) &&
            (!letter->portion.last ||
             snapshot_publish(keeper->data_dir, path, keeper->written->index, keeper->written->term, err));

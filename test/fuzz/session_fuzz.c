@@ -299,7 +299,8 @@ static void answer(unsigned how)
         reply = letter_new(LETTER_FETCHED);
         reply->number = question->number;
         desk.calls.letter(desk.calls.context, reply);
-    } else if (question->kind != LETTER_DIARIES_WANTED && question->kind != LETTER_CLIENTS_WANTED) {
+    } else if (question->kind != LETTER_DIARIES_WANTED && question->kind != LETTER_CLIENTS_WANTED &&
+               question->kind != LETTER_SAVE_AWAITED) {
         reply = letter_new(LETTER_REPLY);
         reply->number = question->proposer.number;
         if (how % 8 == 0)

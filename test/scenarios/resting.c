@@ -59,9 +59,34 @@ Test(resting, a_snapshot_rests_for_readers_and_writers_and_not_once_they_have_le
     cr_assert_lt(time_snapshot(NULL, NULL), idle_us * 5 / 4);
 }
 
+static void read_once(void)
+{
+    cr_assert_str_eq(caller_ask(caller, "GET missing"), "nil");
+}
+
+Test(resting, a_single_request_delays_a_snapshot_by_little)
+{
+    sim_disk_sync_us(sim, 1, 10 * (int64_t)SYNC_US, 10 * (int64_t)SYNC_US);
+    int64_t alone_us = time_snapshot(NULL, NULL);
+    cr_assert_lt(time_snapshot(NULL, read_once), alone_us + 150 * (int64_t)MS);
+    cr_assert_lt(time_snapshot("GET missing", NULL), 4 * alone_us, "a slow disk gets no more syncs");
+}
+
 static void await_for_a_stop(void)
 {
     pile_put(server->pile, LANE_CLIENTS, letter_new(LETTER_SAVE_AWAITED));
+}
+
+static void need_for_healing(void)
+{
+    compaction_save(server);
+}
+
+static void fill_history(void)
+{
+    server->settings.history_us = SECOND;
+    server->settings.history_bytes = 2 * server->compaction.status.file_bytes;
+    server->compaction.appended_bytes -= server->settings.history_bytes;
 }
 
 static void fill_disk(void)
@@ -83,7 +108,8 @@ static void fill_memory(void)
 
 Test(resting, a_snapshot_hurries_for_a_stop_and_when_something_runs_short)
 {
-    static void (*const CAUSES[])(void) = {await_for_a_stop, grow_log, fill_memory, fill_disk};
+    static void (*const CAUSES[])(void) = {await_for_a_stop, need_for_healing, grow_log,
+                                           fill_memory,      fill_history,     fill_disk};
     for (size_t i = 0; i < sizeof CAUSES / sizeof *CAUSES; i++) {
         cr_assert_gt(time_snapshot("GET missing", NULL), 3 * idle_us, "before cause %zu", i);
         cr_assert_lt(time_snapshot("GET missing", CAUSES[i]), idle_us * 5 / 4, "cause %zu", i);

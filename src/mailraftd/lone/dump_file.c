@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/line.h"
+#include "base/trash.h"
 #include "mailraftd/lone/daemon.h"
 #include "rdb/rdb_writer.h"
 
@@ -156,8 +157,11 @@ bool dump_file_begin(struct dump_file *file, struct mailraft_error *err)
 bool dump_file_append(struct dump_file *file, const void *bytes, size_t size, struct mailraft_error *err)
 {
     ssize_t written = 0;
-    for (size_t done = 0; done < size && written >= 0; done += (size_t)written)
+    for (size_t done = 0; done < size && written >= 0; done += (size_t)written) {
         written = TEMP_FAILURE_RETRY(write(file->fd, (const char *)bytes + done, size - done));
+        if (written < 0 && trash_give_way())
+            written = TEMP_FAILURE_RETRY(write(file->fd, (const char *)bytes + done, size - done));
+    }
     return (written >= 0 && fdatasync(file->fd) == 0) ||
            error_raise_os(err, &STORAGE_ERROR, "Couldn't write %s" TEMPORARY, file->data_dir);
 }

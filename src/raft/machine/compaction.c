@@ -163,6 +163,7 @@ static void end(struct server *server, const struct mailraft_error *failure)
     status->took_us = status->saving ? server->now_us - status->began_us : 0;
     status->saving = false;
     status->asked = server->compaction.asked_us != 0;
+    server->compaction.is_awaited &= status->asked;
     status->failed = failure != NULL;
     status->ended++;
     if (failure == NULL)
@@ -216,7 +217,6 @@ static void begin_snapshot(struct server *server)
                                   .config = entry_hold(config)};
     compaction->saving_bytes = server->machine.bytes;
     compaction->began_log_bytes = compaction->log_bytes;
-    compaction->is_awaited = false;
     compaction->status.saving = true;
     compaction->status.began_us = server->now_us;
     log_info(server->log, "Writing a snapshot index=%" PRIu64 " log_bytes=%" PRIu64, snapshot->index,
@@ -226,15 +226,17 @@ static void begin_snapshot(struct server *server)
 
 void compaction_save(struct server *server)
 {
-    begin_snapshot(server);
     server->compaction.is_awaited = true;
+    begin_snapshot(server);
 }
 
 /* See Hurry in compaction.h. */
 static bool must_hurry(const struct server *server)
 {
     const struct compaction *compaction = &server->compaction;
-    return compaction->is_awaited || is_disk_short(server, compaction->log_bytes) || outgrows_history(server) ||
+    uint64_t deleted = compaction->state_bytes - MIN(compaction->state_bytes, compaction->saving_bytes);
+    return compaction->is_awaited || is_disk_short(server, compaction->log_bytes + deleted) ||
+           outgrows_history(server) ||
            compaction->log_bytes > compaction->began_log_bytes + compaction->saving_bytes / RESTING_SHARE ||
            headroom_is_below(server->settings.headroom, WATERMARK_TIGHT);
 }

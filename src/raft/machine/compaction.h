@@ -11,8 +11,9 @@
  *            also due when the entries take half of what the last snapshot leaves of that limit.
  * Age:       in mailraftd, a snapshot is also due after half a day with changes, because the usual alerts for Redis
  *            expect a save each day.
- * Hurry:     a snapshot rests for the sake of clients (snapshotter.h), unless the log has grown by an eighth of the
- *            state meanwhile, or the disk, the memory or the history runs short, or a stop or a repair waits for it.
+ * Hurry:     a snapshot rests for the sake of clients (snapshotter.h). But it hurries once the log has grown by an
+ *            eighth of the state since it began, if the disk, the memory or the history runs short, and if somebody
+ *            waits for it: a stop, SAVE, the library's backup, or a member that heals.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
  *            stays within three times the size of the data, plus a constant.
@@ -39,7 +40,7 @@ struct compaction {
     uint64_t state_bytes;          /* how large the state in that snapshot is ... */
     uint64_t saving_bytes;         /* ... and in the one that is being written */
     uint64_t began_log_bytes;      /* log_bytes when that one began */
-    bool is_awaited;               /* a stop or a repair waits for that one */
+    bool is_awaited;               /* somebody waits for that one, or for the one that is asked for */
     raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
     int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
@@ -75,7 +76,7 @@ void compaction_ask(struct server *server);
  * a copy until the snapshot is written, and a follower may wait for it. */
 bool compaction_may_retry(const struct server *server);
 
-/* Begins a snapshot for a repair, or hurries the one that is being written. If this node cannot write one, logs why. */
+/* Begins a snapshot that a member needs to heal, or hurries the present one. Logs why if it cannot. */
 void compaction_save(struct server *server);
 
 /* The present letter is a LETTER_SNAPSHOT_SAVED about a snapshot that this node has written, or given up. */

@@ -14,10 +14,13 @@
 #define PORTIONS_AHEAD     64                 /* at most this many portions wait for the keeper: up to 4 MiB */
 #define PAUSE_FACTOR       2                  /* a pause lasts this many times as long as the portion before it took */
 #define PAUSE_US_MAX       50000              /* the process may have stood still during that portion */
-#define ACTIVE_US          1000000            /* clients count as active for this long after a request */
 #define KEPT_BYTES_LEAST   (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
 #define LOG_BYTES_FREE     (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
 #define OWED_BYTES_MAX     (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
+
+/* Each request makes the snapshot rest for a while longer. So a monitor that asks once a second costs little. */
+#define REST_PER_REQUEST_US 100000
+#define REST_AHEAD_US_MAX   1000000
 
 struct snapshotter {
     const struct mailraft_machine *machine;
@@ -36,8 +39,8 @@ struct snapshotter {
     int64_t write_due_us;      /* when the pause after the last portion ends */
     bool applied_since;        /* entries were applied after the last portion */
     bool asked_since;          /* a client was served after the last portion */
-    int64_t active_until_us;   /* see ACTIVE_US */
-    bool rests;                /* the last portion was followed by a pause, whether or not entries were applied */
+    int64_t rest_until_us;     /* see REST_PER_REQUEST_US */
+    bool rests;                /* must_rest() held for the last portion */
     int64_t owed_bytes;        /* bytes of entries applied beyond what pace_bytes() allows; may be negative */
 
     bool scrubbing; /* `saved` is the scrub's snapshot; never together with `saving` */
@@ -147,7 +150,7 @@ void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapsho
     snapshotter->write_due_us = clock_now_us();
     snapshotter->owed_bytes = 0;
     snapshotter->asked_since = false;
-    snapshotter->active_until_us = 0;
+    snapshotter->rest_until_us = 0;
 }
 
 void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries)
@@ -185,9 +188,10 @@ static int64_t pace_bytes(const struct snapshotter *snapshotter, uint64_t size)
 static bool must_rest(struct snapshotter *snapshotter, int64_t now_us)
 {
     if (snapshotter->asked_since)
-        snapshotter->active_until_us = now_us + ACTIVE_US;
+        snapshotter->rest_until_us =
+            MIN(MAX(snapshotter->rest_until_us, now_us) + REST_PER_REQUEST_US, now_us + REST_AHEAD_US_MAX);
     snapshotter->asked_since = false;
-    return now_us < snapshotter->active_until_us && !snapshotter->hurries &&
+    return now_us < snapshotter->rest_until_us && !snapshotter->hurries &&
            snapshotter->standing->snapshot_bytes < KEPT_BYTES_LEAST;
 }
 

@@ -1,9 +1,10 @@
 /* snapshotter.h - the applier's work on snapshots (applier.h): it writes them in portions, scrubs the state by writing
  * one that is thrown away, and loads them. The state machine has at most one snapshot open at a time.
  *
- * Pace:      while clients are active, the pause after a portion is twice its time, plus twice the disk's time.
- *            Without clients, or in a hurry, there is a pause only if entries came since the last portion, and the
- *            disk's time does not count. There is none at all while the log grows too fast.
+ * Pace:      while clients are active, a snapshot *rests*: the pause after a portion is twice the time that the applier
+ *            and the keeper took for it. It does not rest in a hurry, or while the state machine keeps a mebibyte for
+ *            it. Then only the applier's time counts, and only if entries came since the last portion. There is no
+ *            pause at all while the log grows too fast.
  * Threads:   the applier's thread, except for new, free and hurry.
  * Machine:   begin, scrub and load need a state machine that has snapshots (applier_has_snapshots). */
 #ifndef RAFT_SNAPSHOTTER_H
@@ -31,8 +32,8 @@ void snapshotter_end(struct snapshotter *snapshotter);
 /* Begins a snapshot of the present state, and takes its description. No other one may be being written. */
 void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapshot);
 
-void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries);
-void snapshotter_note_client(struct snapshotter *snapshotter); /* a query or a trial has come */
+void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries); /* true: the snapshot must not rest */
+void snapshotter_note_client(struct snapshotter *snapshotter);         /* a query or a trial has come */
 
 /* Notes that entries were applied. They set the pace of a snapshot, and may end a scrub. */
 void snapshotter_applied(struct snapshotter *snapshotter, size_t entry_bytes);

@@ -143,6 +143,8 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
         letter->index = session->saving.index;
         letter_list_add(&session->sessions->letters, letter);
     }
+    if (session->saving.kind == SAVE_PLAIN) /* the client's socket may have a timeout */
+        letter_list_add(&session->sessions->letters, letter_new(LETTER_SAVE_AWAITED));
     session->saving.saves_before = newest(session)->ended;
     if (is_background)
         reply_put_simple(session_reply(session), "Background saving started");

@@ -15,7 +15,7 @@
 #include "check.h"
 
 #define MIB         (INT64_C(1) << 20)
-#define SMALL_BYTES (4 * MIB)
+#define SMALL_BYTES (7 * MIB)
 #define PATIENCE_US 60000000
 
 static char folder[] = "/tmp/mailraft-trash-XXXXXX";
@@ -76,8 +76,8 @@ Test(trash, a_file_that_is_removed_or_replaced_is_shortened)
     int removed = make_file("removed", SMALL_BYTES), replaced = make_file("file", SMALL_BYTES);
     int renamed = make_file("new", SMALL_BYTES);
     cr_assert(disk_unlink("removed", &err) && disk_rename("new", "file", &err));
-    cr_assert_eq(final_size_of(removed), is_used ? MIB : SMALL_BYTES);
-    cr_assert_eq(final_size_of(replaced), is_used ? MIB : SMALL_BYTES);
+    cr_assert_eq(final_size_of(removed), is_used ? 2 * MIB : SMALL_BYTES);
+    cr_assert_eq(final_size_of(replaced), is_used ? 2 * MIB : SMALL_BYTES);
     cr_assert_eq(final_size_of(renamed), SMALL_BYTES);
 }
 

@@ -191,6 +191,10 @@ static void on_ask(void *context, struct letter_list *letters)
     struct letter *letter;
     cr_assert_eq(context, &desk);
     while ((letter = letter_list_take(letters)) != NULL) {
+        if (letter->kind == LETTER_SAVE_AWAITED) { /* it has no answer */
+            letter_free(letter);
+            continue;
+        }
         put("%s", desk.asked[0] != '\0' ? "; " : "");
         if (letter->kind == LETTER_STATUS_WANTED) {
             put("STATUS");
