@@ -97,7 +97,7 @@ static void fill_disk(void)
 
 static void grow_log(void)
 {
-    server->compaction.log_bytes += KEYS * VALUE_BYTES / 4;
+    server->compaction.log_bytes += KEYS * VALUE_BYTES / 10;
 }
 
 static void fill_memory(void)

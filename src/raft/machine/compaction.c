@@ -19,7 +19,10 @@
 /* A disk has much room if its surplus is three times the state plus this. A long log then raises no alert. */
 #define ROOMY_BYTES (512 * 1024 * 1024)
 
-#define RESTING_SHARE 8 /* see Hurry in compaction.h */
+/* See Hurry in compaction.h. */
+#define RESTING_SHARE        8
+#define RESTING_BYTES_PER_US 8
+#define RESTING_BURST_BYTES  (256 * 1024)
 
 /* ---- When ---- */
 
@@ -235,9 +238,11 @@ static bool must_hurry(const struct server *server)
 {
     const struct compaction *compaction = &server->compaction;
     uint64_t deleted = compaction->state_bytes - MIN(compaction->state_bytes, compaction->saving_bytes);
-    return compaction->is_awaited || is_disk_short(server, compaction->log_bytes + deleted) ||
-           outgrows_history(server) ||
-           compaction->log_bytes > compaction->began_log_bytes + compaction->saving_bytes / RESTING_SHARE ||
+    uint64_t took_us = (uint64_t)(server->now_us - compaction->status.began_us);
+    uint64_t growth_max =
+        MIN(compaction->saving_bytes / RESTING_SHARE, RESTING_BURST_BYTES + RESTING_BYTES_PER_US * took_us);
+    return compaction->is_awaited || compaction->log_bytes > compaction->began_log_bytes + growth_max ||
+           is_disk_short(server, compaction->log_bytes + deleted) || outgrows_history(server) ||
            headroom_is_below(server->settings.headroom, WATERMARK_TIGHT);
 }
 

@@ -11,9 +11,10 @@
  *            also due when the entries take half of what the last snapshot leaves of that limit.
  * Age:       in mailraftd, a snapshot is also due after half a day with changes, because the usual alerts for Redis
  *            expect a save each day.
- * Hurry:     a snapshot rests for the sake of clients (snapshotter.h). But it hurries once the log has grown by an
- *            eighth of the state since it began, if the disk, the memory or the history runs short, and if somebody
- *            waits for it: a stop, SAVE, the library's backup, or a member that heals.
+ * Hurry:     a snapshot rests for the sake of clients (snapshotter.h), except in these cases:
+ *              - since it began, the log has grown by over 8 MB a second, or by an eighth of the state;
+ *              - the disk, the memory or the history runs short;
+ *              - somebody waits for it: a stop, SAVE, the library's backup, or a member that heals.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So without much room, it
  *            stays within three times the size of the data, plus a constant.
