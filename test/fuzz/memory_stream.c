@@ -89,6 +89,12 @@ uint64_t stream_bytes_read(const struct stream *stream) /* only the server asks,
     return 0;
 }
 
+int64_t stream_read_us(const struct stream *stream) /* no target has two processes with one id */
+{
+    (void)stream;
+    return 0;
+}
+
 bool stream_has_unread(const struct stream *stream)
 {
     return stream->left > 0;

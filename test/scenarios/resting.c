@@ -106,7 +106,7 @@ static void fill_memory(void)
     server->settings.headroom = &headroom;
 }
 
-Test(resting, a_snapshot_hurries_for_a_stop_and_when_something_runs_short)
+Test(resting, a_snapshot_hurries_for_a_stop_and_when_something_runs_short, IS_SLOW)
 {
     static void (*const CAUSES[])(void) = {await_for_a_stop, need_for_healing, grow_log,
                                            fill_memory,      fill_history,     fill_disk};
