@@ -144,7 +144,7 @@ void housekeeping_open_letter(struct server *server)
         compaction_ask(server);
         break;
     case LETTER_SAVE_AWAITED:
-        server->compaction.is_awaited = true;
+        server->compaction.is_awaited = server->compaction.status.saving || server->compaction.status.asked;
         break;
     case LETTER_FETCH:
         keeper_fetch(server->keeper, letter->number, &letter->fetch);

@@ -72,6 +72,19 @@ Test(resting, a_single_request_delays_a_snapshot_by_little)
     cr_assert_lt(time_snapshot("GET missing", NULL), 4 * alone_us, "a slow disk gets no more syncs");
 }
 
+Test(resting, a_snapshot_hurries_for_save_and_the_next_one_rests_again)
+{
+    struct caller *saver = caller_open(sim, 1);
+    caller_say(saver, "SAVE");
+    while (!caller_has_answer(saver))
+        read_once();
+    cr_assert_str_eq(caller_wait(saver), "OK");
+    caller_close(saver);
+    cr_assert_lt(server->compaction.status.took_us, 2 * idle_us);
+    pile_put(server->pile, LANE_CLIENTS, letter_new(LETTER_SAVE_AWAITED)); /* as while a dump is written */
+    cr_assert_gt(time_snapshot("GET missing", NULL), 3 * idle_us);
+}
+
 static void await_for_a_stop(void)
 {
     pile_put(server->pile, LANE_CLIENTS, letter_new(LETTER_SAVE_AWAITED));

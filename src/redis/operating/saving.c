@@ -102,6 +102,8 @@ static void look(struct session *session, void *context, const uint8_t *bytes, s
         answer(session);
         return;
     }
+    if (session->saving.kind == SAVE_PLAIN) /* at each look, because a lone node's dumper may ask much later */
+        letter_list_add(&session->sessions->letters, letter_new(LETTER_SAVE_AWAITED));
     if (is_sign_due(session)) {
         buffer_print(session_reply(session), "\n"); /* a sign of life, as from Redis */
         queue_send_ahead(session);
@@ -143,8 +145,6 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
         letter->index = session->saving.index;
         letter_list_add(&session->sessions->letters, letter);
     }
-    if (session->saving.kind == SAVE_PLAIN) /* the client's socket may have a timeout */
-        letter_list_add(&session->sessions->letters, letter_new(LETTER_SAVE_AWAITED));
     session->saving.saves_before = newest(session)->ended;
     if (is_background)
         reply_put_simple(session_reply(session), "Background saving started");
