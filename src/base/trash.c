@@ -153,7 +153,8 @@ void trash_start(void)
 int trash_open(const char *path)
 {
     struct stat status;
-    if (!trash.is_started || lstat(path, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size <= STEP_BYTES)
+    if (!trash.is_started || lstat(path, &status) != 0 || !S_ISREG(status.st_mode) || status.st_nlink != 1 ||
+        status.st_size <= STEP_BYTES)
         return -1;
     return open(path, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 }
