@@ -119,7 +119,7 @@ static bool start_clients(struct service *service, struct log *log, struct mailr
 {
     const struct connection_calls connection = {connection_send,         connection_admit, connection_push,
                                                 connection_load,         connection_pause, connection_close,
-                                                connection_acknowledged, connection_reset};
+                                                connection_acknowledged, connection_reset, connection_note_write};
     service->settings.sessions.shortcut = node_shortcut(service->node);
     service->sessions = sessions_new(&service->settings.sessions, &connection, service->pile, ask, service, log);
     const struct clients_calls calls = sessions_calls(service->sessions);

@@ -431,22 +431,21 @@ static void begin_stop(struct clients *clients)
     connections->calls.stopping(connections->calls.context);
 }
 
-/* Begins another step of a stop. Returns whether it is worth waiting for, because clients are still reading. */
+/* Begins another step of a stop. Returns whether it is worth waiting for, because clients may still read. */
 static bool prolong_stop(struct clients *clients)
 {
     bool (*interrupted)(void *nothing) = clients->connections.settings.interrupted;
     const struct clients_calls *calls = &clients->connections.calls;
     int64_t deadline_us = calls->stop_deadline_us != NULL ? calls->stop_deadline_us(calls->context) : CLOCK_NEVER;
-    if (clock_now_us() >= deadline_us)
+    if (clients->step_us == 0 || clock_now_us() >= deadline_us || (interrupted != NULL && interrupted(NULL)))
         return false;
-    if (deadline_us != CLOCK_NEVER && connections_await_readers(&clients->connections))
-        clients->idle_steps = 0;
     size_t unsent_bytes = connections_count_unsent(&clients->connections);
     clients->idle_steps = unsent_bytes < clients->unsent_bytes ? 0 : clients->idle_steps + 1;
     clients->unsent_bytes = unsent_bytes;
     clients->stop_us = clock_now_us() + clients->step_us;
-    return clients->step_us > 0 && unsent_bytes > 0 && clients->idle_steps < STOP_IDLE_STEPS_MAX &&
-           ++clients->steps < STOP_STEPS_MAX && (interrupted == NULL || !interrupted(NULL));
+    bool has_reader =
+        unsent_bytes > 0 && clients->idle_steps < STOP_IDLE_STEPS_MAX && ++clients->steps < STOP_STEPS_MAX;
+    return (deadline_us != CLOCK_NEVER && connections_await_writers(&clients->connections)) || has_reader;
 }
 
 /* Returns whether all clients have closed their ends, or there is no more time. Closing a socket earlier could reset

@@ -131,7 +131,7 @@ bool clients_start(struct clients *clients, struct mailraft_error *err); /* rais
  * calls `stopping`. Then it waits for at most wait_us, until all clients have read their replies and closed their ends.
  * If replies are left, it waits on while any client reads: until 5 times wait_us after the last progress, but at most
  * 50 times wait_us in all, and not if it is `interrupted`. With a `stop_deadline_us`, it waits no longer than that,
- * but also for clients that pause. At last it closes the connections that are left. */
+ * but also while replies to writes are unsent or may be unread. At last it closes the connections that are left. */
 void clients_stop(struct clients *clients, int64_t wait_us);
 
 void clients_free(struct clients *clients); /* NULL is fine */
@@ -140,6 +140,11 @@ void clients_free(struct clients *clients); /* NULL is fine */
  * false if the connection is full: then the session should send more only after `drained`. Ignored if the connection is
  * closing. */
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes);
+
+/* (thread) Notes that the last output is the reply to a write. A closing connection stays open for three seconds
+ * after such a reply has left, unless the client closes it. Otherwise a client that is busy, and sends more before it
+ * reads, would get a reset. It would then repeat the write. TCP does not show whether a client has read. */
+void connection_note_write(struct connection *connection);
 
 /* (thread) Returns whether there is room for a large answer that the session can ask for again. If not, the session
  * should throw the answer away, and send more only after `drained`. */

@@ -39,6 +39,8 @@ struct connection {
     bool is_reserved;        /* it has one of the CLIENTS_RESERVED places */
     uint64_t given_bytes;    /* all that the session has given ... */
     uint64_t written_bytes;  /* ... and how many of them the socket has taken */
+    uint64_t write_end;      /* given_bytes at the last connection_note_write(); 0: there was none ... */
+    int64_t write_us;        /* ... and the last time at which that reply had not left yet */
     size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
     size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
     size_t sent_bytes;    /* since the output was last empty */

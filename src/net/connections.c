@@ -15,6 +15,7 @@
 #include "net/connection_state.h"
 
 #define LEAVING_US 1000000 /* how long a client may take to close its end, after it has got its last bytes */
+#define UNREAD_US  3000000 /* how long a client may take to read the reply to a write */
 
 /* For this long, and for this many bytes, a client that is still sending gets more time to close its end. */
 #define DISCARDING_US       (10 * LEAVING_US)
@@ -474,14 +475,20 @@ void connections_handle(struct connection *connection, uint32_t events)
 
 /* ---- The end of a round ---- */
 
-/* A socket stays open while its client still reads from it. Otherwise the client's next request would cause a reset,
+static bool may_have_unread_write(const struct connection *connection)
+{
+    return connection->write_end > 0 && connection->set->now_us < connection->write_us + UNREAD_US;
+}
+
+/* A socket stays open while its client may still read from it. Otherwise the client's next request would cause a reset,
  * which throws away the replies in the socket. */
 static void check_leaving(struct connections *set)
 {
     struct connection *connection;
     while ((connection = TAILQ_FIRST(&set->leaving)) != NULL && connection->waiting_us <= set->now_us - LEAVING_US)
-        if (connection_has_read_after(connection, set->now_us - set->settings.client_stall_us) &&
-            connection->unread_bytes > 0)
+        if ((connection_has_read_after(connection, set->now_us - set->settings.client_stall_us) &&
+             connection->unread_bytes > 0) ||
+            may_have_unread_write(connection))
             connection_wait_anew(connection, &set->leaving);
         else
             break_off(connection);
@@ -672,15 +679,18 @@ size_t connections_count_unsent(const struct connections *connections)
     return bytes;
 }
 
-bool connections_await_readers(const struct connections *connections)
+bool connections_await_writers(struct connections *connections)
 {
-    const struct connection *connection;
+    bool awaits = false;
+    struct connection *connection;
     TAILQ_FOREACH (connection, &connections->all, in_all) {
         int unsent = 0;
-        if (ioctl(connection->socket, SIOCOUTQNSD, &unsent) == 0 && unsent > 0)
-            return true;
+        ioctl(connection->socket, SIOCOUTQNSD, &unsent);
+        if (connection->written_bytes < connection->write_end + (uint64_t)unsent)
+            connection->write_us = connections->now_us;
+        awaits |= may_have_unread_write(connection);
     }
-    return connections->output_bytes > 0;
+    return awaits;
 }
 
 void connections_stop_reading(struct connections *connections)

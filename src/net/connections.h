@@ -95,8 +95,8 @@ int64_t connections_deadline_us(const struct connections *connections); /* when 
 /* Returns how many bytes have not reached their clients yet, including those in the sockets. */
 size_t connections_count_unsent(const struct connections *connections);
 
-/* Returns whether replies cannot leave until their clients read. An idle client on a dead machine does not count. */
-bool connections_await_readers(const struct connections *connections);
+/* Returns whether a reply to a write has not left yet, or may be unread (see connection_note_write()). */
+bool connections_await_writers(struct connections *connections);
 
 void connections_stop_reading(struct connections *connections); /* for good */
 void connections_close(struct connections *connections);        /* closes all, even if replies still wait */

@@ -138,6 +138,8 @@ void sending_send(struct connection *connection)
     connection->set->totals.writes += before > 0;
     bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
     uncount_output(connection, before - connection->output.bytes);
+    if (connection->written_bytes < connection->write_end)
+        connection->write_us = connection->set->now_us;
     connection->written_bytes += before - connection->output.bytes;
     connection->has_reads &= connection->output.bytes > 0;
     connection->sent_bytes =
@@ -169,6 +171,12 @@ bool connection_send(struct connection *connection, struct mailraft_buffer *byte
         sending_send(connection);
     update_full(connection);
     return !connection->full;
+}
+
+void connection_note_write(struct connection *connection)
+{
+    connection->write_end = connection->given_bytes;
+    connection->write_us = connection->set->now_us;
 }
 
 bool connection_admit(struct connection *connection, size_t size)

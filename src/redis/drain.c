@@ -14,6 +14,8 @@
 
 #define GRACE_US     1500000 /* a worker is served for this long after it has got a job */
 #define SERVING_US   3000000 /* the longest DRAIN_SERVING; it leaves time for two commits of two seconds */
+#define PAUSE_US     50000   /* a client is taken to pause if it sends no write for this long after the last one */
+#define PAUSING_US   300000  /* the longest DRAIN_PAUSING */
 #define FINISHING_US 200000  /* the longest DRAIN_FINISHING, if there is a leader */
 #define PATIENCE_US  5000000 /* a drain waits this long for a leader that it has lost, because that may only be slow */
 #define POLL_US      10000
@@ -45,7 +47,7 @@ void drain_take_status(struct sessions *sessions)
         return;
     }
     drain->phase = DRAIN_SERVING;
-    drain->due_us = 0;
+    drain->checked_us = 0;
     drain->has_clients = sessions->count > 0;
     if (drain->has_clients)
         log_info(sessions->log, "Draining clients=%zu", sessions->count);
@@ -54,16 +56,33 @@ void drain_take_status(struct sessions *sessions)
 
 /* ---- New requests ---- */
 
+/* Returns whether a session may be between two writes that belong together. The pause is measured up to the end of the
+ * last round, because a request that this node reads late may have come in time. */
+static bool is_writing(const struct session *session)
+{
+    const struct exchange *exchange;
+    if (session->is_held || session->closing)
+        return false;
+    STAILQ_FOREACH (exchange, &session->queue.exchanges, in_queue)
+        if ((exchange->needs == NEEDS_COMMAND && !exchange->only_reads) || exchange->has_written)
+            return true;
+    int64_t written_us = session->queue.written_us;
+    return written_us != 0 && session->sessions->drain.checked_us < written_us + PAUSE_US;
+}
+
 static bool may_begin(const struct session *session, const struct text *words, size_t count)
 {
     const struct sessions *sessions = session->sessions;
     const struct command *command = command_named(words, count);
     if (command == NULL || session->is_sentinel)
         return true;
-    if (sessions->drain.phase == DRAIN_SERVING)
-        return !blocked_takes(command->op, words + 1, count - 1) || transaction_takes(session, words[0]);
-    bool is_removal = !sessions->status.stops;
-    return is_removal && command->op == 0 && command->run != run_exec;
+    bool is_local = command->op == 0 && command->run != run_exec, is_removal = !sessions->status.stops;
+    if (sessions->drain.phase > DRAIN_PAUSING)
+        return is_removal && is_local;
+    if (blocked_takes(command->op, words + 1, count - 1) && !transaction_takes(session, words[0]))
+        return false;
+    return sessions->drain.phase == DRAIN_SERVING || is_local || (command->flags & CMD_READONLY) != 0 ||
+           is_writing(session);
 }
 
 bool drain_holds(struct session *session, const struct text *words, size_t count)
@@ -87,6 +106,15 @@ static bool must_serve(const struct sessions *sessions, int64_t now_us)
     const struct drain *drain = &sessions->drain;
     bool has_busy_worker = sessions->count > 0 && drain->delivered_us != 0 && now_us < drain->delivered_us + GRACE_US;
     return (has_busy_worker || blocked_count(sessions) > 0) && now_us < began_us(drain) + SERVING_US;
+}
+
+static bool has_writer(const struct sessions *sessions)
+{
+    const struct session *session;
+    TAILQ_FOREACH (session, &sessions->all, in_all)
+        if (is_writing(session))
+            return true;
+    return false;
 }
 
 /* Returns whether the drain waits for a session. It cannot wait for the command that has caused it: SHUTDOWN, or
@@ -148,12 +176,16 @@ static void advance(struct sessions *sessions, int64_t now_us)
 {
     struct drain *drain = &sessions->drain;
     if (drain->phase == DRAIN_SERVING && !must_serve(sessions, now_us)) {
-        drain->phase = DRAIN_FINISHING;
-        drain->cutting_us = now_us + FINISHING_US;
+        drain->phase = DRAIN_PAUSING;
+        drain->phase_end_us = now_us + PAUSING_US;
     }
-    if (drain->phase == DRAIN_FINISHING && now_us >= drain->cutting_us && sessions->status.open)
+    if (drain->phase == DRAIN_PAUSING && (now_us >= drain->phase_end_us || !has_writer(sessions))) {
+        drain->phase = DRAIN_FINISHING;
+        drain->phase_end_us = now_us + FINISHING_US;
+    }
+    if (drain->phase == DRAIN_FINISHING && now_us >= drain->phase_end_us && sessions->status.open)
         drain->phase = DRAIN_CUTTING;
-    if (drain->phase != DRAIN_SERVING && cut_and_count(sessions) == 0 && !receipts_are_pending(sessions)) {
+    if (drain->phase > DRAIN_PAUSING && cut_and_count(sessions) == 0 && !receipts_are_pending(sessions)) {
         if (drain->has_clients)
             log_info(sessions->log, "Drained took_ms=%" PRId64, (now_us - began_us(drain)) / 1000);
         finish(sessions);
@@ -170,8 +202,8 @@ void drain_go_on(struct sessions *sessions)
     if (drain->phase == DRAIN_NONE || sessions->stopped)
         return;
     int64_t now_us = clock_now_us();
-    bool is_first_round = drain->due_us == 0;
-    drain->due_us = now_us + POLL_US;
+    bool is_first_round = drain->checked_us == 0;
+    drain->checked_us = now_us;
     if (drain->phase != DRAIN_DONE)
         advance(sessions, now_us);
     if (is_first_round && drain->phase != DRAIN_DONE && sessions->status.stops)
@@ -182,5 +214,6 @@ void drain_go_on(struct sessions *sessions)
 
 int64_t drain_due_us(const struct sessions *sessions)
 {
-    return sessions->drain.phase == DRAIN_NONE || sessions->stopped ? CLOCK_NEVER : sessions->drain.due_us;
+    return sessions->drain.phase == DRAIN_NONE || sessions->stopped ? CLOCK_NEVER
+                                                                    : sessions->drain.checked_us + POLL_US;
 }

@@ -3,6 +3,8 @@
  *
  * SERVING:    no blocking command begins, and those that sleep are withdrawn (waiting/blocked.h). All else is served
  *             while a worker has just got a job, because it may lose the job if its next commands fail.
+ * PAUSING:    a write begins only if it closely follows another one of its session. So each connection ends in a pause
+ *             of its client, and not between two commands that move a job. This lasts until all clients pause.
  * FINISHING:  no command begins. Those that were read go on, so that most pipelines end whole.
  * CUTTING:    only the writes that were sent go on, and all that came before them. The rest of each pipeline is
  *             dropped, because it could take many more commits.
@@ -10,6 +12,8 @@
  *
  * Held:      a session whose next command may not begin is *held*: nothing more of it is read. Its connection ends with
  *            the node. So a client of Sentinel loses it only when there is a new leader to find.
+ * Unread:    a client repeats the commands whose answers it has not read. So the connection learns which answers belong
+ *            to writes, and stays open for them (connection_note_write() in net/clients.h).
  * Giving up: in a lasting outage, or at the deadline, commands under way get their usual errors. Otherwise libraries
  *            would repeat what may have been executed. A blocking command that has slept gets none (queue_give_up).
  * Removal:   commands that need no store still begin, so that an operator can follow or cancel it. If it is cancelled

@@ -116,6 +116,11 @@ static struct connection_load on_load(const struct connection *connection)
     return (struct connection_load){.room = ((const struct client *)connection)->full ? 0 : SIZE_MAX};
 }
 
+static void on_note_write(struct connection *connection)
+{
+    (void)connection;
+}
+
 static uint64_t on_acknowledged(const struct connection *connection)
 {
     (void)connection;
@@ -518,8 +523,8 @@ static void apply_no_op(void)
 
 static void desk_open(void)
 {
-    static const struct connection_calls CONNECTION = {on_send,  on_admit, on_push,         on_load,
-                                                       on_pause, on_close, on_acknowledged, NULL};
+    static const struct connection_calls CONNECTION = {on_send,  on_admit,        on_push, on_load,      on_pause,
+                                                       on_close, on_acknowledged, NULL,    on_note_write};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",

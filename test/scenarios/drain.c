@@ -306,6 +306,120 @@ Test(drain, ends_if_the_removal_is_cancelled)
     finish();
 }
 
+/* ---- Clients that move a job with two commands ---- */
+
+#define SCHEDULERS 20
+#define PERIOD_MS  120
+
+struct scheduler {
+    struct caller *caller;
+    bool has_job; /* it has taken one, and has not pushed it yet */
+    int64_t due_us;
+};
+
+/* Pushes a job 20 ms after it was taken, and then pauses. */
+static void schedule(struct scheduler *scheduler)
+{
+    if (caller_has_answer(scheduler->caller)) {
+        cr_assert_neq(caller_take(scheduler->caller)[0], '-');
+        scheduler->has_job = !scheduler->has_job;
+        scheduler->due_us = sim->now_us + (scheduler->has_job ? 20 : PERIOD_MS) * MS;
+    } else if (!caller_is_lost(scheduler->caller) && caller_waits(scheduler->caller) == 0 &&
+               sim->now_us >= scheduler->due_us) {
+        caller_say(scheduler->caller, scheduler->has_job ? "INCR queued" : "INCR taken");
+    }
+}
+
+/* Lets the schedulers work for four seconds, and makes their node leave early in that time. */
+static void leave_under_schedulers(raft_id id, bool is_removal)
+{
+    struct scheduler schedulers[SCHEDULERS];
+    for (int i = 0; i < SCHEDULERS; i++)
+        schedulers[i] = (struct scheduler){.caller = call(id), .due_us = sim->now_us + i * PERIOD_MS * MS / SCHEDULERS};
+    for (int ms = 0; ms < 4000; ms++, sim_run_us(sim, MS)) {
+        if (ms == 300)
+            is_removal ? caller_say(call(leader), "RAFT REMOVE %d", id) : sim_stop(sim, id);
+        for (int i = 0; i < SCHEDULERS; i++)
+            schedule(&schedulers[i]);
+    }
+    for (int i = 0; i < SCHEDULERS; i++) {
+        cr_assert(caller_is_lost(schedulers[i].caller));
+        cr_assert(!schedulers[i].has_job, "scheduler %d has lost its job", i);
+    }
+}
+
+Test(drain, ends_each_connection_in_a_pause_of_its_client)
+{
+    for (int kind = 0; kind < 4; kind++) {
+        begin(1, kind == 0 ? 1 : 3);
+        leave_under_schedulers(kind < 2 ? leader : follower, kind == 3);
+        finish();
+    }
+}
+
+Test(drain, waits_for_pauses_although_the_time_for_serving_is_over)
+{
+    begin(1, 1);
+    struct caller *worker = call(1), *scheduler = call(1);
+    caller_ask(worker, "RPUSH q job");
+    caller_say(worker, "BRPOP q 0");
+    sim_disk_sync_us(sim, 1, 1800 * MS, 1800 * MS);
+    sim_run_us(sim, 10 * MS);
+    sim_stop(sim, 1);
+    int64_t over_us = sim->now_us + 3 * SECOND;
+    sim_disk_sync_us(sim, 1, MS, MS);
+    assert_next(worker, JOB); /* so its grace would outlast the time for serving */
+    sim_run_us(sim, over_us - 10 * MS - sim->now_us);
+    cr_assert_str_eq(caller_ask(scheduler, "INCR taken"), "1");
+    sim_run_us(sim, 30 * MS);
+    cr_assert_str_eq(caller_ask(scheduler, "INCR queued"), "1");
+    sim_run_us(sim, 100 * MS);
+    cr_assert(caller_is_lost(scheduler));
+    finish();
+}
+
+Test(drain, serves_readers_while_it_waits_briefly_for_a_writer_that_never_pauses)
+{
+    begin(1, 1);
+    struct caller *writer = call(1), *reader = call(1), *late = call(1);
+    caller_ask(writer, "INCR n");
+    sim_stop(sim, 1);
+    int64_t stop_us = sim->now_us;
+    while (sim->now_us < stop_us + 200 * MS)
+        cr_assert_gt(atoi(caller_ask(writer, "INCR n")), 0);
+    caller_say(late, "INCR late");
+    cr_assert_str_eq(caller_ask(reader, "GET late"), "nil");
+    cr_assert_str_eq(caller_ask(reader, "PING"), "PONG");
+    while (strcmp(caller_ask(writer, "INCR n"), "lost") != 0)
+        cr_assert_lt(sim->now_us, stop_us + 350 * MS);
+    assert_next(late, "lost");
+    finish();
+}
+
+Test(drain, keeps_a_connection_open_only_for_a_command_that_must_not_be_repeated)
+{
+    static const struct {
+        const char *command;
+        bool is_write;
+    } CASES[] = {{"SET k 1", true},
+                 {"PUBLISH channel news", true},
+                 {"EVAL return(redis.call([[incr]],[[k]])) 0", true},
+                 {"BRPOP q 0", true},
+                 {"GET k", false},
+                 {"EVAL_RO return(redis.call([[get]],[[k]])) 0", false},
+                 {"BRPOP none 0.01", false},
+                 {"XREAD BLOCK 0 STREAMS s 0", false}};
+    begin(1, 3);
+    caller_ask(call(leader), "RPUSH q job");
+    caller_ask(call(leader), "XADD s 1 job 1");
+    int *noted = &sim_machine(sim, follower)->ghost.write_replies;
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++, *noted = 0) {
+        cr_assert_neq(caller_ask(call(follower), "%s", CASES[i].command)[0], '-');
+        cr_assert_eq(*noted, CASES[i].is_write, "%s", CASES[i].command);
+    }
+    finish();
+}
+
 /* ---- Each blocking command, with slow commits ---- */
 
 static const struct worker {

@@ -191,6 +191,11 @@ uint64_t connection_acknowledged(const struct connection *connection)
     return cable_carried_bytes(connection->cable);
 }
 
+void connection_note_write(struct connection *connection)
+{
+    connection->clients->life->machine->ghost.write_replies++;
+}
+
 void connection_pause(struct connection *connection, bool paused)
 {
     connection->paused = paused;

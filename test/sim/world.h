@@ -311,6 +311,7 @@ struct ghost {
     int64_t awaiting_us;           /* ... and since when that is so; 0: none wait */
     bool stop_asked;               /* told to stop in this life, so it may be handing over */
     int64_t stop_asked_us;         /* valid if stop_asked */
+    int write_replies;             /* how many calls of connection_note_write() there were */
     bool is_drain_excused;         /* something has kept its stop from reaching a leader in time (check_answers.c) */
     uint64_t drained_life;         /* the number of its last life that stopped without such an excuse; 0: none */
     bool leads;                    /* whether it is a leader */

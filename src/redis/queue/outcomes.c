@@ -147,6 +147,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         exchange->session->sessions->hooks->confirm_login(exchange->login);
     if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_UNCERTAIN)
         queue_note_effect(exchange);
+    exchange->has_written |= outcome == OUTCOME_APPLIED && !exchange->only_reads;
     switch (outcome) {
     case OUTCOME_APPLIED:
     case OUTCOME_REFUSED:

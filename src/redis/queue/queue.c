@@ -544,6 +544,10 @@ static void leave(struct exchange *first, struct mailraft_buffer *answer)
     if (!first->silent && !is_from_script)
         abort_at_failure(session, first->command, answer);
     send_answer(session, first->silent, answer);
+    if (first->has_written && !first->silent && !session->is_aborted) {
+        session->queue.written_us = clock_now_us();
+        session->sessions->connection.note_write(session->connection);
+    }
     if (first->has_open_receipt && !session->is_aborted)
         session->sessions->hooks->note_sent(first);
     if (session->tracker != NULL)
@@ -702,6 +706,7 @@ void queue_give_up(struct exchange *exchange, bool is_uncertain, const char *rea
     struct mailraft_buffer error = {.bytes = NULL};
     abandon_flight(exchange);
     exchange->is_given_up = true;
+    exchange->has_written |= is_uncertain && !exchange->only_reads;
     if (ends_silently(exchange))
         exchange->silent = exchange->session->closing = true;
     if (is_uncertain || exchange->has_effect)

@@ -132,6 +132,8 @@ struct exchange {
     bool is_given_up;         /* its answer comes from queue_give_up() */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
     bool has_effect;          /* its transaction is executed, and its deferred commands run (deferred.h) */
+    bool only_reads;          /* COMMAND calls it readonly, although it may need the leader, as EVAL_RO does */
+    bool has_written;         /* it may have changed something, so the client must not repeat it (drain.h) */
 
     struct tracked tracked;
 
@@ -166,6 +168,7 @@ struct queue_state {
     size_t exchange_count;
     enum hold hold;        /* why the last queue_send() has left `unsent` held */
     int64_t script_due_us; /* the script that was sent last may run until this time */
+    int64_t written_us;    /* when the last answer of an exchange with has_written left; 0: never */
 };
 
 /* pipeline.c and path.c */
@@ -383,11 +386,11 @@ struct outage {
 
 /* See drain.h. */
 struct drain {
-    enum drain_phase { DRAIN_NONE, DRAIN_SERVING, DRAIN_FINISHING, DRAIN_CUTTING, DRAIN_DONE } phase;
+    enum drain_phase { DRAIN_NONE, DRAIN_SERVING, DRAIN_PAUSING, DRAIN_FINISHING, DRAIN_CUTTING, DRAIN_DONE } phase;
     bool has_clients;     /* there were some at its beginning, so it is logged */
     int64_t deadline_us;  /* as in the last status */
-    int64_t cutting_us;   /* when DRAIN_FINISHING ends */
-    int64_t due_us;       /* when to look at the sessions again */
+    int64_t phase_end_us; /* when DRAIN_PAUSING or DRAIN_FINISHING ends at the latest */
+    int64_t checked_us;   /* when the last round ended; 0: none has ended in this drain */
     int64_t delivered_us; /* when a blocking command last got an element, also before the drain; 0: never */
 };
 

@@ -138,6 +138,7 @@ struct connection_calls {
     void (*close)(struct connection *connection);
     uint64_t (*acknowledged)(const struct connection *connection);
     void (*reset)(struct connection *connection, const char *reason);
+    void (*note_write)(struct connection *connection);
 };
 
 /* Returns the address at which a member serves clients, or NULL if it serves none or there is no such member. */

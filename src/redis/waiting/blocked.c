@@ -227,8 +227,10 @@ static bool is_null(struct text answer)
 static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
 {
     bool is_empty = is_null((struct text){answer, size});
-    if (!is_empty && answer[0] != '-')
+    bool has_element = !is_empty && answer[0] != '-';
+    if (has_element)
         blocked->exchange->session->sessions->drain.delivered_us = clock_now_us();
+    blocked->exchange->has_written = has_element && !blocked->exchange->only_reads;
     if (is_empty && blocked->is_withdrawn && !is_over(blocked))
         withhold(blocked->exchange);
     blocked->is_delivered = true;

@@ -87,6 +87,11 @@ static uint64_t on_acknowledged(const struct connection *connection)
     return 0; /* as many as on_load() says were given */
 }
 
+static void on_note_write(struct connection *connection)
+{
+    cr_assert(((struct client *)connection)->open);
+}
+
 static void on_pause(struct connection *connection, bool paused)
 {
     struct client *client = (struct client *)connection;
@@ -437,8 +442,8 @@ struct session *client_session(const struct client *client)
 
 void desk_open_unconnected(void)
 {
-    static const struct connection_calls CONNECTION = {on_send,  on_admit, on_push,         on_load,
-                                                       on_pause, on_close, on_acknowledged, NULL};
+    static const struct connection_calls CONNECTION = {on_send,  on_admit,        on_push, on_load,      on_pause,
+                                                       on_close, on_acknowledged, NULL,    on_note_write};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",

@@ -22,6 +22,7 @@ enum order { ORDER_NOTHING, ORDER_SEND_TO_ALL, ORDER_UNPAUSE_ALL };
 
 /* A session sends back every line that it gets, except for these commands:
  *     fill N   sends N bytes
+ *     write N  sends N bytes as the reply to a write
  *     pause    reads nothing more until ORDER_UNPAUSE_ALL
  *     close    sends "bye" and closes the connection */
 struct session {
@@ -90,7 +91,10 @@ static void take_line(struct session *session, const char *line, size_t size)
 {
     if (strncmp(line, "fill ", 5) == 0)
         fill(session->connection, strtoul(line + 5, NULL, 10));
-    else if (strncmp(line, "pause\n", size) == 0) {
+    else if (strncmp(line, "write ", 6) == 0) {
+        fill(session->connection, strtoul(line + 6, NULL, 10));
+        connection_note_write(session->connection);
+    } else if (strncmp(line, "pause\n", size) == 0) {
         session->paused = true;
         connection_pause(session->connection, true);
     } else if (strncmp(line, "close\n", size) == 0) {
@@ -661,6 +665,84 @@ Test(clients, a_stop_waits_longer_for_a_client_that_goes_on_reading)
     clients_stop(clients, 200 * 1000);
     thread_join(&reader.thread);
     cr_assert_eq(reader.heard, 20971520 + strlen("stopping\n"));
+}
+
+static int64_t stop_by_us;
+
+static int64_t stop_deadline_us(void *context)
+{
+    cr_assert_eq(context, &settings);
+    return stop_by_us;
+}
+
+/* Returns a client whose reply has begun to come. */
+static int start_with_deadline(const char *request)
+{
+    stop_by_us = clock_now_us() + (int64_t)WAIT_MS * 1000;
+    calls.stop_deadline_us = stop_deadline_us;
+    start();
+    int fd = client();
+    say(fd, request);
+    await_readable(fd);
+    return fd;
+}
+
+/* Is busy for a while, and then sends more before it reads, as ioredis may. No reset must come. */
+static void assert_open_for(int fd, int ms)
+{
+    cr_assert_eq(poll(&(struct pollfd){.fd = fd}, 1, ms), 0);
+    cr_assert_eq(send(fd, "\n", 1, MSG_NOSIGNAL), 1);
+    cr_assert_eq(poll(&(struct pollfd){.fd = fd}, 1, 50), 0, "the connection was reset");
+}
+
+static void stop_in_steps(void *unused)
+{
+    (void)unused;
+    clients_stop(clients, 20 * 1000);
+}
+
+Test(clients, a_stop_waits_for_the_close_of_a_client_that_may_not_have_read_the_reply_to_a_write, IS_SLOW)
+{
+    struct thread stopper;
+    int fd = start_with_deadline("write 5\n");
+    cr_assert(thread_start(&stopper, "stopper", stop_in_steps, NULL, &err));
+    assert_open_for(fd, 1300);
+    close(fd);
+    thread_join(&stopper);
+}
+
+Test(clients, a_connection_that_its_session_closes_stays_open_for_the_reply_to_a_write, IS_SLOW)
+{
+    int fd = start_with_deadline("write 5\nclose\n");
+    assert_open_for(fd, 1300);
+    close(fd);
+}
+
+Test(clients, a_stop_waits_three_seconds_after_a_write_for_a_client_that_never_closes, IS_SLOW)
+{
+    int64_t began_us = clock_now_us();
+    int fd = start_with_deadline("write 5\nfill 20971520\n");
+    stop_in_steps(NULL);
+    cr_assert_geq(clock_now_us(), began_us + 3000000);
+    cr_assert_lt(clock_now_us(), stop_by_us);
+    close(fd);
+}
+
+Test(clients, a_stop_waits_until_its_deadline_for_an_unsent_reply_to_a_write, IS_SLOW)
+{
+    int fd = start_with_deadline("fill 1000000\nwrite 5\n"); /* the node's socket takes this, but the client's not */
+    stop_by_us = clock_now_us() + 4000000;
+    stop_in_steps(NULL);
+    cr_assert_geq(clock_now_us(), stop_by_us);
+    close(fd);
+}
+
+Test(clients, a_stop_does_not_wait_for_its_deadline_if_only_replies_to_reads_are_unsent)
+{
+    int fd = start_with_deadline("fill 20971520\n");
+    stop_in_steps(NULL);
+    cr_assert_lt(clock_now_us(), stop_by_us);
+    close(fd);
 }
 
 Test(clients, a_stop_handles_the_letters_that_were_put_before_it)
