@@ -130,8 +130,8 @@ bool clients_start(struct clients *clients, struct mailraft_error *err); /* rais
  * connection end can start the next process. It reads nothing more, hands out the letters that are on the pile, and
  * calls `stopping`. Then it waits for at most wait_us, until all clients have read their replies and closed their ends.
  * If replies are left, it waits on while any client reads: until 5 times wait_us after the last progress, but at most
- * 50 times wait_us in all, and not if it is `interrupted`. With a `stop_deadline_us`, it waits no longer than that,
- * but also while replies to writes are unsent or may be unread. At last it closes the connections that are left. */
+ * 50 times wait_us in all, and not if it is `interrupted`. With a `stop_deadline_us`, it also waits while replies to
+ * writes are unsent or may be unread. No wait outlasts that deadline. At last it closes the remaining connections. */
 void clients_stop(struct clients *clients, int64_t wait_us);
 
 void clients_free(struct clients *clients); /* NULL is fine */

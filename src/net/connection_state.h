@@ -40,7 +40,7 @@ struct connection {
     uint64_t given_bytes;    /* all that the session has given ... */
     uint64_t written_bytes;  /* ... and how many of them the socket has taken */
     uint64_t write_end;      /* given_bytes at the last connection_note_write(); 0: there was none ... */
-    int64_t write_us;        /* ... and the last time at which that reply had not left yet */
+    int64_t write_us;        /* ... and when that reply has left; renewed while it waits */
     size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
     size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
     size_t sent_bytes;    /* since the output was last empty */

@@ -95,7 +95,7 @@ int64_t connections_deadline_us(const struct connections *connections); /* when 
 /* Returns how many bytes have not reached their clients yet, including those in the sockets. */
 size_t connections_count_unsent(const struct connections *connections);
 
-/* Returns whether a reply to a write has not left yet, or may be unread (see connection_note_write()). */
+/* Returns whether a reply to a write may be unread (connection_note_write()). Renews the time of those that wait. */
 bool connections_await_writers(struct connections *connections);
 
 void connections_stop_reading(struct connections *connections); /* for good */

@@ -56,8 +56,8 @@ void drain_take_status(struct sessions *sessions)
 
 /* ---- New requests ---- */
 
-/* Returns whether a session may be between two writes that belong together. The pause is measured up to the end of the
- * last round, because a request that this node reads late may have come in time. */
+/* Returns whether a session may be between two writes that belong together. Uses checked_us and not the clock, so that
+ * a delay of this node does not count as the client's pause. */
 static bool is_writing(const struct session *session)
 {
     const struct exchange *exchange;
@@ -76,13 +76,10 @@ static bool may_begin(const struct session *session, const struct text *words, s
     const struct command *command = command_named(words, count);
     if (command == NULL || session->is_sentinel)
         return true;
-    bool is_local = command->op == 0 && command->run != run_exec, is_removal = !sessions->status.stops;
-    if (sessions->drain.phase > DRAIN_PAUSING)
-        return is_removal && is_local;
-    if (blocked_takes(command->op, words + 1, count - 1) && !transaction_takes(session, words[0]))
-        return false;
-    return sessions->drain.phase == DRAIN_SERVING || is_local || (command->flags & CMD_READONLY) != 0 ||
-           is_writing(session);
+    if (sessions->drain.phase == DRAIN_SERVING || (sessions->drain.phase == DRAIN_PAUSING && is_writing(session)))
+        return !blocked_takes(command->op, words + 1, count - 1) || transaction_takes(session, words[0]);
+    bool is_removal = !sessions->status.stops;
+    return is_removal && command->op == 0 && command->run != run_exec;
 }
 
 bool drain_holds(struct session *session, const struct text *words, size_t count)

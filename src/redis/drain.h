@@ -3,7 +3,7 @@
  *
  * SERVING:    no blocking command begins, and those that sleep are withdrawn (waiting/blocked.h). All else is served
  *             while a worker has just got a job, because it may lose the job if its next commands fail.
- * PAUSING:    a write begins only if it closely follows another one of its session. So each connection ends in a pause
+ * PAUSING:    a command begins only if it closely follows a write of its session. So each connection ends in a pause
  *             of its client, and not between two commands that move a job. This lasts until all clients pause.
  * FINISHING:  no command begins. Those that were read go on, so that most pipelines end whole.
  * CUTTING:    only the writes that were sent go on, and all that came before them. The rest of each pipeline is

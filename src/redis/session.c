@@ -171,7 +171,7 @@ static void begin(struct session *session, const struct command *command, const 
             acl_claim(session->current, arguments, count);
     }
     if (session->current != NULL)
-        session->current->only_reads = (command->flags & CMD_READONLY) != 0;
+        session->current->only_reads |= (command->flags & CMD_READONLY) != 0;
     latency_begin(session, arguments, count);
     if (monitor_is_on(session->sessions))
         monitor_show(session, command, arguments, count);

@@ -378,18 +378,18 @@ Test(drain, waits_for_pauses_although_the_time_for_serving_is_over)
     finish();
 }
 
-Test(drain, serves_readers_while_it_waits_briefly_for_a_writer_that_never_pauses)
+Test(drain, waits_briefly_for_a_writer_that_never_pauses_and_begins_no_pipeline_of_another_client)
 {
     begin(1, 1);
-    struct caller *writer = call(1), *reader = call(1), *late = call(1);
+    struct caller *writer = call(1), *late = call(1);
     caller_ask(writer, "INCR n");
     sim_stop(sim, 1);
     int64_t stop_us = sim->now_us;
     while (sim->now_us < stop_us + 200 * MS)
         cr_assert_gt(atoi(caller_ask(writer, "INCR n")), 0);
+    caller_say(late, "MULTI"); /* ioredis fails a pipeline that is answered in part */
     caller_say(late, "INCR late");
-    cr_assert_str_eq(caller_ask(reader, "GET late"), "nil");
-    cr_assert_str_eq(caller_ask(reader, "PING"), "PONG");
+    caller_say(late, "EXEC");
     while (strcmp(caller_ask(writer, "INCR n"), "lost") != 0)
         cr_assert_lt(sim->now_us, stop_us + 350 * MS);
     assert_next(late, "lost");
@@ -416,6 +416,13 @@ Test(drain, keeps_a_connection_open_only_for_a_command_that_must_not_be_repeated
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++, *noted = 0) {
         cr_assert_neq(caller_ask(call(follower), "%s", CASES[i].command)[0], '-');
         cr_assert_eq(*noted, CASES[i].is_write, "%s", CASES[i].command);
+    }
+    struct caller *client = call(follower);
+    for (int is_write = 0; is_write <= 1; is_write++) {
+        caller_ask(client, "MULTI");
+        caller_ask(client, is_write ? "INCR k" : "GET k");
+        cr_assert_eq(caller_ask(client, "EXEC")[0], '[');
+        cr_assert_eq(*noted, is_write);
     }
     finish();
 }

@@ -132,7 +132,7 @@ struct exchange {
     bool is_given_up;         /* its answer comes from queue_give_up() */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
     bool has_effect;          /* its transaction is executed, and its deferred commands run (deferred.h) */
-    bool only_reads;          /* COMMAND calls it readonly, although it may need the leader, as EVAL_RO does */
+    bool only_reads;          /* it changes nothing, even if it has NEEDS_COMMAND, as EVAL_RO does */
     bool has_written;         /* it may have changed something, so the client must not repeat it (drain.h) */
 
     struct tracked tracked;

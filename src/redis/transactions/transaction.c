@@ -354,6 +354,14 @@ static bool has_script(const struct transaction *transaction)
     return false;
 }
 
+static bool only_reads(const struct transaction *transaction)
+{
+    for (size_t i = 0; i < transaction->count; i++)
+        if ((transaction->list[i].command->flags & CMD_READONLY) == 0)
+            return false;
+    return true;
+}
+
 /* Returns whether a read answers only with a number or a type, as TTL does. All fast reads with a single
  * argument do, except GET and MGET. */
 static bool reads_no_value(const struct queued_command *queued)
@@ -389,6 +397,7 @@ static void propose(struct transaction *transaction)
     for (size_t i = 0; i < transaction->count; i++)
         put_command(&request, transaction, i);
     exchange->has_script = has_script(transaction);
+    exchange->only_reads = only_reads(transaction);
     exchange->may_join = may_join(transaction, exchange->bytes.size);
     queue_await(exchange, NEEDS_COMMAND);
     if (session->database == transaction->database && transaction->deferred == NULL && !transaction->has_listened)
