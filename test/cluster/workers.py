@@ -1,6 +1,9 @@
 """workers.py TEST - real workers of job queues, through restarts, outages and faults. It is run as lone.py is.
 
-$ROUNDS sets the length of the tests. The nodes have the default timeouts, so the machine must be quiet."""
+$ROUNDS sets the length of the tests. The nodes have the default timeouts, so the machine must be quiet.
+
+Only the tests of planned restarts have scheduled and retried jobs, because a fault may lose these: Sidekiq moves them
+with two commands, and Celery holds them in memory."""
 import os
 import re
 import shlex
@@ -8,7 +11,7 @@ import signal
 import time
 from pathlib import Path
 
-from lib.applications import AHEAD, WORKERS, Applications
+from lib.applications import AHEAD, ALL_KINDS, WORKERS, Applications
 from lib.daemon import MAILRAFTD, SOURCE, client, main, start, stop
 from lib.hosts import add_bridge, add_host, host, run
 from lib.tool import config, tool
@@ -31,7 +34,7 @@ def run_nodes(*ids):
     await_health()
 
 
-def start_cluster(*options):
+def start_cluster(*options, **workload):
     """Starts the cluster of the manual, and returns its applications."""
     add_bridge()
     hosts.update({id: add_host(id) for id in IDS})
@@ -39,7 +42,7 @@ def start_cluster(*options):
     run("mount", "--bind", "hosts", "/etc/hosts")
     tool("init", "--dir", "my cluster", *options, *(f"raft{id}" for id in IDS))
     run_nodes(*IDS)
-    return Applications("my cluster/client")
+    return Applications("my cluster/client", **workload)
 
 
 def leader_last():
@@ -65,6 +68,7 @@ def restart_under(applications, restart, rounds=ROUNDS):
     applications.await_all_jobs()
     print(applications)
     assert not any(each.repeated() for each in applications)
+    assert all(each.seen["raised"] for each in applications if "retried" in each.kinds)
 
 
 # ---- Faults: each lasts until the workers have found another node ----
@@ -94,7 +98,7 @@ def cut_off(id, applications):
 # ---- Tests ----
 
 def restarts():
-    restart_under(start_cluster(), restart_each_node)
+    restart_under(start_cluster(kinds=ALL_KINDS, with_debian=True), restart_each_node)
 
 
 def lone():
@@ -103,7 +107,7 @@ def lone():
         nodes[1] = start("--port", "6379")
 
     nodes[1] = start("--port", "6379")
-    restart_under(Applications(), restart)
+    restart_under(Applications(kinds=ALL_KINDS), restart)
 
 
 def outages():

@@ -10,6 +10,7 @@ const { setTimeout: pause } = require('timers/promises');
 const CONCURRENCY = 20;
 const FLOW_SIZE = 4; // a parent and its children
 const RETRY_MS = 100;
+const DELAY_MS = 300; // of a scheduled or a retried job
 const STALL_MS = 1000; // the libraries would wait up to 30 seconds until they hand out an abandoned job again
 const STALLS = { lockDuration: 2 * STALL_MS, stalledInterval: STALL_MS, maxStalledCount: 1000 };
 
@@ -64,12 +65,24 @@ function bullmqThroughRestarts({ Queue, Worker }) {
     const lines = process.env.CONNECT;
     const connection = lines ? new Function('require', `${lines}; return connection`)(require) : address;
     const options = { connection, concurrency: CONCURRENCY };
-    const queue = isWorker ? new Worker('jobs', work, options) : new Queue('jobs', { connection });
+    const kinds = { plain: {}, scheduled: { delay: DELAY_MS }, retried: { attempts: 2, backoff: DELAY_MS } };
+    const attempt = async (job) => {
+        if (job.name !== 'retried' || job.failedReason)
+            return work(job);
+        console.log(`raised ${job.data.number}`);
+        throw new Error('the first attempt fails');
+    };
+    const queue = isWorker ? new Worker('jobs', attempt, options) : new Queue('jobs', { connection });
     queue.on('error', report);
-    return (number) => queue.add('job', { number }).then(() => console.log(`sent ${number}`), (error) => {
-        report(error);
-        console.log(`failed ${number}`);
-    });
+    return async (number, kind) => {
+        try {
+            await queue.add(kind, { number }, kinds[kind]);
+            console.log(`sent ${number}`);
+        } catch (error) {
+            report(error);
+            console.log(`failed ${number}`);
+        }
+    };
 }
 
 // Each function prepares a library, starts the work if this is the worker, and returns a function that sends one job.
@@ -145,8 +158,13 @@ async function insist(send, number) {
 async function main() {
     const send = await LIBRARIES[library](load(library));
     console.log('ready');
-    for await (const line of readline.createInterface(process.stdin))
-        await Promise.all(line.split(' ').map(Number).map((n) => (nodeDies ? insist(send, n) : send(n))));
+    for await (const line of readline.createInterface(process.stdin)) {
+        const words = line.split(' ');
+        if (nodes === 'restart')
+            await send(...words);
+        else
+            await Promise.all(words.map(Number).map((n) => (nodeDies ? insist(send, n) : send(n))));
+    }
     await finish();
     process.stdout.write('', () => process.exit());
 }

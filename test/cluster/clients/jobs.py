@@ -7,10 +7,12 @@ import os
 import sys
 import threading
 import warnings
+from datetime import timedelta
 
 import redis
 
 CONCURRENCY = 20
+DELAY_S = 0.3  # of a scheduled or a retried job
 
 library, port, role, nodes = sys.argv[1:]
 url = f"redis://127.0.0.1:{port}/0"
@@ -26,6 +28,19 @@ def work(number):
     say(f"done {number}")
 
 
+def work_at_second_attempt(number, is_first):
+    if is_first:
+        say(f"raised {number}")
+        raise RuntimeError("the first attempt fails")
+    work(number)
+
+
+def retried_rq_job(number):
+    from rq import get_current_job
+
+    work_at_second_attempt(number, get_current_job().retries_left > 0)
+
+
 def report_celery_jobs():
     """Celery notes each popped job in Redis before it runs, and drops it if that fails."""
     from kombu.transport.redis import QoS
@@ -38,20 +53,39 @@ def report_celery_jobs():
     QoS.append = append
 
 
+def run_celery(app, *options):
+    warnings.filterwarnings("ignore", message="You're running the worker with superuser")
+    app.worker_main(["--quiet", "worker", f"--hostname={os.getpid()}", *options])
+
+
 # Each of the next functions prepares a library. It returns a function that works for ever, and one that sends jobs.
+# For restarts, it returns one sending function for each kind of job.
 
 
 def celery():
     from celery import Celery
 
-    if nodes == "restart":
-        report_celery_jobs()
-    warnings.filterwarnings("ignore", message="You're running the worker with superuser")
+    app = Celery(broker=url)
+    task = app.task(work, ignore_result=True)
+    return lambda: run_celery(app, "--pool=solo"), lambda numbers: [task.delay(number) for number in numbers]
+
+
+def forking_celery():
+    from celery import VERSION, Celery
+
+    report_celery_jobs()
     app = manual.get("app") or Celery(broker=url)
     task = app.task(work, ignore_result=True)
-    arguments = ["--quiet", "worker", f"--hostname={os.getpid()}",
-                 "--concurrency=2" if nodes == "restart" else "--pool=solo"]
-    return lambda: app.worker_main(arguments), lambda numbers: [task.delay(number) for number in numbers]
+
+    @app.task(bind=True, ignore_result=True, autoretry_for=[RuntimeError], default_retry_delay=DELAY_S)
+    def retried(self, number):
+        work_at_second_attempt(number, self.request.retries == 0)
+
+    options = ["--without-mingle", "--without-gossip"] if VERSION[:2] == (5, 2) else []  # as the manual says
+    return lambda: run_celery(app, "--concurrency=2", *options), {
+        "plain": task.delay,
+        "scheduled": lambda number: task.apply_async([number], countdown=DELAY_S),
+        "retried": retried.delay}
 
 
 def rq():
@@ -79,11 +113,18 @@ def rq():
 
 
 def forking_rq():
-    from rq import Queue, Worker
+    from redis.backoff import ConstantBackoff
+    from rq import Queue, Retry, Worker
+    from rq.scheduler import RQScheduler
 
+    if "queue" not in manual:  # the scheduler would exit while the node is down; the workers need no such help
+        RQScheduler.connection = redis.Redis.from_url(url, retry=redis.retry.Retry(ConstantBackoff(0.5), 120))
     queue = manual.get("queue", Queue(connection=redis.Redis.from_url(url)))
-    serve = manual.get("run_worker", lambda: Worker([queue], connection=queue.connection).work())
-    return serve, lambda numbers: [queue.enqueue("__main__.work", number) for number in numbers]
+    serve = manual.get("run_worker", lambda: Worker([queue], connection=queue.connection).work(with_scheduler=True))
+    return serve, {
+        "plain": lambda number: queue.enqueue("__main__.work", number),
+        "scheduled": lambda number: queue.enqueue_in(timedelta(seconds=DELAY_S), "__main__.work", number),
+        "retried": lambda number: queue.enqueue("__main__.retried_rq_job", number, retry=Retry(1, interval=1))}
 
 
 def run_all(loop, function, items):
@@ -147,13 +188,13 @@ def channels_groups(layer_name):
     return lambda: run_all(loop, receive, channels), lambda numbers: run_all(loop, send, numbers)
 
 
-def send_and_report(numbers):
+def send_and_report(number, kind):
     try:
-        send(numbers)
-        say(f"sent {numbers[0]}")
+        send[kind](number)
+        say(f"sent {number}")
     except Exception as error:
         print(repr(error), file=sys.stderr)
-        say(f"failed {numbers[0]}")
+        say(f"failed {number}")
 
 
 def end_with_input():
@@ -162,7 +203,7 @@ def end_with_input():
 
 
 serve, send = {
-    "celery": celery,
+    "celery": forking_celery if nodes == "restart" else celery,
     "rq": forking_rq if nodes == "restart" else rq,
     "channels_redis": channels_redis,
     "channels_redis/core.py": lambda: channels_groups("channels_redis.core.RedisChannelLayer"),
@@ -174,5 +215,8 @@ if role == "worker":
     serve()
 else:
     for line in sys.stdin:
-        (send_and_report if nodes == "restart" else send)(line.split())
+        if nodes == "restart":
+            send_and_report(*line.split())
+        else:
+            send(line.split())
     os._exit(0)  # Channels would complain about connections that are still open

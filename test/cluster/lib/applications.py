@@ -1,8 +1,10 @@
 """Runs a producer and workers of each library for job queues (clients/jobs.*), and counts their jobs.
 
-They get the arguments that others/libraries_test.c describes, with "restart" as NODES. The producer then prints
-"sent N" if its library has acknowledged a job, and "failed N" otherwise. Celery's worker prints "received N" as soon as
-it has a job. $CONNECT has the manual's lines, if any."""
+They get the arguments that others/libraries_test.c describes, with "restart" as NODES. The producer then reads
+lines "N KIND". A "plain" job is due at once, and a "scheduled" job shortly. A "retried" job prints "raised N" and fails
+at its first attempt, and the library repeats it after a short delay. The producer prints "sent N" if its library has
+acknowledged a job, and "failed N" otherwise. Celery's worker prints "received N" as soon as it has a job. $CONNECT has
+the manual's lines, if any."""
 import os
 import re
 import subprocess
@@ -15,12 +17,15 @@ from lib.daemon import CLIENTS, SOURCE
 from processes import poll, spawn
 
 PYTHON = CLIENTS / "python/bin/python3"
+DEBIAN_PYTHON = "/usr/bin/python3"  # has older versions of Celery, RQ and redis-py
 PROGRAMS = {"Sidekiq": ("/usr/bin/ruby", "jobs.rb"), "Celery": (PYTHON, "jobs.py"), "RQ": (PYTHON, "jobs.py"),
             "BullMQ": ("node", "jobs.js")}
 WORKERS = 2     # processes of each library
 AHEAD = 20      # a busy producer is at most this many jobs ahead of the workers
 PAUSE_S = 0.01  # before each job
 PATIENCE_S = 90
+PLAIN = ("plain",)
+ALL_KINDS = "plain", "scheduled", "plain", "retried", "plain"
 
 
 def lines_for(name):
@@ -29,11 +34,11 @@ def lines_for(name):
 
 
 class Application:
-    def __init__(self, name, lines, folder):
-        self.name, self.lines, self.folder = name, lines, folder
+    def __init__(self, name, lines, folder, kinds, with_debian):
+        self.name, self.lines, self.folder, self.kinds, self.with_debian = name, lines, folder, kinds, with_debian
         self.ordered = 0
         self.newest = [0] * WORKERS  # the highest job that each worker has done
-        self.seen = {"sent": Counter(), "failed": Counter(), "received": Counter(), "done": Counter()}
+        self.seen = {event: Counter() for event in ("sent", "failed", "received", "raised", "done")}
         self.is_busy = False
         self.ahead = AHEAD
         self.workers = [self.start("worker", i) for i in range(WORKERS)]
@@ -42,6 +47,8 @@ class Application:
     def start(self, role, i):
         """The lower priority keeps the applications from starving the nodes, which would have machines of their own."""
         program, script = PROGRAMS[self.name]
+        if self.with_debian and program == PYTHON and i == 1:
+            program = DEBIAN_PYTHON
         with open(f"{self.name}-{role}{i}.log", "w") as log:
             process = spawn("nice", program, SOURCE / "test/cluster/clients" / script, self.name.lower(), "6379", role,
                             "restart", cwd=self.folder, env=os.environ | {"CONNECT": self.lines, "CLIENTS": CLIENTS},
@@ -67,7 +74,7 @@ class Application:
         """Gives the producer its next job, if that is due."""
         if self.is_busy and not self.is_sending() and self.backlog() < self.ahead and self.producer.poll() is None:
             self.ordered += 1
-            print(self.ordered, file=self.producer.stdin, flush=True)
+            print(self.ordered, self.kinds[self.ordered % len(self.kinds)], file=self.producer.stdin, flush=True)
 
     def lost(self):
         return set(self.seen["sent"]) - set(self.seen["done"])
@@ -83,15 +90,20 @@ class Application:
 
     def __str__(self):
         return (f"{self.name:8} {len(self.seen['sent']):6} jobs, {len(self.lost())} lost ({len(self.dropped())} by a "
-                f"worker), {len(self.repeated())} repeated, {len(self.seen['failed'])} not acknowledged, "
-                f"{self.exits()} of {WORKERS} workers exited")
+                f"worker), {len(self.repeated())} repeated, {len(self.seen['raised'])} retried, "
+                f"{len(self.seen['failed'])} not acknowledged, {self.exits()} of {WORKERS} workers exited")
 
 
 class Applications(list):
-    """All libraries at once. folder: has the files for the manual's lines; None: they connect to 127.0.0.1:6379."""
+    """All libraries at once.
 
-    def __init__(self, folder=None):
-        super().__init__(Application(name, lines_for(name) if folder else "", folder) for name in PROGRAMS)
+    folder: has the files for the manual's lines; None: they connect to 127.0.0.1:6379.
+    kinds: the producers send these kinds of jobs in turn.
+    with_debian: the second workers of Celery and RQ run Debian's versions."""
+
+    def __init__(self, folder=None, kinds=PLAIN, with_debian=False):
+        super().__init__(Application(name, lines_for(name) if folder else "", folder, kinds, with_debian)
+                         for name in PROGRAMS)
         self.ordering = threading.Lock()
         threading.Thread(target=self.produce, daemon=True).start()
 
