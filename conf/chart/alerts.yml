@@ -239,7 +239,9 @@ groups:
           summary: "{{ $labels.instance }} could not load its changed credentials. Read its log."
 
       - alert: MailraftCertificateExpires
-        expr: mailraft_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        expr: >-
+          mailraft_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+          unless mailraft_certificate_expiry_timestamp_seconds - time() > mailraft_certificate_lifetime_seconds / 6
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within 14 days."

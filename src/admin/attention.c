@@ -343,6 +343,17 @@ static void tell_tolerance(const struct review *review, int voters)
         list_expected(review, lines);
 }
 
+/* Refused clients are no trouble, because a restart of the next node need not wait for them. */
+static void tell_refused_clients(const struct review *review, struct json_object *member)
+{
+    int64_t count = number_at(figures_of(member), "refused_clients");
+    if (count > 0)
+        say(field_at(field_at(review->survey, "summary"), "lines"),
+            "Node %" PRId64 " has refused %" PRId64
+            " connection%s since its start, because it had reached max_clients.",
+            number_at(member, "id"), count, count == 1 ? "" : "s");
+}
+
 /* ---- The summary ---- */
 
 struct tally {
@@ -473,5 +484,7 @@ void attention_add(struct json_object *survey)
     }
     if (review.leader == NULL || (field_at(survey, "failure_tolerance") != NULL && tally.up >= tally.majority))
         tell_tolerance(&review, tally.voters);
+    JSON_FOR_EACH (member, review.members)
+        tell_refused_clients(&review, member);
     json_object_put(review.troubles);
 }

@@ -22,8 +22,9 @@ struct cache_stats {
 struct client_stats {        /* all zeros at first */
     _Atomic bool is_loading; /* a lone node does not serve yet (redis/finding/startup.h) */
     _Atomic uint64_t clients, connections, failed_logins;
-    _Atomic uint64_t maxmemory;    /* 0: not set */
-    _Atomic uint64_t capacity_max; /* up to which maxmemory raises the capacity of a lone node */
+    _Atomic uint64_t refused_clients; /* because of max_clients */
+    _Atomic uint64_t maxmemory;       /* 0: not set */
+    _Atomic uint64_t capacity_max;    /* up to which maxmemory raises the capacity of a lone node */
     _Atomic uint64_t evictable_bytes, evicted_keys, returned_elements;
     struct cache_stats caches[STATS_DATABASES];
     struct command_times {

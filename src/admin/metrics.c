@@ -78,6 +78,9 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
     if (facts->certificate_expiry_s != NULL)
         put_seconds(out, "mailraft_certificate_expiry_timestamp_seconds", *facts->certificate_expiry_s * 1000000,
                     "When the first certificate in this node's chain expires.");
+    if (facts->certificate_lifetime_s != NULL)
+        put_seconds(out, "mailraft_certificate_lifetime_seconds", *facts->certificate_lifetime_s * 1000000,
+                    "For how long that certificate is valid in all.");
     put(out, "mailraft_credentials_reload_failed", facts->board->reload_failed,
         "1 if the changed config, certificates or passwords could not be loaded.");
     put(out, "mailraft_passwords", facts->board->passwords, "Passwords that clients may use: 2 during a change.");

@@ -19,8 +19,9 @@ struct survey;
 struct facts {
     raft_id id;
     const char *cluster_name;
-    size_t clients_max;                          /* 0: this node serves no clients */
-    const _Atomic int64_t *certificate_expiry_s; /* NULL: there is no certificate */
+    size_t clients_max;                            /* 0: this node serves no clients */
+    const _Atomic int64_t *certificate_expiry_s;   /* NULL: there is no certificate */
+    const _Atomic int64_t *certificate_lifetime_s; /* likewise */
     struct board *board;
     const struct client_stats *stats;
     const struct space *space;

@@ -199,6 +199,8 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     if (facts->certificate_expiry_s != NULL)
         json_object_object_add(object, "certificate_left_s",
                                json_object_new_int64(*facts->certificate_expiry_s - clock_wall_us() / 1000000));
+    if (facts->certificate_lifetime_s != NULL)
+        add_number(object, "certificate_lifetime_s", (uint64_t)*facts->certificate_lifetime_s);
 }
 
 static void add_duplicate(struct json_object *object, const struct duplicate *duplicate)
@@ -225,6 +227,7 @@ static void put_figures(const void *context, const struct status *status, struct
         add_number(figures, "memory_bytes_max", client_stats_limit(facts.stats, status->memory_bytes_max));
     add_number(figures, "growth_limit_bytes", status->vitals.growth_bytes);
     add_number(figures, "evictable_bytes", facts.stats->evictable_bytes);
+    add_number(figures, "refused_clients", facts.stats->refused_clients);
     cache_figures_add(figures, facts.stats);
     add_number(figures, "disk_bytes", status->vitals.log_bytes + status->snapshot.file_bytes);
     uint64_t free_bytes = space_bytes(facts.space);

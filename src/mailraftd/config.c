@@ -313,7 +313,7 @@ static void complete(struct config *config)
 static unsigned named_sizes_of(struct json_object *object)
 {
     static const char *const KEYS[] = {"client_output_bytes", "tracking_bytes", "log_cache_bytes", "max_entry_bytes",
-                                       "max_request_bytes"}; /* in the order of enum named_size */
+                                       "max_request_bytes",   "client_stall_ms"}; /* in the order of enum named_size */
     unsigned named = 0;
     for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++)
         named |= json_object_object_get_ex(object, KEYS[i], NULL) ? 1u << i : 0;

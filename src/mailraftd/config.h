@@ -21,8 +21,15 @@
 
 extern const char *const CONFIG_PRESENTATIONS[]; /* the values of present_as */
 
-/* The sizes whose defaults follow the machine (sizing.h). */
-enum named_size { NAMED_OUTPUT = 1, NAMED_TRACKING = 2, NAMED_LOG_CACHE = 4, NAMED_ENTRY = 8, NAMED_REQUEST = 16 };
+/* The limits whose defaults follow the machine's memory (sizing.h). */
+enum named_size {
+    NAMED_OUTPUT = 1,
+    NAMED_TRACKING = 2,
+    NAMED_LOG_CACHE = 4,
+    NAMED_ENTRY = 8,
+    NAMED_REQUEST = 16,
+    NAMED_STALL = 32
+};
 
 struct config {
     const char *path;                /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */

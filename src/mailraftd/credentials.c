@@ -160,9 +160,18 @@ static void report(struct log *log, const char *subject, const char *key, const 
         fprintf(stderr, "mailraftd: warning: the %s of %s %s\n", subject, key, oddity);
 }
 
-/* Reports what an operator may not expect of the secrets in force. log: NULL for standard error. */
-static void report_oddities(const struct credentials *credentials, struct log *log)
+/* Reports what an operator may not expect of the credentials in force. log: NULL for standard error. */
+static void report_oddities(const struct config *config, struct log *log)
 {
+    const struct credentials *credentials = config->credentials;
+    const struct tls_port *peers = &config->node.port;
+    if (peers->tls != NULL && (peers->used || config->service.clients.port.checks_others) &&
+        tls_lacks_root(peers->tls, peers->used)) {
+        char path[DISK_PATH_MAX], oddity[sizeof path + sizeof TLS_NO_ROOT + 3];
+        line_escape(path_of(credentials, SOURCE_AUTHORITIES), path, sizeof path);
+        snprintf(oddity, sizeof oddity, "(%s) " TLS_NO_ROOT, path);
+        report(log, "file", "tls.ca_file", oddity);
+    }
     for (int i = 0; i < SECRET_COUNT; i++) {
         const struct secret_file *file = &credentials->secrets[i];
         const char *const oddities[] = {
@@ -182,7 +191,7 @@ static void report_oddities(const struct credentials *credentials, struct log *l
 
 void credentials_print_warnings(const struct config *config)
 {
-    report_oddities(config->credentials, NULL);
+    report_oddities(config, NULL);
 }
 
 static void log_expiry(struct log *log, const struct tls *tls, int days)
@@ -205,7 +214,7 @@ static void warn(const struct config *config, struct log *log)
     struct credentials *credentials = config->credentials;
     const struct tls *tls = config->node.port.tls;
     if (!credentials->oddities_logged)
-        report_oddities(credentials, log);
+        report_oddities(config, log);
     credentials->oddities_logged = true;
     for (size_t i = 0; tls != NULL && i < sizeof DAYS / sizeof *DAYS; i++) {
         int64_t due_s = *tls_expiry_s(tls) - DAYS[i] * DAY_S;

@@ -125,6 +125,7 @@ static void set_board(struct config *config)
         board.period_us = config->node.heartbeat_us / 2;
     config->node.board = &board;
     config->service.sessions.stats = &stats;
+    config->service.clients.refused = &stats.refused_clients;
     credentials_publish(config);
 }
 
@@ -146,6 +147,8 @@ static bool start_admin(struct config *config, const struct service *service, co
                            .stats = config->service.sessions.stats,
                            .space = space,
                            .setup = describe_setup(config)};
+    if (clients->port.tls != NULL)
+        facts.certificate_lifetime_s = tls_lifetime_s(clients->port.tls);
     survey_offer(&facts);
     return settings.listen.port == 0 || (*http = http_start(settings, &facts, log, err)) != NULL;
 }

@@ -110,6 +110,8 @@ static void fit_data(struct config *config, uint64_t available)
     }
     size_t limit = node->memory_bytes_max;
     config->service.sessions.memory_bytes_max = config->service.clients.output_excess_max = limit;
+    config->service.clients.message_excess_max = is_guarded && (config->named_sizes & NAMED_OUTPUT) == 0 ? limit : 0;
+    config->service.clients.spares_subscribers = (config->named_sizes & NAMED_STALL) == 0;
     config->memory_fits = limit <= fitting_limit(config, config->memory.bytes, is_guarded);
     config->service.sessions.capacity_max =
         MAX(fitting_limit(config, available, is_guarded), is_guarded ? available / 2 : 0);

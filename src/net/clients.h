@@ -21,14 +21,17 @@
  *            output_total_max by more than output_excess_max. While answers are put off, output_total_max itself is
  *            the limit for those of them that have got such answers.
  * Messages:  cannot be put off. A client gets no more if it is more than output_bytes_max behind them. If all clients
- *            are more than output_total_max behind, the slowest is closed.
+ *            are more than output_total_max behind, the slowest is closed. Until memory is tight, that limit is higher
+ *            by message_excess_max. With spares_subscribers, unread messages count as a stall only while memory is
+ *            tight, or half of output_total_max is used.
  * Memory:    as the headroom runs out (base/headroom.h), these limits on all output fall, down to a quarter of the
  *            margin. Answers that are put off then get another chance each second, so that their sessions can give up.
  *            Any client that does not read may be closed for their sake. The answer to a write cannot be put off.
  *            Instead, its credit (base/credit.h) is withheld for a moment, which slows down the thread that sent it.
  *            Only below WATERMARK_LAST is a client closed although it reads.
  * Kernel:    a container also pays for the buffers of its sockets, which grow to megabytes each. So the n-th client
- *            gets an n-th of socket_bytes for each direction.
+ *            gets an n-th of socket_bytes for each direction. That slows down a distant client's upload. So a client
+ *            that sends much gets a larger buffer, as long as all such buffers could fill up before memory is tight.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference. The Unix socket has no TLS.
  * Storms:    answering a hello of TLS is costly. Hellos get half of a round's time, but at least one is answered.
  *            Clients that leave meanwhile get no answer. If hellos have waited long, the newest come first, because
@@ -103,10 +106,13 @@ struct clients_settings {
     size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */
     size_t output_total_max;
     size_t output_excess_max;
+    size_t message_excess_max;
     size_t input_bytes_max;
     int64_t client_stall_us;
+    bool spares_subscribers;
     size_t socket_bytes;                /* see Kernel above; 0: the kernel decides */
     const struct headroom *headroom;    /* borrowed; NULL: none */
+    _Atomic uint64_t *refused;          /* borrowed; gets connection_totals.refused, for other threads. May be NULL */
     const char *too_many;               /* these three are constants; NULL: the client gets nothing */
     const char *needs_tls;              /* the reply to a client without TLS, if the port requires it */
     const char *denial;                 /* see above; NULL: clients may come from anywhere */

@@ -1,5 +1,6 @@
-/* connection_state.h - one client's connection, for the three files that work on it. connections.c leads it through its
- * life and through each round, reading.c fills its input, and sending.c empties its output.
+/* connection_state.h - one client's connection, for the four files that work on it. connections.c leads it through its
+ * life and through each round, reading.c fills its input, and sending.c empties its output. socket_buffers.c bounds its
+ * socket.
  *
  * Threads:   the clients' thread. */
 #ifndef NET_CONNECTION_STATE_H
@@ -44,15 +45,22 @@ struct connection {
     size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
     size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
     size_t sent_bytes;    /* since the output was last empty */
+    bool gets_messages;   /* connection_push() was called */
     bool has_reads;       /* the output holds an answer that connection_admit() has allowed */
     int64_t waiting_us;   /* when it came to the blocked or leaving list, or to its end again */
     int64_t read_us;      /* when it came to such a list, or was found to have read there */
     int unread_bytes;     /* what the other machine had not acknowledged then */
 
+    size_t socket_share;  /* the usual size of its buffer for input; 0: the kernel decides */
+    size_t counted_bytes; /* its input ... */
+    int64_t counted_us;   /* ... since this time */
+    size_t upload_bytes;  /* the size of its enlarged buffer; 0: it is not in the uploaders list */
+    int64_t uploaded_us;  /* when it has last counted as uploading */
+
     int64_t left_us;          /* when it became `leaving` */
     uint64_t discarded_bytes; /* of its input */
 
-    TAILQ_ENTRY(connection) in_all, in_strangers, in_hellos, in_midway, in_partial, in_put_off;
+    TAILQ_ENTRY(connection) in_all, in_strangers, in_hellos, in_midway, in_partial, in_put_off, in_uploaders;
     TAILQ_ENTRY(connection) in_waiting; /* the blocked or the leaving list */
     STAILQ_ENTRY(connection) in_changed, in_resumed;
 };
@@ -111,6 +119,13 @@ void reading_drop(struct connection *connection);   /* throws its input away */
 
 void reading_check(struct connections *set);                /* closes clients that hold up the input of others */
 int64_t reading_deadline_us(const struct connections *set); /* when reading_check() has work */
+
+/* ---- socket_buffers.c ---- */
+
+void socket_buffers_limit(struct connection *connection); /* for a new connection */
+void socket_buffers_note_input(struct connection *connection, size_t bytes);
+void socket_buffers_check(struct connections *set);        /* shrinks buffers if memory has become scarce */
+void socket_buffers_forget(struct connection *connection); /* takes it off the uploaders list */
 
 /* ---- sending.c ---- */
 

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -24,10 +23,6 @@
 #define HELLO_FRESH_US   100000 /* if a hello of TLS has waited for longer, the newest ones come first */
 #define HELLO_WARNING_US 500000
 
-#define SOCKET_BYTES_MAX   (2 * 1024 * 1024) /* with a larger share, the kernel decides */
-#define UNSENT_BYTES_MIN   (16 * 1024)
-#define RECEIVED_BYTES_MIN (128 * 1024) /* the kernel has offered the client a window for this much already */
-
 void connections_init(struct connections *connections, const struct clients_settings *settings,
                       const struct clients_calls *calls, int epoll, struct log *log)
 {
@@ -42,6 +37,7 @@ void connections_init(struct connections *connections, const struct clients_sett
     TAILQ_INIT(&connections->blocked);
     TAILQ_INIT(&connections->leaving);
     TAILQ_INIT(&connections->put_off);
+    TAILQ_INIT(&connections->uploaders);
     STAILQ_INIT(&connections->changed);
     STAILQ_INIT(&connections->resumed);
 }
@@ -190,6 +186,7 @@ static void break_off(struct connection *connection)
     stop_waiting(connection);
     set_stranger(connection, false);
     unqueue_hello(connection);
+    socket_buffers_forget(connection);
     connection_set_midway(connection, false);
     connection->broken = true;
     sending_drop(connection);
@@ -499,6 +496,7 @@ void connections_check(struct connections *connections)
     sending_check(connections);
     check_leaving(connections);
     reading_check(connections);
+    socket_buffers_check(connections);
 }
 
 void connections_flush(struct connections *connections)
@@ -548,10 +546,11 @@ static bool is_at_plain_port(const struct connections *set, const struct endpoin
     return set->settings.plain_port != 0 && ntohs(port) == set->settings.plain_port;
 }
 
-/* Closes a new socket. last_words: NULL if there are none. */
+/* Closes a new socket. last_words: NULL if there are none. A client of TLS would take them for a broken handshake. */
 static void turn_away(struct connections *set, int socket, const char *last_words)
 {
-    if (last_words != NULL)
+    struct endpoint local = local_end(socket);
+    if (last_words != NULL && (!set->settings.port.required || is_unix(&local) || is_at_plain_port(set, &local)))
         (void)send(socket, last_words, strlen(last_words), MSG_NOSIGNAL | MSG_DONTWAIT);
     shutdown(socket, SHUT_WR);
     (void)recv(socket, set->scratch, SCRATCH_BYTES, MSG_DONTWAIT); /* so that no reset overtakes the message */
@@ -565,6 +564,8 @@ static void refuse(struct connections *set, int socket, const struct endpoint *p
     error_raise(&err, &NETWORK_ERROR, "%zu clients are connected, the maximum (max_clients)", set->count);
     complaints_put(&set->complaints, LOG_INFO, &err, "Refused client %s", format(set, peer, name));
     set->totals.refused++;
+    if (set->settings.refused != NULL)
+        *set->settings.refused = set->totals.refused;
     turn_away(set, socket, set->settings.too_many);
 }
 
@@ -608,18 +609,6 @@ static bool make_room(struct connections *set, bool is_reserved)
     return has_room(set, is_reserved);
 }
 
-/* Bounds the kernel's buffers for a new client (see Kernel in clients.h). For output, only unsent bytes are bounded, so
- * a distant client loses no speed. The kernel doubles SO_RCVBUF (socket(7)). */
-static void limit_socket(const struct connections *set, int socket)
-{
-    size_t share = set->settings.socket_bytes / set->count;
-    if (set->settings.socket_bytes == 0 || share > SOCKET_BYTES_MAX)
-        return;
-    int unsent = (int)MAX(share, UNSENT_BYTES_MIN), received = (int)MAX(share, RECEIVED_BYTES_MIN) / 2;
-    (void)setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
-    (void)setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &received, sizeof received);
-}
-
 void *connections_add(struct connections *connections, int socket, const struct endpoint *peer, bool is_operator)
 {
     if (connections->settings.denial != NULL && !is_unix(peer) && !endpoint_is_local(peer)) {
@@ -655,7 +644,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
     TAILQ_INSERT_TAIL(&connections->all, connection, in_all);
     connections->count++;
     connections->reserved_count += is_reserved;
-    limit_socket(connections, socket);
+    socket_buffers_limit(connection);
     log_debug(connections->log, "Client %s has connected", name);
     connection->session =
         connections->calls.opened(connections->calls.context, connection, name, format(connections, &own, local));

@@ -46,6 +46,7 @@ struct connections {
     size_t midway_count, leaving_count;
     struct connection_totals totals;
     size_t input_bytes;          /* size of all connections' own input buffers */
+    size_t upload_bytes;         /* size of the buffers of all uploaders */
     size_t output_bytes;         /* that wait to be sent, on all connections */
     size_t message_bytes;        /* the part of them that counts as messages */
     int64_t idle_checked_us;     /* when the output of clients that do not read was last added up */
@@ -61,6 +62,7 @@ struct connections {
     struct connection_list blocked;   /* their sockets take no more output; longest without progress first */
     struct connection_list leaving;   /* longest wait first */
     struct connection_list put_off;   /* connection_admit() has refused them; smallest answer first */
+    struct connection_list uploaders; /* have got larger buffers in the kernel; the oldest upload first */
     struct connection_queue changed;  /* connections_flush() looks at them before the round ends */
     struct connection_queue resumed; /* connections_resume() hands out their input, or reports that they have drained */
 };

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <netinet/tcp.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -161,6 +162,10 @@ static ssize_t receive(struct connection *connection, uint8_t *bytes, size_t roo
     struct mailraft_error err;
     size_t got;
     enum tls_result result = tls_read(connection->tls, bytes, room, MSG_DONTWAIT, &got, &err);
+    /* Nothing answers the last message of a handshake of TLS 1.3. A client without TCP_NODELAY would hold back its
+     * first request until the kernel's delayed acknowledgement, 40 ms later. */
+    if (result == TLS_WAITS && connection->received_bytes == 0 && tls_is_established(connection->tls))
+        (void)setsockopt(connection->socket, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
     connection_set_midway(connection, result == TLS_WAITS && tls_is_midway(connection->tls));
     if (connection->set->midway_count > CONNECTIONS_MIDWAY_MAX)
         connection_throw_out_stranger(TAILQ_FIRST(&connection->set->midway));
@@ -182,6 +187,8 @@ void reading_read(struct connection *connection)
     connection->received_bytes += got > 0 ? (size_t)got : 0;
     connection->heard_us = connection->set->now_us;
     connection_mark_changed(connection);
+    if (got > 0 && !connection->broken)
+        socket_buffers_note_input(connection, (size_t)got);
     if (got > 0)
         hand_out(connection, bytes, held + (size_t)got);
     else if (got == 0 && connection->in_resumed_queue)

@@ -47,6 +47,12 @@ static size_t idle_bytes_max(const struct connections *set)
     return fit(set, set->settings.output_total_max + set->settings.output_excess_max, WATERMARK_GROWTH);
 }
 
+static size_t messages_bytes_max(const struct connections *set)
+{
+    size_t most = set->settings.output_total_max + set->settings.message_excess_max;
+    return MAX(total_bytes_max(set), fit(set, most, WATERMARK_TIGHT));
+}
+
 static bool is_tight(const struct connections *set)
 {
     return headroom_is_below(set->settings.headroom, WATERMARK_TIGHT);
@@ -202,7 +208,7 @@ static void throw_out_slowest(struct connections *set)
     struct mailraft_error err;
     error_raise(&err, &NETWORK_ERROR,
                 "more than %zu bytes of messages wait for all clients, and the most for this one: %zu",
-                total_bytes_max(set), slowest->message_bytes);
+                messages_bytes_max(set), slowest->message_bytes);
     set->totals.output_excesses++;
     connection_throw_out(slowest, &err);
 }
@@ -219,10 +225,11 @@ bool connection_push(struct connection *connection, struct mailraft_buffer *mess
                     set->settings.output_bytes_max);
         set->totals.output_excesses++;
         connection_throw_out(connection, &err);
-    } else if (set->message_bytes > total_bytes_max(set)) {
+    } else if (set->message_bytes > messages_bytes_max(set)) {
         throw_out_slowest(set);
     }
     if (takes_output(connection)) {
+        connection->gets_messages = true;
         connection->message_bytes += message->size;
         set->message_bytes += message->size;
         connection_send(connection, message);
@@ -245,13 +252,23 @@ struct connection_load connection_load(const struct connection *connection)
 
 /* ---- Clients that do not read ---- */
 
+/* Returns whether a client may leave its messages unread for any time. A subscriber that works on each message looks
+ * stalled, because TCP shows only large reads. */
+static bool may_stall(const struct connection *connection)
+{
+    const struct connections *set = connection->set;
+    return set->settings.spares_subscribers && connection->gets_messages && !connection->closing &&
+           connection->output.bytes < connection->message_bytes + FULL_BYTES_MIN && !is_tight(set) &&
+           set->output_bytes < total_bytes_max(set) / 2;
+}
+
 static void check_blocked(struct connections *set)
 {
     int64_t since_us = set->now_us - set->settings.client_stall_us;
     struct connection *connection;
     while ((connection = TAILQ_FIRST(&set->blocked)) != NULL && connection->waiting_us <= since_us)
         if (connection_has_read_after(connection, connection->waiting_us) ||
-            connection->heard_us > connection->waiting_us) {
+            connection->heard_us > connection->waiting_us || may_stall(connection)) {
             connection_wait_anew(connection, &set->blocked);
         } else {
             struct mailraft_error err;
@@ -284,12 +301,19 @@ static size_t count_idle_bytes(struct connections *set)
     return bytes;
 }
 
-/* Returns the idle client with most output, or NULL. only_reads: among those that have got large answers to reads. */
+/* Returns whether a client has large answers to reads, or messages beyond the usual limit. */
+static bool delays_reads(const struct connection *connection)
+{
+    const struct connections *set = connection->set;
+    return connection->has_reads || (connection->message_bytes > 0 && set->message_bytes > total_bytes_max(set));
+}
+
+/* Returns the idle client with most output, or NULL. only_reads: among those for which delays_reads() holds. */
 static struct connection *find_fullest(const struct connections *set, bool only_reads)
 {
     struct connection *connection, *fullest = NULL;
     TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (connection->read_us <= idle_since_us(connection) && (connection->has_reads || !only_reads) &&
+        if (connection->read_us <= idle_since_us(connection) && (!only_reads || delays_reads(connection)) &&
             (fullest == NULL || connection->output.bytes > fullest->output.bytes))
             fullest = connection;
     return fullest;

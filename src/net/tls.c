@@ -44,7 +44,7 @@ struct tls {
     OSSL_LIB_CTX *empty_library;  /* has no algorithms, for check_message() */
     OSSL_PROVIDER *null_provider; /* keeps OpenSSL from loading its default provider into that */
     _Atomic uint32_t loads;
-    _Atomic int64_t expiry_s;
+    _Atomic int64_t expiry_s, lifetime_s;
     char expiring[TLS_SUBJECT_MAX]; /* the subject of the certificate that expires then */
     struct mutex mutex;             /* guards the pointer below */
     SSL_CTX *context;               /* NULL: nothing is loaded */
@@ -256,6 +256,66 @@ static bool check_regular(const char *path, struct mailraft_error *err)
            error_raise(err, &CONFIG_ERROR, "tls: %s is not a regular file", path);
 }
 
+static int64_t seconds_of(const ASN1_TIME *time)
+{
+    struct tm parts = {0};
+    ASN1_TIME_to_tm(time, &parts);
+    return timegm(&parts);
+}
+
+static int64_t end_of(const X509 *certificate)
+{
+    return seconds_of(X509_get0_notAfter(certificate));
+}
+
+static int compare_with_now(const X509 *certificate)
+{
+    return X509_cmp_timeframe(NULL, X509_get0_notBefore(certificate), X509_get0_notAfter(certificate));
+}
+
+static int go_on_anyway(int is_good, X509_STORE_CTX *check)
+{
+    (void)is_good, (void)check;
+    return 1;
+}
+
+/* Builds our chain as a peer would at this time, as far as our files allow, even if the chain is not valid. The caller
+ * frees the result, which may be NULL. */
+static STACK_OF(X509) * build_chain(SSL_CTX *context, int64_t time_s)
+{
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    STACK_OF(X509) *sent = NULL, *chain = NULL;
+    SSL_CTX_get0_chain_certs(context, &sent);
+    if (check != NULL &&
+        X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), SSL_CTX_get0_certificate(context), sent)) {
+        X509_STORE_CTX_set_time(check, 0, (time_t)time_s);
+        X509_STORE_CTX_set_verify_cb(check, go_on_anyway);
+        X509_verify_cert(check);
+        chain = X509_STORE_CTX_get1_chain(check);
+    }
+    X509_STORE_CTX_free(check);
+    return chain;
+}
+
+/* Takes the intermediate certificates from the authorities if our file has none, as Redis does. Prefers those that last
+ * as long as ours. Leaves out the root, which the other end must have anyway, and whatever it could refuse. */
+static void complete_chain(SSL_CTX *context)
+{
+    STACK_OF(X509) *sent = NULL;
+    SSL_CTX_get0_chain_certs(context, &sent);
+    if (sk_X509_num(sent) > 0)
+        return;
+    STACK_OF(X509) *chain = build_chain(context, end_of(SSL_CTX_get0_certificate(context)) - 1);
+    for (int i = 1; i < sk_X509_num(chain) && i < CERTIFICATES_MAX; i++) {
+        X509 *issuer = sk_X509_value(chain, i);
+        if (X509_self_signed(issuer, 0) != 0 || compare_with_now(issuer) != 0 ||
+            !SSL_CTX_add1_chain_cert(context, issuer))
+            break;
+    }
+    sk_X509_pop_free(chain, X509_free);
+    ERR_clear_error();
+}
+
 static bool read_files(SSL_CTX *context, const struct tls_files *files, struct mailraft_error *err)
 {
     if (!check_regular(files->certificate, err) || !check_regular(files->key, err) ||
@@ -268,15 +328,16 @@ static bool read_files(SSL_CTX *context, const struct tls_files *files, struct m
         return error_raise(err, &CONFIG_ERROR,
                            "tls.key_file: %s must hold the certificate's key in PEM, without a passphrase: %s",
                            files->key, reason());
-    return SSL_CTX_load_verify_file(context, files->authorities) ||
-           error_raise(err, &CONFIG_ERROR, "tls.ca_file: %s must hold certificates in PEM: %s", files->authorities,
-                       reason());
+    if (!SSL_CTX_load_verify_file(context, files->authorities))
+        return error_raise(err, &CONFIG_ERROR, "tls.ca_file: %s must hold certificates in PEM: %s", files->authorities,
+                           reason());
+    complete_chain(context);
+    return true;
 }
 
 static bool check_dates(const SSL_CTX *context, const char *path, struct mailraft_error *err)
 {
-    const X509 *certificate = SSL_CTX_get0_certificate(context);
-    int place = X509_cmp_timeframe(NULL, X509_get0_notBefore(certificate), X509_get0_notAfter(certificate));
+    int place = compare_with_now(SSL_CTX_get0_certificate(context));
     return place == 0 || error_raise(err, &CONFIG_ERROR, "tls.cert_file: %s %s", path,
                                      place > 0 ? "has expired" : "is not valid yet");
 }
@@ -312,16 +373,30 @@ static int verify_peer(const SSL_CTX *context, X509 *certificate, STACK_OF(X509)
     return verdict;
 }
 
-static bool check_as_peer(SSL_CTX *context, const char *path, const char *host, struct mailraft_error *err)
+static int verify_own(SSL_CTX *context)
 {
-    X509 *certificate = SSL_CTX_get0_certificate(context);
     STACK_OF(X509) *chain = NULL;
     SSL_CTX_get0_chain_certs(context, &chain);
-    int verdict = verify_peer(context, certificate, chain, 0);
+    return verify_peer(context, SSL_CTX_get0_certificate(context), chain, 0);
+}
+
+static bool means_no_root(int verdict)
+{
+    return verdict == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT || verdict == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY ||
+           verdict == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN;
+}
+
+static bool check_as_peer(SSL_CTX *context, const struct tls_files *files, const char *host, struct mailraft_error *err)
+{
+    const char *path = files->certificate;
+    int verdict = verify_own(context);
+    if (means_no_root(verdict))
+        return error_raise(err, &CONFIG_ERROR, "tls.cert_file: peers would refuse %s: %s; tls.ca_file %s " TLS_NO_ROOT,
+                           path, X509_verify_cert_error_string(verdict), files->authorities);
     if (verdict != X509_V_OK)
         return error_raise(err, &CONFIG_ERROR, "tls.cert_file: peers would refuse %s: %s", path,
                            X509_verify_cert_error_string(verdict));
-    return names(certificate, host) ||
+    return names(SSL_CTX_get0_certificate(context), host) ||
            error_raise(err, &CONFIG_ERROR, "tls.cert_file: peers would refuse %s: it does not name %s", path, host);
 }
 
@@ -331,42 +406,20 @@ bool tls_check(const struct tls_files *files, const char *peer_host, struct mail
     SSL_CTX *context = SSL_CTX_new(TLS_method());
     bool good = configure(context, err) && read_files(context, files, err) &&
                 check_dates(context, files->certificate, err) &&
-                (peer_host == NULL || check_as_peer(context, files->certificate, peer_host, err));
+                (peer_host == NULL || check_as_peer(context, files, peer_host, err));
     SSL_CTX_free(context);
     return good;
 }
 
-static int64_t end_of(const X509 *certificate)
-{
-    struct tm end = {0};
-    ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end);
-    return timegm(&end);
-}
-
-static int go_on_anyway(int is_good, X509_STORE_CTX *check)
-{
-    (void)is_good, (void)check;
-    return 1;
-}
-
-/* Builds our chain as a peer would at this time, as far as our files allow, even if the chain is not valid. Returns
- * its certificate that expires first, which stays the context's. */
+/* Returns the certificate of our chain that expires first, as the chain is at this time. It stays the context's. */
 static const X509 *first_to_expire(SSL_CTX *context, int64_t time_s)
 {
-    X509 *first = SSL_CTX_get0_certificate(context);
-    X509_STORE_CTX *check = X509_STORE_CTX_new();
-    STACK_OF(X509) *sent = NULL;
-    SSL_CTX_get0_chain_certs(context, &sent);
-    if (check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), first, sent)) {
-        X509_STORE_CTX_set_time(check, 0, (time_t)time_s);
-        X509_STORE_CTX_set_verify_cb(check, go_on_anyway);
-        X509_verify_cert(check);
-        STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
-        for (int i = 0; i < sk_X509_num(chain); i++)
-            if (end_of(sk_X509_value(chain, i)) < end_of(first))
-                first = sk_X509_value(chain, i);
-    }
-    X509_STORE_CTX_free(check);
+    const X509 *first = SSL_CTX_get0_certificate(context);
+    STACK_OF(X509) *chain = build_chain(context, time_s);
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        if (end_of(sk_X509_value(chain, i)) < end_of(first))
+            first = sk_X509_value(chain, i);
+    sk_X509_pop_free(chain, X509_free);
     return first;
 }
 
@@ -377,6 +430,7 @@ static void note_expiry(struct tls *tls, SSL_CTX *context)
     for (const X509 *next; end_of(next = first_to_expire(context, end_of(first) + 1)) > end_of(first);)
         first = next;
     tls->expiry_s = end_of(first);
+    tls->lifetime_s = end_of(first) - seconds_of(X509_get0_notBefore(first));
     X509_NAME_oneline(X509_get_subject_name(first), tls->expiring, sizeof tls->expiring);
 }
 
@@ -403,6 +457,11 @@ const _Atomic int64_t *tls_expiry_s(const struct tls *tls)
     return &tls->expiry_s;
 }
 
+const _Atomic int64_t *tls_lifetime_s(const struct tls *tls)
+{
+    return &tls->lifetime_s;
+}
+
 const char *tls_expiring(const struct tls *tls)
 {
     return tls->expiring;
@@ -421,6 +480,20 @@ static SSL_CTX *hold_context(struct tls *tls)
     SSL_CTX_up_ref(context);
     mutex_unlock(&tls->mutex);
     return context;
+}
+
+bool tls_lacks_root(struct tls *tls, bool is_for_peers)
+{
+    SSL_CTX *context = hold_context(tls);
+    STACK_OF(X509) *all = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+    bool has_root = false;
+    for (int i = 0; i < sk_X509_num(all); i++)
+        has_root |= X509_check_trust(sk_X509_value(all, i), X509_TRUST_SSL_CLIENT, 0) == X509_TRUST_TRUSTED;
+    bool lacks = is_for_peers ? means_no_root(verify_own(context)) : !has_root;
+    sk_X509_pop_free(all, X509_free);
+    SSL_CTX_free(context);
+    ERR_clear_error();
+    return lacks;
 }
 
 static void put_certificate(const X509 *certificate, struct mailraft_buffer *out)

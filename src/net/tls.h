@@ -44,8 +44,14 @@ bool tls_check(const struct tls_files *files, const char *peer_host, struct mail
  * it ends in. tls_load() changes the value. */
 const _Atomic int64_t *tls_expiry_s(const struct tls *tls);
 
+const _Atomic int64_t *tls_lifetime_s(const struct tls *tls); /* of that certificate, from its beginning */
+
 /* Returns the subject of that certificate. Only for the thread that calls tls_load(). */
 const char *tls_expiring(const struct tls *tls);
+
+/* Returns whether the authorities lack a root: that of our own chain if they are to judge peers, or else any. */
+bool tls_lacks_root(struct tls *tls, bool is_for_peers);
+#define TLS_NO_ROOT "lacks the root certificate, or one that leads to it"
 
 uint32_t tls_loads(const struct tls *tls); /* how often tls_load() has succeeded; 0 for NULL */
 

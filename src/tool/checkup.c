@@ -240,8 +240,9 @@ static void check_certificate(struct checkup *checkup, int64_t id, const struct 
 {
     static const char CURE[] =
         "Run `mailraft init --renew`, or ask your own authority. The node loads the new files by itself.";
-    int64_t left_s = number_at(setup, "certificate_left_s");
-    if (field_at(setup, "certificate_left_s") == NULL || left_s >= RENEW_WITHIN_S)
+    int64_t left_s = number_at(setup, "certificate_left_s"), lifetime_s = number_at(setup, "certificate_lifetime_s");
+    bool is_fresh = lifetime_s > 0 && left_s > lifetime_s / 3; /* versions before 1.2 report no lifetime */
+    if (field_at(setup, "certificate_left_s") == NULL || left_s >= RENEW_WITHIN_S || is_fresh)
         return;
     if (left_s <= 0)
         find(checkup, id, CURE, "A certificate in the node's chain has expired.");
@@ -417,7 +418,7 @@ const struct check_rule CHECK_RULES[] = {
     {"zones", "No zone that the configs name holds a majority of the voters.", check_zones, NULL},
     {"timeouts", "The timeouts are longer than a round trip and a slow sync.", check_round_trip, check_timeouts},
     {"ports", "Peers and clients on other machines need TLS and a login, or reach no port.", NULL, check_ports},
-    {"certificates", "No certificate expires within 30 days.", NULL, check_certificate},
+    {"certificates", "Each certificate has 30 days left, or a third of its life.", NULL, check_certificate},
     {"credentials", "The members accept each other's password, secret and certificate.", NULL, check_credentials},
     {"settings", "The members agree in the settings that must be the same.", NULL, check_settings},
     {"memory", "The data fits into its limit, and the limit into each node's memory.", check_data_size, check_memory},

@@ -484,9 +484,15 @@ tests:
     input_series:
       - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="a"}', values: 1200000}
       - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="good"}', values: 1220000}
+      - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="fresh"}', values: 500000}
+      - {series: 'mailraft_certificate_lifetime_seconds{job="mailraft",instance="fresh"}', values: 518400}
+      - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="b"}', values: 80000}
+      - {series: 'mailraft_certificate_lifetime_seconds{job="mailraft",instance="b"}', values: 518400}
     alert_rule_test:
       - alertname: MailraftCertificateExpires
         eval_time: 1m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
             exp_annotations: {summary: "The certificate of a expires within 14 days."}
+          - exp_labels: {job: mailraft, instance: b, severity: warning}
+            exp_annotations: {summary: "The certificate of b expires within 14 days."}

@@ -234,11 +234,13 @@ def includes_are_read_in_their_order_with_a_small_stack() -> None:
 def a_value_that_has_another_effect_gets_a_warning() -> None:
     subprocess.run([SOURCE / "test/cluster/certificates", ".", "1"], check=True)
     usual = "requirepass sesame\ntls-port 7000\ntls-cert-file node1.crt\ntls-key-file node1.key\ntls-auth-clients no\n"
-    for line in "maxmemory 0", "maxmemory 00GB", "databases 16", "bind 127.0.0.1 -::1", "tls-protocols TLSv1.2 TLSv1.3":
+    for line in ("maxmemory 0", "maxmemory 00GB", "databases 16", "bind 127.0.0.1 -::1", "syslog-enabled NO",
+                 "tls-protocols TLSv1.2 TLSv1.3", "client-output-buffer-limit pubsub 32MB 8mb 60"):
         result = run("--check", "-", text=usual + line)
         assert result.returncode == 0 and "warning" not in result.stderr, result
     for line in ("maxmemory 0.5gb", "maxmemory 0x1000000", "databases 1", "enable-debug-command local",
                  "bind 127.0.0.1 -192.0.2.99", "tls-protocols TLSv1.1 TLSv1.2", "tls-auth-clients optional",
+                 "client-output-buffer-limit pubsub 0 0 0\nclient-output-buffer-limit normal 0 0 0",
                  "client-output-buffer-limit normal 0 0 0 --maxmemory 1gb"):
         result = run("--print-config", "-", text=usual + line)
         assert result.returncode == 0 and f"warning: standard input:6: {line.split()[0]}" in result.stderr, result

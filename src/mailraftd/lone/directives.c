@@ -111,7 +111,10 @@ static const struct directive DIRECTIVES[] = {
     WARNED("proto-max-bulk-len", TEXT, NULL,
            "a request may have 32 MiB, or 8 on a small node, unless a JSON config sets max_request_bytes"),
     WARNED("lua-enable-insecure-api lua-enable-deprecated-api", YES_NO, "no", "scripts run in a fixed sandbox"),
-    HARMLESS(WORDS, "client-output-buffer-limit"),
+    WARNED("client-output-buffer-limit", WORDS,
+           "normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60",
+           "a subscriber may be 64 MiB behind, or a quarter of a small node's memory, and another client may leave "
+           "replies unread for 30 seconds. A JSON config can set client_output_bytes and client_stall_ms"),
     HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "
                    "active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper "
                    "active-expire-effort activedefrag activerehashing array-slice-size array-sparse-kmax "

@@ -115,7 +115,11 @@ static bool is_usual(const struct given_directive *given)
 {
     const struct directive *directive = given->directive;
     bool is_empty = directive->form == VALUE_WORDS && given->value[0] == '\0';
-    return directive->usual != NULL && (is_empty || strcasecmp(given->value, directive->usual) == 0);
+    size_t length = strlen(given->value);
+    for (const char *at = directive->usual; at != NULL; at = strchr(at, '|') != NULL ? strchr(at, '|') + 1 : NULL)
+        if (is_empty || (strcspn(at, "|") == length && strncasecmp(at, given->value, length) == 0))
+            return true;
+    return false;
 }
 
 /* Returns whether this is the line that CONFIG REWRITE adds to each file, and says no more than `requirepass` does. */

@@ -21,7 +21,8 @@ static bool take_traffic(struct session *session)
 static bool may_stay(const struct session *session)
 {
     return session->queue.exchange_count > 0 || session->paused || session->closing || session->subscriptions != NULL ||
-           session->monitor.login != NULL || (session->name != NULL && strcmp(session->name, RESP_TOOL_NAME) == 0);
+           session->monitor.login != NULL ||
+           (!session->must_log_in && session->name != NULL && strcmp(session->name, RESP_TOOL_NAME) == 0);
 }
 
 int64_t idle_due_us(const struct sessions *sessions)

@@ -1,7 +1,7 @@
 /* idle.h - closes connections that have been idle for longer than the setting `timeout`.
  *
  * Idle:      no byte has come or gone, and the client waits for no answer. As in Redis, subscribers and monitors stay.
- *            So do our own tools, because they may compute for a long time between two commands.
+ *            So do our own tools after their login, because they may compute for long between two commands.
  * Time:      is counted in sweeps, one per second. So a pause of this process makes no client look idle.
  * Threads:   the clients' thread. */
 #ifndef REDIS_IDLE_H

@@ -679,6 +679,70 @@ Test(connections, a_client_that_is_too_slow_for_its_messages_is_closed)
     assert_logged("Closed the connection of client 127.0.0.1:50001: more than 8388608 bytes of messages wait for it\n");
 }
 
+static void run_stalls(void)
+{
+    for (int i = 0; i < 3; i++, now_us += STALL_US)
+        run_all();
+}
+
+Test(connections, a_subscriber_may_stall_until_half_of_the_total_limit_is_used)
+{
+    connections.settings.spares_subscribers = true;
+    push_much(come(), 2 * KIB * KIB);
+    send_much(sessions[0], 10);
+    push_much(come(), 1);
+    send_much(sessions[1], 2 * KIB * KIB);
+    run_stalls();
+    cr_assert_not_null(sessions[0]);
+    cr_assert_null(sessions[1], "its answers wait, and not its messages");
+    push_much(come(), 7 * KIB * KIB);
+    run_stalls();
+    cr_assert_lt(connections.output_bytes, settings.output_total_max / 2);
+    cr_assert_eq(connections.count, 1u);
+}
+
+Test(connections, a_subscriber_may_not_stall_if_it_is_closing_or_memory_is_tight_or_the_config_says_so)
+{
+    static struct headroom tight = {.bytes = 100 * KIB * KIB, .margin_bytes = 60 * KIB * KIB};
+    for (int i = 0; i < 3; i++) {
+        connections.settings.spares_subscribers = i != 0;
+        connections.settings.headroom = i == 1 ? &tight : NULL;
+        push_much(come(), 2 * KIB * KIB);
+        if (i == 2)
+            connection_close(sessions[i]->connection);
+        run_stalls();
+        cr_assert_null(sessions[i], "case %d", i);
+    }
+}
+
+Test(connections, messages_may_exceed_the_total_limit_until_memory_is_tight)
+{
+    static struct headroom headroom = {.bytes = 1000 * KIB * KIB, .margin_bytes = 60 * KIB * KIB};
+    connections.settings.headroom = &headroom;
+    connections.settings.message_excess_max = connections.settings.output_excess_max = 100 * KIB * KIB;
+    for (int i = 0; i < 4; i++)
+        push_much(come(), 7 * KIB * KIB);
+    run_all();
+    cr_assert_eq(connections.count, 4u);
+    headroom.bytes = 100 * KIB * KIB;
+    push_much(sessions[0], 1);
+    run_all();
+    cr_assert_eq(connections.count, 3u);
+}
+
+Test(connections, idle_subscribers_beyond_the_total_limit_make_way_for_a_large_read)
+{
+    connections.settings.client_stall_us = 1000 * STALL_US;
+    connections.settings.message_excess_max = connections.settings.output_excess_max = 8 * KIB * KIB;
+    for (int i = 0; i < 3; i++)
+        push_much(come(), 7 * KIB * KIB + 512 * KIB);
+    cr_assert_not(connection_admit(come()->connection, KIB * KIB));
+    for (int64_t until_us = now_us + 5 * STALL_US; now_us < until_us; now_us += STALL_US)
+        run_all();
+    cr_assert_eq(connections.count, 3u);
+    cr_assert(connection_admit(sessions[3]->connection, KIB * KIB));
+}
+
 Test(connections, answers_do_not_count_as_messages_and_are_not_thrown_away_with_them)
 {
     come();

@@ -103,6 +103,18 @@ Test(checkup, finds_each_weak_spot_and_nothing_else)
     }
 }
 
+Test(checkup, a_certificate_with_a_short_life_is_due_when_a_third_of_it_is_left)
+{
+    begin(3);
+    set(SETUP(0) "/certificate_lifetime_s", "518400");
+    set(SETUP(0) "/certificate_left_s", "172801");
+    cr_assert_str_eq(report(), "");
+    begin(3);
+    set(SETUP(0) "/certificate_lifetime_s", "518400");
+    set(SETUP(0) "/certificate_left_s", "172799");
+    assert_only("certificates [ 1 ] A certificate in the node's chain expires within 2 days");
+}
+
 Test(checkup, the_cure_for_a_slow_network_passes_the_check)
 {
     begin(3);
