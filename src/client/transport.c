@@ -42,9 +42,11 @@ static bool fail(const struct transport *transport, struct mailraft_error *err)
     if (verdict != X509_V_OK)
         return error_raise(err, &PROTOCOL_ERROR, "The certificate of %s was refused: %s", transport->name,
                            X509_verify_cert_error_string(verdict));
-    if (cause != EAGAIN && transport->session != NULL && BIO_number_read(SSL_get_rbio(transport->session)) == 0)
-        return error_raise(err, ERR_peek_error() != 0 ? &PROTOCOL_ERROR : &NETWORK_ERROR,
-                           "%s has closed the connection before TLS began, as it does beyond max_clients",
+    bool is_closed = ERR_peek_error() != 0 ? ERR_GET_REASON(ERR_peek_error()) == SSL_R_UNEXPECTED_EOF_WHILE_READING
+                                           : cause != EAGAIN;
+    if (is_closed && transport->session != NULL && BIO_number_read(SSL_get_rbio(transport->session)) == 0)
+        return error_raise(err, &NETWORK_ERROR,
+                           "%s has closed the connection before TLS began; it may have reached max_clients",
                            transport->name);
     if (ERR_peek_error() != 0)
         return error_raise(err, &PROTOCOL_ERROR, "TLS with %s failed: %s", transport->name, tls_reason());

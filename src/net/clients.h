@@ -31,7 +31,7 @@
  *            Only below WATERMARK_LAST is a client closed although it reads.
  * Kernel:    a container also pays for the buffers of its sockets, which grow to megabytes each. So the n-th client
  *            gets an n-th of socket_bytes for each direction. That slows down a distant client's upload. So a client
- *            that sends much gets a larger buffer, as long as all such buffers could fill up before memory is tight.
+ *            that sends much gets a larger buffer, if all such buffers could fill up without making memory tight.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference. The Unix socket has no TLS.
  * Storms:    answering a hello of TLS is costly. Hellos get half of a round's time, but at least one is answered.
  *            Clients that leave meanwhile get no answer. If hellos have waited long, the newest come first, because
@@ -113,7 +113,7 @@ struct clients_settings {
     size_t socket_bytes;                /* see Kernel above; 0: the kernel decides */
     const struct headroom *headroom;    /* borrowed; NULL: none */
     _Atomic uint64_t *refused;          /* borrowed; gets connection_totals.refused, for other threads. May be NULL */
-    const char *too_many;               /* these three are constants; NULL: the client gets nothing */
+    const char *too_many;               /* this and the next two are constants; NULL: the client gets nothing */
     const char *needs_tls;              /* the reply to a client without TLS, if the port requires it */
     const char *denial;                 /* see above; NULL: clients may come from anywhere */
     bool (*interrupted)(void *nothing); /* ends the waits for the address and in a stop (struct patience); or NULL */

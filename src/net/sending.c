@@ -37,9 +37,11 @@ static size_t total_bytes_max(const struct connections *set)
     return fit(set, set->settings.output_total_max, WATERMARK_OUTPUT);
 }
 
+/* Messages beyond the usual limit take no room from reads. */
 static size_t reads_bytes_max(const struct connections *set)
 {
-    return fit(set, set->settings.output_total_max + set->settings.output_excess_max / 2, WATERMARK_OUTPUT);
+    size_t total = MAX(set->settings.output_total_max, set->message_bytes);
+    return fit(set, total + set->settings.output_excess_max / 2, WATERMARK_OUTPUT);
 }
 
 static size_t idle_bytes_max(const struct connections *set)
@@ -252,8 +254,8 @@ struct connection_load connection_load(const struct connection *connection)
 
 /* ---- Clients that do not read ---- */
 
-/* Returns whether a client may leave its messages unread for any time. A subscriber that works on each message looks
- * stalled, because TCP shows only large reads. */
+/* Returns whether a client may leave its messages unread for any time. A slow subscriber looks stalled, because its
+ * kernel asks for more only after it has read many messages. */
 static bool may_stall(const struct connection *connection)
 {
     const struct connections *set = connection->set;
@@ -301,19 +303,12 @@ static size_t count_idle_bytes(struct connections *set)
     return bytes;
 }
 
-/* Returns whether a client has large answers to reads, or messages beyond the usual limit. */
-static bool delays_reads(const struct connection *connection)
-{
-    const struct connections *set = connection->set;
-    return connection->has_reads || (connection->message_bytes > 0 && set->message_bytes > total_bytes_max(set));
-}
-
-/* Returns the idle client with most output, or NULL. only_reads: among those for which delays_reads() holds. */
+/* Returns the idle client with most output, or NULL. only_reads: among those that have got large answers to reads. */
 static struct connection *find_fullest(const struct connections *set, bool only_reads)
 {
     struct connection *connection, *fullest = NULL;
     TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (connection->read_us <= idle_since_us(connection) && (!only_reads || delays_reads(connection)) &&
+        if (connection->read_us <= idle_since_us(connection) && (connection->has_reads || !only_reads) &&
             (fullest == NULL || connection->output.bytes > fullest->output.bytes))
             fullest = connection;
     return fullest;

@@ -75,13 +75,16 @@ static bool is_distant(const struct connection *connection)
     return info.tcpi_min_rtt >= DISTANT_US;
 }
 
-/* Lets the kernel tune the buffer, if there is room. Half of the room stays free for the growth of such buffers. */
+/* Lets the kernel tune the buffer. Buffers grow afterwards, so this happens only below half of upload_bytes_max(). A
+ * client nearby needs it less, and gets it below a quarter. A distant one may take the place of an idle one. */
 static bool enlarge(struct connection *connection)
 {
     struct connections *set = connection->set;
+    if (set->upload_bytes > upload_bytes_max(set) / 4 && !is_distant(connection))
+        return false;
     while (set->upload_bytes > upload_bytes_max(set) / 2) {
         struct connection *oldest = TAILQ_FIRST(&set->uploaders);
-        if (oldest->uploaded_us > set->now_us - UPLOAD_US || !is_distant(connection))
+        if (oldest->uploaded_us > set->now_us - UPLOAD_US)
             return false;
         shrink(oldest);
     }

@@ -298,7 +298,7 @@ static STACK_OF(X509) * build_chain(SSL_CTX *context, int64_t time_s)
 }
 
 /* Takes the intermediate certificates from the authorities if our file has none, as Redis does. Prefers those that last
- * as long as ours. Leaves out the root, which the other end must have anyway, and whatever it could refuse. */
+ * as long as ours. Leaves out those that are not valid now, and the root, which the other end must have anyway. */
 static void complete_chain(SSL_CTX *context)
 {
     STACK_OF(X509) *sent = NULL;

@@ -49,7 +49,7 @@ const _Atomic int64_t *tls_lifetime_s(const struct tls *tls); /* of that certifi
 /* Returns the subject of that certificate. Only for the thread that calls tls_load(). */
 const char *tls_expiring(const struct tls *tls);
 
-/* Returns whether the authorities lack a root: that of our own chain if they are to judge peers, or else any. */
+/* Returns whether the authorities lack a root. For peers, it must be that of our own chain. Otherwise any will do. */
 bool tls_lacks_root(struct tls *tls, bool is_for_peers);
 #define TLS_NO_ROOT "lacks the root certificate, or one that leads to it"
 

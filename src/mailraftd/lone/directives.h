@@ -26,7 +26,7 @@ struct directive {
     const char *names; /* with spaces between them. They are synonyms, unless they are harmless */
     enum treatment treatment;
     enum value_form form;
-    const char *usual;  /* the value if none is given, or several with | between them; NULL: there is none */
+    const char *usual;  /* the value if none is given, with | between its lines; NULL: there is none */
     const char *key;    /* the setting whose errors concern it, or NULL. A number goes there as it is */
     const char *reason; /* why it is warned of or refused, and what to do */
 };

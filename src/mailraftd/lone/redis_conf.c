@@ -69,7 +69,7 @@ bool redis_conf_path(const struct redis_conf *conf, const char *text, char path[
 
 static bool adds_up(const struct directive *directive)
 {
-    return directive->treatment == DIRECTIVE_REFUSED && directive->usual == NULL;
+    return directive->usual != NULL ? strchr(directive->usual, '|') != NULL : directive->treatment == DIRECTIVE_REFUSED;
 }
 
 bool redis_conf_refuse(const struct given_directive *given, struct mailraft_error *err, const char *format, ...)
@@ -138,7 +138,9 @@ static bool check_form(const struct given_directive *given, const struct text *w
     for (size_t i = 0; i < count; i++)
         if (memchr(words[i].bytes, '\0', words[i].size) != NULL)
             return error_raise(err, &CONFIG_ERROR, "%s: the value has a zero byte", given->place);
-    if (form == VALUE_WORDS && given->directive->treatment == DIRECTIVE_HARMLESS && has_swallowed(given->value))
+    bool is_ignored =
+        given->directive->treatment == DIRECTIVE_HARMLESS || given->directive->treatment == DIRECTIVE_WARNED;
+    if (form == VALUE_WORDS && is_ignored && has_swallowed(given->value))
         fprintf(stderr, "mailraftd: warning: %s is ignored, and so is the flag or file among its values\n",
                 given->place);
     if (form == VALUE_WORDS)

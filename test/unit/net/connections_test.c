@@ -730,17 +730,13 @@ Test(connections, messages_may_exceed_the_total_limit_until_memory_is_tight)
     cr_assert_eq(connections.count, 3u);
 }
 
-Test(connections, idle_subscribers_beyond_the_total_limit_make_way_for_a_large_read)
+Test(connections, messages_beyond_the_total_limit_delay_no_large_read)
 {
-    connections.settings.client_stall_us = 1000 * STALL_US;
     connections.settings.message_excess_max = connections.settings.output_excess_max = 8 * KIB * KIB;
     for (int i = 0; i < 3; i++)
         push_much(come(), 7 * KIB * KIB + 512 * KIB);
-    cr_assert_not(connection_admit(come()->connection, KIB * KIB));
-    for (int64_t until_us = now_us + 5 * STALL_US; now_us < until_us; now_us += STALL_US)
-        run_all();
-    cr_assert_eq(connections.count, 3u);
-    cr_assert(connection_admit(sessions[3]->connection, KIB * KIB));
+    cr_assert_gt(connections.output_bytes, settings.output_total_max + 4 * KIB * KIB);
+    cr_assert(connection_admit(come()->connection, KIB * KIB));
 }
 
 Test(connections, answers_do_not_count_as_messages_and_are_not_thrown_away_with_them)
