@@ -230,6 +230,8 @@ void snapshot_codec_end(struct snapshot_codec *dump)
 
 /* ---- Reading ---- */
 
+#define WHOLE_BYTES_MAX (256 * 1024) /* see load_pass_portions() */
+
 struct load {
     struct databases *databases;
     uint8_t head[SNAPSHOT_CODEC_HEAD_BYTES];
@@ -239,6 +241,10 @@ struct load {
     struct collection leaves; /* that were read for this key; TYPE_STRING: it has pieces instead */
     void (*see)(void *context, const struct loaded_key *key); /* NULL: the keys are kept */
     void *context;
+    bool passes_portions;
+    enum { GATHERING, COUNTING, PASSING } stage; /* of `large` */
+    struct value_portion portion;                /* valid unless the stage is GATHERING */
+    size_t passed_bytes;                         /* of a string */
 };
 
 /* The part of a portion that is still to be read. */
@@ -270,6 +276,21 @@ void load_pass_keys(struct load *load, void (*see)(void *context, const struct l
 {
     load->see = see;
     load->context = context;
+}
+
+void load_pass_portions(struct load *load)
+{
+    load->passes_portions = true;
+}
+
+bool load_looks_ahead(const struct load *load)
+{
+    return load->stage == COUNTING;
+}
+
+size_t load_held_bytes(const struct load *load)
+{
+    return load->leaves.forest->bytes + (load->large != NULL ? key_value_size(load->large) : 0);
 }
 
 static bool read_head(struct load *load, struct rest *rest, struct mailraft_error *err)
@@ -304,6 +325,40 @@ static size_t next_piece(size_t size, size_t read)
     return size - read < PIECE_BYTES ? size - read : PIECE_BYTES;
 }
 
+static void show(const struct load *load, const struct key *key, const struct value_portion *portion)
+{
+    load->see(load->context, &(struct loaded_key){load->databases, load->large_database, key,
+                                                  (int64_t)bytes_get_u64(load->head + 24), portion});
+}
+
+/* Begins to pass the present value in portions, if it is large. */
+static void begin_portions(struct load *load, size_t count, size_t bytes)
+{
+    if (!load->passes_portions || load->large_database >= DATABASE_COUNT || bytes <= WHOLE_BYTES_MAX)
+        return;
+    load->stage = load->leaves.type == TYPE_STRING ? PASSING : COUNTING;
+    load->portion = (struct value_portion){&load->leaves, .count = count, .bytes = bytes, .is_first = true};
+    load->passed_bytes = 0;
+}
+
+static bool pass_portion(struct load *load, struct text piece, bool is_last)
+{
+    load->portion.piece = piece;
+    load->portion.is_last = is_last;
+    show(load, load->large, &load->portion);
+    load->portion.is_first = false;
+    load->passed_bytes += piece.size;
+    tree_drop(load->leaves.forest, &load->leaves.items);
+    if (is_last) {
+        collection_clear(&load->leaves);
+        key_free(load->large);
+        load->large = NULL;
+        load->stage = GATHERING;
+    }
+    databases_limit_waste(load->databases, 0);
+    return true;
+}
+
 /* Adds the key to its keyspace if its value is complete. Returns false if there is one of that name. */
 static bool add_when_complete(struct load *load)
 {
@@ -313,8 +368,7 @@ static bool add_when_complete(struct load *load)
     load->large = NULL;
     if (load->see == NULL)
         return keyspace_add(databases_at(load->databases, load->large_database), key);
-    load->see(load->context, &(struct loaded_key){load->databases, load->large_database, key,
-                                                  (int64_t)bytes_get_u64(load->head + 24)});
+    show(load, key, NULL);
     key_free(key);
     databases_limit_waste(load->databases, 0);
     return true;
@@ -340,7 +394,10 @@ static bool read_key(struct load *load, struct rest *rest)
     load->large = key_restore(name, value, version, (int64_t)bytes_get_u64(head + 18), head[1] != 0);
     load->large_database = head[0];
     load->leaves.type = (enum value_type)(head[1] / 2);
-    return load->leaves.type == TYPE_STRING ? add_when_complete(load) : load->large_size == 0 && head[1] % 2 == 0;
+    if (load->leaves.type != TYPE_STRING)
+        return load->large_size == 0 && head[1] % 2 == 0;
+    begin_portions(load, load->large_size, load->large_size);
+    return load->stage == PASSING ? pass_portion(load, value, false) : add_when_complete(load);
 }
 
 /* Returns whether an item has a value, from this rank on. The members of a set must have none. */
@@ -352,6 +409,18 @@ static bool has_values(const struct tree *tree, size_t rank)
     return rank < tree->tally.count;
 }
 
+/* Counts the items of a leaf. The side tree is kept, except that of a sorted set, which only repeats the items. */
+static void count_leaf(struct load *load, struct text leaf, bool is_side)
+{
+    struct tree items = {.root = NULL};
+    if (!is_side || load->leaves.type != TYPE_ZSET)
+        tree_append_leaf(load->leaves.forest, is_side ? &load->leaves.side : &items, leaf);
+    load->portion.count += items.tally.count;
+    load->portion.bytes += items.tally.bytes;
+    tree_drop(load->leaves.forest, &items);
+    databases_limit_waste(load->databases, 0);
+}
+
 static bool read_leaf(struct load *load, struct rest *rest)
 {
     const uint8_t *head = take(rest, LEAF_HEAD_BYTES - 1);
@@ -361,13 +430,23 @@ static bool read_leaf(struct load *load, struct rest *rest)
     leaf.bytes = take(rest, leaf.size);
     if (leaf.bytes == NULL || !tree_is_leaf(leaf))
         return false;
+    bool is_side = (head[0] & IS_SIDE) != 0, is_last = (head[0] & IS_LAST) != 0;
+    if (load->stage == COUNTING) {
+        count_leaf(load, leaf, is_side);
+        load->stage = is_last ? PASSING : COUNTING;
+        rest->size = is_last ? 0 : rest->size; /* what follows the key is read in its turn */
+        return true;
+    }
     struct collection *leaves = &load->leaves;
     size_t count = collection_count(leaves);
-    tree_append_leaf(leaves->forest, (head[0] & IS_SIDE) != 0 ? &leaves->side : &leaves->items, leaf);
+    if (!is_side || load->stage == GATHERING)
+        tree_append_leaf(leaves->forest, is_side ? &leaves->side : &leaves->items, leaf);
     if (leaves->type == TYPE_SET && has_values(&leaves->items, count))
         return false;
-    if ((head[0] & IS_LAST) == 0)
+    if (!is_last)
         return true;
+    if (load->stage == PASSING)
+        return pass_portion(load, (struct text){NULL, 0}, true);
     struct key *bare = load->large;
     load->large = key_new_collection(key_name(bare), leaves, key_version(bare), key_expiry_ms(bare));
     key_free(bare);
@@ -377,10 +456,13 @@ static bool read_leaf(struct load *load, struct rest *rest)
 
 static bool read_piece(struct load *load, struct rest *rest)
 {
-    size_t read = key_value_size(load->large), size = next_piece(load->large_size, read);
+    size_t read = load->stage == PASSING ? load->passed_bytes : key_value_size(load->large);
+    size_t size = next_piece(load->large_size, read);
     const uint8_t *bytes = take(rest, size);
     if (bytes == NULL)
         return false;
+    if (load->stage == PASSING)
+        return pass_portion(load, (struct text){bytes, size}, read + size == load->large_size);
     load->large = key_extend(load->large, (struct text){bytes, size});
     return add_when_complete(load);
 }
@@ -418,7 +500,10 @@ bool load_read(struct load *load, const uint8_t *bytes, size_t size, struct mail
             return error_raise(err, &DAMAGED_ERROR, "The store's data have an invalid record at byte %zu of a portion",
                                at);
     }
-    return true;
+    if (load->stage == GATHERING)
+        begin_portions(load, load->leaves.items.tally.count, load->leaves.items.tally.bytes);
+    return load->stage != PASSING || load->leaves.type == TYPE_STRING ||
+           pass_portion(load, (struct text){NULL, 0}, false);
 }
 
 struct databases *load_end(struct load *load, struct snapshot_codec_head *head, struct mailraft_error *err)

@@ -83,15 +83,30 @@ struct load;
 
 struct load *load_begin(void);
 
+struct value_portion {
+    struct collection *trees; /* the next items. A hash and a stream have their whole side tree, too */
+    struct text piece;        /* the next bytes of a string */
+    size_t count, bytes;      /* of the whole value. A string counts its bytes */
+    bool is_first, is_last;
+};
+
 struct loaded_key { /* valid during the call */
     struct databases *databases;
     size_t database;
     const struct key *key;
     int64_t wall_offset_us;
+    const struct value_portion
+        *portion; /* NULL: the key has its whole value. Otherwise only its name and expiry count */
 };
 
 /* Lets the load show each key to `see` and then free it. So the data stay empty, and their digest is not checked. */
 void load_pass_keys(struct load *load, void (*see)(void *context, const struct loaded_key *key), void *context);
+
+/* Lets the load also show a client's large value in portions. It counts a collection first, and for that it looks
+ * ahead: the caller must repeat all portions that it has given while load_looks_ahead() was true. */
+void load_pass_portions(struct load *load);
+bool load_looks_ahead(const struct load *load);
+size_t load_held_bytes(const struct load *load); /* of the present key */
 
 /* Reads the next portion, exactly as snapshot_codec_write() made it. */
 bool load_read(struct load *load, const uint8_t *bytes, size_t size, struct mailraft_error *err);

@@ -348,7 +348,7 @@ static void take_key(struct scan *scan, struct text name)
     struct remote *remote = scan->remote;
     char about[REPORT_NAME_MAX];
     int64_t time_ms = remote_expect(remote).number;
-    struct rdb_key key = {scan->database, name, RDB_STRING, time_ms < 0 ? RDB_STAYS : time_ms, false};
+    struct rdb_key key = {scan->database, name, RDB_STRING, .expiry_ms = time_ms < 0 ? RDB_STAYS : time_ms};
     if (time_ms >= 0 && !scan->has_dates && __builtin_add_overflow(time_ms, clock_wall_us() / 1000, &key.expiry_ms))
         key.expiry_ms = RDB_STAYS - 1;
     struct answer value = remote_take(remote);

@@ -1,9 +1,11 @@
 #include "rdb/rdb_writer.h"
 
+#include <sys/param.h>
+
 #include "base/bytes.h"
 #include "rdb/format.h"
 
-/* A stream's node ends beyond either limit, as in Redis. */
+/* A stream's node ends beyond either limit, as in Redis. If the count is known, all nodes get equally many entries. */
 #define NODE_ENTRIES 100
 #define NODE_BYTES   4096
 
@@ -114,7 +116,7 @@ static void put_entry(struct rdb_writer *writer, const struct rdb_part *entry)
     for (size_t i = 0; i < entry->count; i++)
         listpack_put(entries, entry->fields[i]);
     listpack_put_integer(entries, (int64_t)entry->count + 4);
-    if (writer->node_length == NODE_ENTRIES || entries->bytes.size > NODE_BYTES)
+    if (writer->node_length == writer->node_entries || (!writer->is_counted && entries->bytes.size > NODE_BYTES))
         end_node(writer);
 }
 
@@ -122,7 +124,8 @@ static void put_head(struct rdb_writer *writer, const struct rdb_part *head)
 {
     struct mailraft_buffer *out = &writer->out;
     end_node(writer);
-    insert_count(out, writer->items);
+    if (!writer->is_counted)
+        insert_count(out, writer->items);
     put_length(out, writer->length);
     put_id(out, head->id);
     put_id(out, writer->first_id);
@@ -188,7 +191,9 @@ static void put_element(struct rdb_writer *writer, const struct rdb_part *elemen
     memcpy(&score, &element->score, sizeof score);
     if (writer->has_expiring_fields && writer->dialect != RDB_FOR_VALKEY)
         put_length(&writer->out, element->time_ms < RDB_FIELD_EXPIRY_MAX ? element->time_ms : RDB_FIELD_EXPIRY_MAX);
-    put_string(&writer->out, element->name);
+    if (writer->type != RDB_STRING || !writer->is_counted)
+        put_length(&writer->out, element->name.size);
+    mailraft_buffer_put(&writer->out, element->name.bytes, element->name.size);
     if (writer->type == RDB_HASH)
         put_string(&writer->out, element->value);
     if (writer->has_expiring_fields && writer->dialect == RDB_FOR_VALKEY)
@@ -219,6 +224,8 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     (void)err;
     writer->began = writer->out.size;
     writer->is_in_key = true;
+    writer->is_counted = key->count > 0;
+    writer->has_expiring_fields = key->has_expiring_fields;
     writer->database_before = writer->database;
     if (key->database == RDB_LIBRARIES) {
         put_number(&writer->out, RDB_FUNCTION, 1);
@@ -233,8 +240,11 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
         put_string(&writer->out, key->name);
     if (key->has_expiring_fields && expiring == RDB_AS_HASH_EXPIRING_2)
         put_number(&writer->out, 1, 8); /* as the earliest expiry, so that those of the fields are plain dates */
-    writer->has_expiring_fields = key->has_expiring_fields;
     writer->type = key->type;
+    writer->node_entries =
+        writer->is_counted ? MIN(NODE_BYTES * key->count / key->bytes + 1, NODE_ENTRIES) : NODE_ENTRIES;
+    if (writer->is_counted)
+        put_length(&writer->out, key->type == RDB_STREAM ? howmany(key->count, writer->node_entries) : key->count);
     writer->items = (struct rdb_count){writer->out.size, 0};
     writer->length = 0;
     writer->first_id = 0;
@@ -266,7 +276,7 @@ static bool end(void *context, struct mailraft_error *err)
     writer->is_in_key = false;
     if (writer->type == RDB_STREAM)
         end_group(writer);
-    if (writer->type != RDB_STRING)
+    if (writer->type == RDB_STREAM || (writer->type != RDB_STRING && !writer->is_counted))
         insert_count(&writer->out, writer->items);
     if (!writer->is_file)
         put_number(&writer->out, writer->has_expiring_fields ? RDB_VERSION_FIELDS : RDB_VERSION_WRITTEN, 2);
@@ -319,6 +329,16 @@ void rdb_writer_end_file(struct rdb_writer *writer)
     put_number(&writer->out, RDB_EOF, 1);
     sum(writer);
     put_number(&writer->out, writer->checksum, 8);
+}
+
+struct mailraft_buffer rdb_writer_take(struct rdb_writer *writer)
+{
+    struct mailraft_buffer out = writer->out;
+    if (writer->is_in_key)
+        sum(writer);
+    writer->out = (struct mailraft_buffer){.bytes = NULL};
+    writer->began = 0;
+    return out;
 }
 
 void rdb_writer_fini(struct rdb_writer *writer)

@@ -1,8 +1,8 @@
 /* rdb_writer.h - a sink that writes RDB (format.h) in the version of Redis 7.0, which all later servers read, too.
  *
  * The writer appends to `out`. Its owner may take the bytes out between two keys. The memory holds a whole key, because
- * RDB begins a collection with its count. Collections get their plain encodings, and a server packs them as it loads
- * them. No call fails.
+ * RDB begins a collection with its count. If a key comes with its count, rdb_writer_take() also works between its
+ * elements or entries. Collections get their plain encodings, and a server packs them as it loads them. No call fails.
  *
  * Redis 7.0 has no fields that expire, and later servers differ in how they write them. The owner may name a dialect.
  * Without one, such a hash is written as Redis 7.4 does. A file still claims the version of 7.0 then, because its head
@@ -34,7 +34,7 @@ struct rdb_writer {
     bool has_origin;          /* likewise: the file gets RDB_ORIGIN */
 
     /* Only rdb_writer.c uses the rest. */
-    bool is_file, is_in_key;
+    bool is_file, is_in_key, is_counted;
     uint64_t checksum, database; /* of the file so far; that it has selected last */
     size_t began;                /* in `out`: the present key */
     uint64_t database_before;    /* that key */
@@ -44,7 +44,7 @@ struct rdb_writer {
 
     struct listpack names, entries; /* of a stream's present node */
     rdb_id first_id, node_id;
-    uint64_t length, node_length;
+    uint64_t length, node_length, node_entries;
     struct rdb_count pending, owned;  /* of the present group, in `out`; of its present consumer, in `consumers` */
     struct mailraft_buffer consumers; /* of the present group */
     uint64_t consumer_count;
@@ -54,6 +54,7 @@ struct rdb_sink rdb_writer_sink(struct rdb_writer *writer); /* its `lack` forget
 bool rdb_is_disputed(const struct rdb_part *part);          /* the part has a long and a short form */
 void rdb_writer_begin_file(struct rdb_writer *writer);
 void rdb_writer_end_file(struct rdb_writer *writer);
+struct mailraft_buffer rdb_writer_take(struct rdb_writer *writer); /* moves `out` to the caller */
 void rdb_writer_fini(struct rdb_writer *writer);
 
 /* These two make a payload of FUNCTION DUMP, in a buffer that holds nothing else. */

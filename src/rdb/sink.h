@@ -35,6 +35,9 @@ struct rdb_key {
     enum rdb_type type;
     int64_t expiry_ms;        /* since 1970, or RDB_STAYS */
     bool has_expiring_fields; /* a hash: its elements may have an expiry */
+
+    /* Only rdb_writer.h takes these. With them, a string may come as several ELEMENTs. */
+    uint64_t count, bytes; /* of the elements or entries; a string counts its bytes. 0: not known */
 };
 
 enum rdb_part_kind { RDB_ELEMENT, RDB_ENTRY, RDB_HEAD, RDB_GROUP, RDB_CONSUMER, RDB_PENDING };

@@ -15,6 +15,7 @@
 #define SAMPLES               128 /* about this many blocks of a segment are read to estimate its padding */
 #define DISCOUNTED_MAX        8   /* segments; so the limits still hold roughly if repacking fails */
 #define DISCOUNTED_PINNED_MAX 32
+#define THINNING_US           60000000 /* the archivist has judged a retired snapshot after this time */
 
 /* Returns the folder that has log/ and snapshot/ in it. */
 static const char *root_of(const char *data_dir, bool is_retired, char root[DISK_PATH_MAX])
@@ -362,6 +363,24 @@ static bool is_older(const struct archive *archive, size_t position, int64_t age
     return is_read && head.written_us < clock_wall_us() - age_us;
 }
 
+/* Lets the newest retired snapshots count as if the archivist had removed them already, if hardly any log lies before
+ * them. Otherwise a burst of backups could push out the oldest moment. Returns how many bytes that makes. */
+static uint64_t discount_snapshots(const struct archive *archive)
+{
+    struct archive_file *list = archive->snapshots.list;
+    size_t segment = archive->segments.count;
+    uint64_t bytes = 0;
+    for (size_t next = archive->snapshots.count; next-- > 2 && !is_older(archive, next, THINNING_US);) {
+        while (segment > 0 && !archive_is_passed(archive, segment - 1, list[next - 2].number))
+            segment--;
+        if (list[next - 1].is_pinned || archive_is_passed(archive, segment, list[next - 1].number))
+            break;
+        bytes += list[next - 1].bytes;
+        list[next - 1].bytes = 0;
+    }
+    return bytes;
+}
+
 struct trimming {
     const struct archive *archive;
     struct archive_limits limits;
@@ -383,7 +402,7 @@ static void share_room(struct trimming *work)
 {
     uint64_t space = disk_space(work->archive->data_dir), pinned_padding = 0;
     space += MIN(work->bytes, UINT64_MAX - space);
-    work->bytes -= discount_padding(work->archive, &pinned_padding);
+    work->bytes -= discount_padding(work->archive, &pinned_padding) + discount_snapshots(work->archive);
     space -= pinned_padding;
     work->exempt_bytes = archive_limit_pins(work->archive, work->limits, (space - MIN(space, work->needed_bytes)) / 2);
 }

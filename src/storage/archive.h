@@ -13,7 +13,7 @@
  * Shrinking: the archivist (archivist.h) then takes the padding out of segments, and removes needless snapshots.
  * Trimming:  removes the oldest files. A snapshot goes before the segments behind it, which are useless without it.
  *            Pinned files stay while their pin does, so they may leave gaps.
- *            Padding that is about to be taken out does not count against the limits.
+ *            Padding and snapshots that are about to go do not count against the limits.
  * Room:      the archive takes at most half of the space that the log and the next snapshot leave.
  * Errors:    a file that cannot be removed stays, and is tried again later.
  * Threads:   any thread may retire or trim files. Other processes may read meanwhile. */

@@ -153,28 +153,39 @@ static bool is_young(const struct archivist *archivist, int64_t written_us)
     return written_us > clock_wall_us() - archivist->age_us / 2;
 }
 
+/* Estimates the size of a log after repacking. The first segment does not count, because most of it may be older. */
+static uint64_t size_of_log(const struct archivist *archivist, const struct archive *log)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 1; i < log->segments.count; i++) {
+        struct archive_file segment = log->segments.list[i];
+        bytes += segment.number > archivist->repacked_number ? archive_repacked_size(log, segment)
+                                                             : archive_size_of(log, segment);
+    }
+    return bytes;
+}
+
 /* Returns whether the log since the snapshot before is too small to have caused this one. After a dense log it is not,
- * so such a log is never read. */
+ * so at most one segment of such a log is read. */
 static bool is_early(const struct archivist *archivist, const struct archive *log, struct archive_file snapshot)
 {
     struct archive last = view_behind(*log, archivist->thinned_index);
-    return archive_retired_bytes(&last, &last.segments) < archive_size_of(log, snapshot) / 4;
+    return size_of_log(archivist, &last) < archive_size_of(log, snapshot) / 4;
 }
 
 /* Returns whether an older snapshot and the log behind it can take the place of a snapshot. The reads may take long, so
  * the last checks look whether trimming has come close meanwhile. */
 static bool is_redundant(struct archivist *archivist, const struct archive *log, struct archive_file base,
-                         struct archive_file snapshot)
+                         struct archive_file snapshot, struct archive_file next)
 {
     int64_t written_us = written_us_of(log, snapshot);
-    return is_early(archivist, log, snapshot) &&
-           archive_retired_bytes(log, &log->segments) < archive_size_of(log, snapshot) &&
-           is_young(archivist, written_us) && written_us - archivist->age_us < written_us_of(log, base) &&
+    return is_early(archivist, log, snapshot) && size_of_log(archivist, log) < archive_size_of(log, snapshot) &&
+           is_young(archivist, written_us) && written_us_of(log, next) - archivist->age_us < written_us_of(log, base) &&
            leads_to(archivist, log, base, snapshot) && is_whole(archivist, log, base) &&
            is_young(archivist, written_us) && archive_size_of(log, base) > 0;
 }
 
-/* A snapshot waits until the log before it is retired and repacked. Only then is the size of that log known. */
+/* Judges each retired snapshot once, even if the log before it is in use. With few writes, that can last for days. */
 static void thin_snapshots(struct archivist *archivist, const struct archive *archive)
 {
     const struct archive_file *list = archive->snapshots.list;
@@ -182,16 +193,16 @@ static void thin_snapshots(struct archivist *archivist, const struct archive *ar
     if (archive->segments.count == 0)
         return;
     archive_mark_pinned(archive, archivist->age_us);
-    for (size_t base = 0, i = 1; i < archive->snapshots.count && list[i].is_retired; i++) {
+    for (size_t base = 0, i = 1; i + 1 < archive->snapshots.count && list[i].is_retired; i++) {
         if (list[i].number <= archivist->thinned_index) {
             base = i;
             continue;
         }
         rest = view_behind(rest, list[base].number);
         struct archive log = view_up_to(rest, list[i].number);
-        if (log.segments.list[log.segments.count - 1].number > archivist->repacked_number || is_closed(archivist))
+        if (is_closed(archivist))
             return;
-        if (list[i].is_pinned || !is_redundant(archivist, &log, list[base], list[i]) ||
+        if (list[i].is_pinned || !is_redundant(archivist, &log, list[base], list[i], list[i + 1]) ||
             !archive_remove(archive, list[i]))
             base = i;
         archivist->thinned_index = list[i].number;

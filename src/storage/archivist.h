@@ -3,10 +3,10 @@
  * Segments:  each is repacked (repack.h) about a second after it was retired. If that fails, the archivist tries again
  *            later.
  * Snapshots: a node may write one when its log has grown by a quarter of the data. That counts the padding, so an idle
- *            node writes far more than the repacked log needs. Such a snapshot is removed if it is larger than the log
- *            since the last one that stays. That one must be whole, and the log must lead from there without a gap, so
- *            no moment is lost. But two that stay are at most about the archive's age apart, because otherwise nothing
- *            could ever be trimmed.
+ *            node writes far more than the repacked log needs. Each dump and each backup leaves one, too. Such a
+ *            snapshot is removed if it is larger than the log since the last one that stays. That one must be whole,
+ *            and the log must lead from there without a gap, so no moment is lost. But two that stay are at most
+ *            the archive's age apart, because otherwise nothing could ever be trimmed.
  * Reach:     is the oldest moment that can be restored: that of the first entry, or of the oldest whole snapshot. It
  *            follows from the files alone, so it is right after a restart, too. Moments before a gap do not count.
  * Letters:   a LETTER_HISTORY reports the reach whenever it was measured: at the start, after files were retired or

@@ -35,7 +35,7 @@ static bool is_our_name(const char *name)
     static const char *const OURS[] = {"identity", "identity.tmp", "ballot", "ballot.tmp", "lock", "log", "snapshot",
                                        ARCHIVE_NAME, END_MARK_NAME, "memory", "memory.tmp",
                                        /* mailraftd writes these: */
-                                       "known-users", "known-users.tmp", "dump", "dump.new"};
+                                       "known-users", "known-users.tmp", "dump", "dump.new", "dump.rights"};
     for (size_t i = 0; i < sizeof OURS / sizeof *OURS; i++)
         if (strcmp(name, OURS[i]) == 0)
             return true;

@@ -19,7 +19,7 @@ struct exporter {
 static void show_key(void *context, const struct loaded_key *loaded)
 {
     struct exporter *exporter = context;
-    struct rdb_key shown = {.database = loaded->database, .expiry_ms = RDB_STAYS};
+    struct rdb_key shown = {.database = loaded->database, .name = key_name(loaded->key), .expiry_ms = RDB_STAYS};
     if (loaded->database == KEYSPACE_SETTINGS && !exporter->has_failed)
         exporter->has_failed = !functions_show(loaded->databases, loaded->key, &exporter->sink, exporter->err);
     if (loaded->database >= DATABASE_COUNT || exporter->has_failed || exporter->skips_keys)
@@ -28,7 +28,11 @@ static void show_key(void *context, const struct loaded_key *loaded)
     if (key_expires(loaded->key) && (__builtin_add_overflow(key_expiry_ms(loaded->key), offset_ms, &shown.expiry_ms) ||
                                      shown.expiry_ms == RDB_STAYS))
         shown.expiry_ms = RDB_STAYS - 1;
-    exporter->has_failed = !dump_show(loaded->databases, loaded->key, shown, offset_ms, &exporter->sink, exporter->err);
+    if (loaded->portion != NULL)
+        exporter->has_failed = !dump_show_portion(loaded->portion, shown, offset_ms, &exporter->sink, exporter->err);
+    else
+        exporter->has_failed =
+            !dump_show(loaded->databases, loaded->key, shown, offset_ms, &exporter->sink, exporter->err);
 }
 
 struct exporter *exporter_new(struct rdb_sink sink)
@@ -71,6 +75,7 @@ static void *begin_file(void)
 {
     struct rdb_conversion *conversion = memory_new(sizeof *conversion);
     conversion->exporter = exporter_new(rdb_writer_sink(&conversion->writer));
+    load_pass_portions(conversion->exporter->load);
     conversion->writer.has_origin = true;
     rdb_writer_begin_file(&conversion->writer);
     return conversion;
@@ -91,9 +96,19 @@ static bool convert_portion(void *state, const uint8_t *bytes, size_t size, bool
         return false;
     if (last)
         rdb_writer_end_file(&conversion->writer);
-    *out = conversion->writer.out;
-    conversion->writer.out = (struct mailraft_buffer){.bytes = NULL};
+    *out = rdb_writer_take(&conversion->writer);
     return true;
+}
+
+static bool looks_ahead(const void *state)
+{
+    return load_looks_ahead(((const struct rdb_conversion *)state)->exporter->load);
+}
+
+static size_t held_bytes(const void *state)
+{
+    const struct rdb_conversion *conversion = state;
+    return load_held_bytes(conversion->exporter->load) + conversion->writer.entries.bytes.size;
 }
 
 static void end_file(void *state)
@@ -104,5 +119,6 @@ static void end_file(void *state)
     memory_free(conversion);
 }
 
-const struct snapshot_converter RDB_CONVERTER = {begin_file, convert_portion, end_file};
-const struct snapshot_converter FUNCTIONS_CONVERTER = {begin_file_of_functions, convert_portion, end_file};
+const struct snapshot_converter RDB_CONVERTER = {begin_file, convert_portion, end_file, looks_ahead, held_bytes};
+const struct snapshot_converter FUNCTIONS_CONVERTER = {begin_file_of_functions, convert_portion, end_file, looks_ahead,
+                                                       held_bytes};

@@ -1,6 +1,6 @@
 /* exporter.h - shows the keys in a snapshot of the store (data/snapshot_codec.h) to a sink of RDB, while it is read.
  *
- * Memory:    one key at a time.
+ * Memory:    one key at a time. The converters hold only a portion of a large one, and its side tree.
  * Errors:    those of the snapshot's format, and of the sink.
  * Threads:   one at a time may use an exporter. It shares nothing with a running store. */
 #ifndef STORE_EXPORTER_H

@@ -1,6 +1,7 @@
 """dumps.py TEST - a lone node keeps its dump current, for others/redis_server_test.c. It is run as lone.py is."""
 import json
 import os
+import re
 import shutil
 import signal
 import struct
@@ -91,6 +92,7 @@ def a_backup_job_gets_current_data():
     DUMP.rename("backup")
     assert client().save() and DUMP.stat().st_mode & 0o777 == 0o640
     stop(node)
+    assert re.search(r"at a stop. It is \d+ seconds old. .* SAVE before the stop level=warn", said())
 
 
 def save_says_whether_a_missing_dump_is_made():
@@ -99,13 +101,81 @@ def save_says_whether_a_missing_dump_is_made():
     assert client().config_get("save") == {"save": ""} and client().config_set("save", "900 1")
     assert client().config_get("save") == {"save": "3600 1"} and client().save() and restored() == 1
     assert DUMP.stat().st_mode & 0o777 == 0o600 and not kept()
-    entries = (1, 6, -1), (2, 4, 0), (4, 0, -1), (16, 4, -1), (32, 0, -1)  # one named user may read, but not the group
-    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
-    os.setxattr(DUMP, "system.posix_acl_access", acl)
-    assert client().save() and os.getxattr(DUMP, "system.posix_acl_access") == acl
     assert client().config_set("save", "") and client().incr("orders") and client().save() and restored() == 2
     for name, value in ("dir", "/tmp"), ("dbfilename", "other.rdb"):
         assert "immutable" in error_of(client(), "CONFIG", "SET", name, value)
+
+
+def a_new_dump_has_the_readers_of_the_last_one_even_if_that_was_moved_away():
+    def readers():
+        return DUMP.stat().st_mode & 0o777, [os.getxattr(DUMP, name) for name in os.listxattr(DUMP) if "acl" in name]
+
+    entries = (1, 6, -1), (2, 4, os.getuid()), (4, 0, -1), (16, 4, -1), (32, 0, -1)  # a named user, but not the group
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    DUMP.write_bytes(USERS)
+    os.setxattr(DUMP, "system.posix_acl_access", acl)
+    node = start()
+    wait_for("a look at the dump", Path("mailraft-data/dump.rights").exists)
+    for _ in range(2):
+        DUMP.rename("away")
+        assert client().save() and readers() == (0o640, [acl])
+    os.removexattr(DUMP, "system.posix_acl_access")
+    os.setxattr(".", "system.posix_acl_default", acl)
+    DUMP.chmod(0o644)
+    stop(node)
+    DUMP.rename("away")
+    node = start()
+    assert client().save() and readers() == (0o644, [])
+    Path("foreign").write_bytes(USERS)
+    Path("foreign").chmod(0o666)
+    os.rename("foreign", DUMP)
+    wait_for("the warning", lambda: "another program has changed" in said())
+    DUMP.rename("away")
+    assert client().save() and readers() == (0o644, [])
+    stop(node)
+    DUMP.rename("away")
+    os.truncate("mailraft-data/dump.rights", 14)
+    start()
+    assert client().save() and readers()[0] == 0o600
+
+
+def large_keys_of_each_type_are_whole_in_the_dump():
+    def contents(user):
+        stream = user.xinfo_stream("stream")
+        return (user.lrange("list", 0, -1), user.smembers("set"), user.hgetall("hash"), user.get("string"),
+                user.zrange("zset", 0, -1, withscores=True), user.xrange("stream"), stream["last-generated-id"],
+                user.xpending("stream", "group"), user.ttl("list") > 0, user.mget(*range(50)))
+
+    start()
+    user, names = client(), [f"{n:0100}" for n in range(7001)]
+    user.pipeline(transaction=False).rpush("list", *names).sadd("set", *names).expire("list", 999).execute()
+    assert user.hset("hash", mapping=dict(zip(names, names[::-1], strict=True))) and user.set("string", "".join(names))
+    assert user.zadd("zset", {name: n % 9 for n, name in enumerate(names)}) and user.mset({n: n for n in range(50)})
+    user.eval("for i = 1, #ARGV do redis.call('XADD', 'stream', i, 'f' .. i % 3, ARGV[i]) end", 0, *names)
+    assert user.xgroup_create("stream", "group", "0") and user.xreadgroup("group", "me", {"stream": ">"}, 500)
+    assert user.save()
+    folder = tempfile.mkdtemp(dir=".")
+    shutil.copy(DUMP, folder)
+    server = spawn(REDIS_7, "--port", str(port_of(7000)), "--dir", folder, "--sanitize-dump-payload", "yes", log="copy")
+    wait_for("the copy", client(7000).ping)
+    assert contents(client(7000)) == contents(user)
+    end(server)
+    assert user.execute_command("HEXPIREAT hash 9999999999 FIELDS 2", names[0], names[-1]) == [1, 1] and user.save()
+    shutil.copy(DUMP, folder)
+    spawn(MAILRAFTD, "--port", str(port_of(7000)), "--dir", folder, log="copy")
+    wait_for("the copy", client(7000).dbsize)
+    assert contents(client(7000)) == contents(user)
+    assert client(7000).execute_command("HEXPIRETIME hash FIELDS 2", *names[-2:]) == [-1, 9999999999]
+
+
+def a_library_may_follow_a_hash_whose_fields_expire():
+    node = start()
+    assert client().hset("hash", "field", 1) and client().execute_command("HEXPIRE hash 999 FIELDS 1 field")
+    assert client().function_load("#!lua name=shop\nredis.register_function('seven', function() return 7 end)")
+    stop_redis(node)
+    shutil.rmtree("mailraft-data")
+    start()
+    assert client().fcall("seven", 0) == 7
 
 
 def a_dump_is_renewed_after_an_hour():
@@ -218,7 +288,7 @@ def a_dump_leaves_the_disk_to_the_log():
     subprocess.run(["umount", "small"], check=True)
 
 
-def a_full_node_writes_its_dump_unless_one_key_is_too_large():
+def a_full_node_writes_its_dump_even_of_one_long_queue():
     Path("group").mkdir()
     Path("group/memory").symlink_to(".")
     Path("group/memory.max").write_text(str(160 * MIB))
@@ -229,6 +299,12 @@ def a_full_node_writes_its_dump_unless_one_key_is_too_large():
     assert user.save() and restored() == 1 and user.flushall()
     for _ in range(600):
         wait_for("free memory", lambda: user.rpush("queue", *["x" * 1000] * 100))
+    assert user.set("orders", 2) and user.save() and restored() == 2 and user.flushall()
+    fields = [f"{n:01000}" for n in range(100)]
+    for batch in range(200):
+        names = [f"{batch}{field}" for field in fields]
+        wait_for("free memory", lambda names=names: user.hset("hash", mapping=dict.fromkeys(names, 1)) >= 0 and
+                 user.execute_command("HEXPIRE hash 999 FIELDS 100", *names))
     assert_save_fails("too little free memory")
     assert bytes_of(node.pid, "VmHWM") < 160 * MIB
 

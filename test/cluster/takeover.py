@@ -13,8 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from lib.daemon import (CLIENTS, MAILRAFTD, REDIS_7, SOURCE, client, listens, main, meaning, port_of, refused, run,
-                        start, start_redis, stop, stop_redis)
+from lib.daemon import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, SOURCE, client, listens, main, meaning, port_of, refused,
+                        run, start, start_redis, stop, stop_redis)
 from processes import WAIT_S, end, spawn, wait_for
 
 NEWER_SERVERS = str(CLIENTS / "redis/bin/redis-server"), str(CLIENTS / "valkey/bin/valkey-server")
@@ -342,31 +342,34 @@ def a_restart_says_pong_only_when_it_serves() -> None:
 
 # ---- The way back ----
 
-def go_back_to(program: str) -> None:
+def go_back_to(program: str, dialect: str) -> None:
     page = (SOURCE / "conf/manual/redis-server.md").read_text().partition("## Back to Redis")[2]
     export, swap = re.findall(r"(?:^    .*\n)+", page, re.MULTILINE)
+    export = export.replace("--for redis", f"--for {dialect}").replace("mailraft-move", MOVER)
+    entry = {"disputed": "v" * 16378}
     for setting in "yes", "no":
         flags = ["--dir", os.path.abspath(tempfile.mkdtemp(dir=".")), "--appendonly", setting]
         server = start_redis(*flags, program=program)
         assert client().set("owner", "Redis") and client().set("deleted", 1)
         stop_redis(server)
         node = start(*flags)
-        assert client().set("owner", "mailraft") and client().delete("deleted")
+        assert client().set("owner", "mailraft") and client().delete("deleted") and client().xadd("stream", entry, "1")
         subprocess.run(["sh", "-ec", export + swap * (setting == "yes")], check=True, cwd=flags[1])
         assert node.wait(WAIT_S) == 0
         for _ in range(2):
             server = start_redis(*flags, program=program)
             assert client().mget("owner", "deleted") == ["mailraft", None]
+            assert client().xrevrange("stream") == [("1-0", entry)]
             stop_redis(server)
 
 
 def the_manuals_way_back_gives_redis_the_latest_data() -> None:
-    go_back_to(REDIS_7)
+    go_back_to(REDIS_7, "old-redis")
 
 
 def the_way_back_works_with_newer_servers() -> None:
-    for program in NEWER_SERVERS:
-        go_back_to(program)
+    for program, dialect in zip(NEWER_SERVERS, ("redis", "valkey"), strict=True):
+        go_back_to(program, dialect)
 
 
 main(globals())

@@ -447,6 +447,41 @@ Test(archives, snapshots_go_that_a_little_log_can_replace)
     sim_free(sim);
 }
 
+/* Returns the history of a node that gets many pairs of a write and a SAVE, all within one segment. */
+static struct archive_survey save_often(void)
+{
+    struct sim *sim = sim_new(1);
+    struct node_settings settings;
+    sim_log_keep(sim);
+    sim_serve(sim, 10 * SECOND);
+    sim_configure(&settings, 1, 1);
+    settings.segment_bytes = settings.snapshot_log_bytes = 2048 * KIB;
+    settings.history_us = HOUR;
+    settings.history_bytes = 150 * KIB; /* for one snapshot */
+    sim_add_node(sim, &settings);
+    served_settle(sim);
+    struct caller *caller = caller_open(sim, 1);
+    for (int i = 0; i < 100; i++) /* the segment is larger than the data */
+        caller_ask(caller, "SETRANGE large 100000 %0900d", i);
+    for (int i = 0; i < 40; i++, sim_run_us(sim, 700 * MS)) {
+        caller_ask(caller, "INCR n");
+        cr_assert_str_eq(caller_ask(caller, "SAVE"), "OK");
+    }
+    caller_close(caller);
+    sim_run_us(sim, 22 * SECOND);
+    cr_assert_eq(sim_log_count(sim, 1, "The history is shorter"), 0);
+    struct archive_survey survey = kill_and_survey(sim, 1);
+    sim_free(sim);
+    return survey;
+}
+
+Test(archives, frequent_saves_push_out_no_moment, IS_SLOW)
+{
+    struct archive_survey survey = save_often();
+    cr_assert(survey.spans == 1 && survey.first == 1);
+    cr_assert_eq(survey.retired_snapshots, 1);
+}
+
 Test(archives, the_snapshot_behind_a_gap_stays, IS_SLOW)
 {
     struct sim *sim = open_with_much_data(3, HOUR);

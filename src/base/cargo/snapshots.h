@@ -55,6 +55,9 @@ struct snapshot_converter {
     bool (*convert)(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
                     struct mailraft_error *err);
     void (*end)(void *state);
+    /* Returns whether the next portion is only looked at. Such portions come again afterwards. NULL: none is. */
+    bool (*looks_ahead)(const void *state);
+    size_t (*held_bytes)(const void *state); /* of input that is not converted yet; see transcoder_held_bytes() */
 };
 
 /* A part of a snapshot's file, on its way to a client. */

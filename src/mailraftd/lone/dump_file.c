@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -19,9 +20,14 @@
 /* These are appended to the path of the data folder. */
 #define RECORD     "/dump"
 #define NEW_RECORD "/dump.new"
+#define RIGHTS     "/dump.rights"
 #define TEMPORARY  ".dump.tmp"
 
 #define RECORD_MAX (DUMP_FINGERPRINT_MAX + DISK_PATH_MAX)
+
+#define ACL_NAME "system.posix_acl_access"
+
+enum { OWNER_AT = 0, GROUP_AT = 4, MODE_AT = 8, ACL_SIZE_AT = 12, ACL_AT = 16 }; /* in the file of the rights */
 
 static char *join(char path[DISK_PATH_MAX], const char *beginning, const char *end)
 {
@@ -166,12 +172,50 @@ bool dump_file_append(struct dump_file *file, const void *bytes, size_t size, st
            error_raise_os(err, &STORAGE_ERROR, "Couldn't write %s" TEMPORARY, file->data_dir);
 }
 
+static size_t size_of(const uint8_t *rights)
+{
+    return ACL_AT + (size_t)bytes_get_u32(rights + ACL_SIZE_AT);
+}
+
+static void load_rights(struct dump_file *file, const char *path)
+{
+    struct stat status;
+    read_at(path, 0, file->rights, DUMP_RIGHTS_MAX);
+    if (stat(path, &status) != 0 || (size_t)status.st_size != size_of(file->rights) || status.st_size > DUMP_RIGHTS_MAX)
+        memset(file->rights, 0, DUMP_RIGHTS_MAX);
+}
+
+void dump_file_note_rights(struct dump_file *file)
+{
+    char path[DISK_PATH_MAX];
+    uint8_t rights[DUMP_RIGHTS_MAX] = {0};
+    struct stat status;
+    struct mailraft_error ignored;
+    join(path, file->data_dir, RIGHTS);
+    if (bytes_get_u32(file->rights + MODE_AT) == 0)
+        load_rights(file, path);
+    ssize_t acl_size = lgetxattr(file->path, ACL_NAME, rights + ACL_AT, sizeof rights - ACL_AT);
+    if (lstat(file->path, &status) != 0 || !dump_file_check(file, &ignored))
+        return;
+    bytes_put_u32(rights + OWNER_AT, status.st_uid);
+    bytes_put_u32(rights + GROUP_AT, status.st_gid);
+    bytes_put_u32(rights + MODE_AT, status.st_mode);
+    bytes_put_u32(rights + ACL_SIZE_AT, acl_size > 0 ? (uint32_t)acl_size : 0);
+    if (file->has_saved_rights && memcmp(rights, file->rights, sizeof rights) == 0)
+        return;
+    memcpy(file->rights, rights, sizeof rights);
+    struct disk_file *saved = disk_open(path, DISK_REPLACE, &ignored);
+    file->has_saved_rights =
+        saved != NULL && disk_write(saved, 0, rights, size_of(rights), &ignored) && disk_sync(saved, &ignored);
+    disk_close(saved);
+}
+
+/* The new dump may have inherited an ACL from its folder, which the last one did not have. */
 static bool copy_acl(const struct dump_file *file)
 {
-    static const char NAME[] = "system.posix_acl_access";
-    char acl[4096];
-    ssize_t size = lgetxattr(file->path, NAME, acl, sizeof acl);
-    return size <= 0 || fsetxattr(file->fd, NAME, acl, (size_t)size, 0) == 0;
+    size_t size = size_of(file->rights) - ACL_AT;
+    return size > 0 ? fsetxattr(file->fd, ACL_NAME, file->rights + ACL_AT, size, 0) == 0
+                    : fgetxattr(file->fd, ACL_NAME, NULL, 0) <= 0 || fremovexattr(file->fd, ACL_NAME) == 0;
 }
 
 /* Tries to give the new dump an owner and a group, and otherwise only the group. Sets errno if that fails, too. */
@@ -181,19 +225,26 @@ static bool change_owner(const struct dump_file *file, uid_t owner, gid_t group)
     return file->may_chown && (fchown(file->fd, owner, group) == 0 || fchown(file->fd, (uid_t)-1, group) == 0);
 }
 
-/* Only root can keep the owner, and only a member the group. With a mode such as 600 or 644, the group is no loss. */
-static bool copy_rights(struct dump_file *file, struct mailraft_error *err)
+/* Only root can keep the owner, and only a member the group. With a mode such as 600 or 644, the group is no loss. With
+ * another mode, the last dump stays. If that is gone, a dump that only its owner can read is better than none. */
+static bool copy_rights(struct dump_file *file, struct log *log, struct mailraft_error *err)
 {
-    struct stat status, *old = &file->rights;
-    if (lstat(file->path, &status) == 0 && S_ISREG(status.st_mode))
-        *old = status;
-    if (old->st_mode == 0)
+    struct stat status;
+    dump_file_note_rights(file);
+    mode_t mode = bytes_get_u32(file->rights + MODE_AT);
+    gid_t group = bytes_get_u32(file->rights + GROUP_AT);
+    if (mode == 0)
         return true;
-    bool needs_group = (old->st_mode & S_IRWXG) >> 3 != (old->st_mode & S_IRWXO);
+    bool needs_group = (mode & S_IRWXG) >> 3 != (mode & S_IRWXO);
     bool is_known = fstat(file->fd, &status) == 0; /* some file systems refuse even a change to the same value */
-    bool has_group = change_owner(file, old->st_uid, old->st_gid) || (is_known && status.st_gid == old->st_gid);
-    bool has_mode = is_known && status.st_mode == old->st_mode;
-    return ((has_group || !needs_group) && copy_acl(file) && (has_mode || fchmod(file->fd, old->st_mode & 0777) == 0) &&
+    bool has_group =
+        change_owner(file, bytes_get_u32(file->rights + OWNER_AT), group) || (is_known && status.st_gid == group);
+    if (!has_group && needs_group && dump_file_modified_us(file->path) == 0) {
+        log_warn(log, "Only the owner can read the new dump, because the node cannot give it the last one's group");
+        return true;
+    }
+    bool has_mode = is_known && status.st_mode == mode;
+    return ((has_group || !needs_group) && copy_acl(file) && (has_mode || fchmod(file->fd, mode & 0777) == 0) &&
             fsync(file->fd) == 0) ||
            error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the group and mode of %s", file->path);
 }
@@ -237,8 +288,8 @@ bool dump_file_publish(struct dump_file *file, struct log *log, struct mailraft_
     bool was_interrupted = is_recorded(fingerprint_of(file->path, present), file->data_dir, NEW_RECORD);
     if (was_interrupted && !disk_rename(new_record, record, err)) /* a crash has prevented this rename */
         return false;
-    if (!copy_rights(file, err) || !write_record(file, temporary, new_record, err) || !dump_file_check(file, err) ||
-        !keep_users_dump(file, log, err) || !disk_rename(temporary, file->path, err))
+    if (!copy_rights(file, log, err) || !write_record(file, temporary, new_record, err) ||
+        !dump_file_check(file, err) || !keep_users_dump(file, log, err) || !disk_rename(temporary, file->path, err))
         return false;
     file->found[0] = '\0';
     return disk_sync_folder(file->dir, err) && disk_rename(new_record, record, err);

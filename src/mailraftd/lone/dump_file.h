@@ -8,25 +8,28 @@
  *            3. The new dump is renamed, and then its record.
  *            Both records count, so the node recognizes its dump after a crash at any point. A torn record costs only
  *            a needless second name.
+ * Rights:    a new dump gets the owner, group, mode and ACL of the last one. A job may move that away, also while the
+ *            node is stopped. So the file `dump.rights` in the data folder keeps them: the first three as u32,
+ *            little-endian, the size of the ACL likewise, and the ACL as Linux gives it. A torn file is ignored.
  * Errors:    STORAGE_ERROR. The present dump then stays as it is.
  * Threads:   one at a time. */
 #ifndef MAILRAFTD_DUMP_FILE_H
 #define MAILRAFTD_DUMP_FILE_H
 
-#include <sys/stat.h>
-
 #include "base/disk.h"
 #include "base/log.h"
 
 #define DUMP_FINGERPRINT_MAX 96
+#define DUMP_RIGHTS_MAX      4112
 
 struct dump_file {
     const char *dir, *name, *data_dir; /* borrowed */
     char path[DISK_PATH_MAX];
     char found[DUMP_FINGERPRINT_MAX]; /* the fingerprint of the dump at the node's start; empty: there was none */
-    struct stat rights; /* of the last dump that was replaced, since a job may move each away; zeros: none */
-    bool may_chown;     /* false: a seccomp filter would kill the process for it */
-    int fd;             /* of the new dump; -1: none is being written */
+    uint8_t rights[DUMP_RIGHTS_MAX];  /* as in their file; zeros: none are known */
+    bool has_saved_rights;
+    bool may_chown; /* false: a seccomp filter would kill the process for it */
+    int fd;         /* of the new dump; -1: none is being written */
 };
 
 /* Call this before the data are loaded, because it may fork. Borrows the texts. */
@@ -34,6 +37,8 @@ void dump_file_init(struct dump_file *file, const char *dir, const char *name, c
 
 /* Refuses a dump that is no regular file directly in `dir`, or that another program has written since the start. */
 bool dump_file_check(const struct dump_file *file, struct mailraft_error *err);
+
+void dump_file_note_rights(struct dump_file *file); /* of the present dump, unless dump_file_check() refuses it */
 
 bool dump_file_begin(struct dump_file *file, struct mailraft_error *err);
 bool dump_file_append(struct dump_file *file, const void *bytes, size_t size, struct mailraft_error *err);

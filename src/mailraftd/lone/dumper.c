@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "admin/attention.h"
 #include "base/clock.h"
@@ -92,7 +93,8 @@ static bool check_room(const struct dumper *dumper, uint64_t bytes, struct mailr
                        needed >> 20);
 }
 
-/* The converter holds a whole key. When the key is complete, its RDB takes up to twice its size on top. */
+/* The converter holds a large element whole, and so the pending entries of a stream, and the expiries of a hash's
+ * fields. Converting them may take twice their size on top. */
 static bool check_memory(const struct dumper *dumper, int64_t key_bytes, struct mailraft_error *err)
 {
     return key_bytes <= SNAPSHOT_PART_BYTES ||
@@ -105,11 +107,10 @@ static bool copy_parts(struct dumper *dumper, struct transcoder *transcoder, str
 {
     struct mailraft_buffer part = {.bytes = NULL};
     bool good = true, is_last = false;
-    for (int64_t key_bytes = 0; good && !is_last; dumper->state.parts++) {
-        good = fetch_status(dumper, err) && check_memory(dumper, key_bytes, err) &&
+    for (; good && !is_last; dumper->state.parts++) {
+        good = fetch_status(dumper, err) && check_memory(dumper, (int64_t)transcoder_held_bytes(transcoder), err) &&
                transcoder_read(transcoder, &part, &is_last, err) && check_room(dumper, part.size, err) &&
                dump_file_append(&dumper->file, part.bytes, part.size, err);
-        key_bytes = part.size == 0 ? key_bytes + SNAPSHOT_PART_BYTES : 0; /* a key gives no output until its end */
         buffer_clear(&part);
     }
     buffer_fini(&part);
@@ -200,6 +201,7 @@ static bool is_renewal_due(struct dumper *dumper)
 static void watch(struct dumper *dumper)
 {
     struct mailraft_error err;
+    dump_file_note_rights(&dumper->file);
     if (!has_dump(dumper))
         dumper->state.has_failed = false;
     else if (dump_file_check(&dumper->file, &err))
@@ -213,7 +215,8 @@ static void dumper_main(void *context)
 {
     struct dumper *dumper = context;
     struct mailraft_error ignored;
-    if (fetch_status(dumper, &ignored))
+    bool has_lock = fetch_status(dumper, &ignored);
+    if (has_lock)
         dump_file_end(&dumper->file);
     dumper->state.index = dumper->status.snapshot.index;
     while (!dumper->is_stopped) {
@@ -223,8 +226,13 @@ static void dumper_main(void *context)
         else
             take_letter(dumper, WATCH_US);
     }
+    if (has_lock)
+        dump_file_note_rights(&dumper->file);
     if (has_dump(dumper) && (!dumper->has_signalled || dumper->state.has_failed))
-        log_info(dumper->log, "The dump may lack the latest writes. Only SHUTDOWN SAVE renews it at a stop");
+        log_warn(dumper->log,
+                 "The dump may lack the latest writes. Only SHUTDOWN SAVE renews it at a stop. It is %" PRId64
+                 " seconds old. For a current one, send SAVE before the stop",
+                 MAX(clock_wall_us() - dump_file_modified_us(dumper->file.path), 0) / 1000000);
     dumper->has_ended = true;
 }
 

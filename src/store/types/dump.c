@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "data/fields.h"
+#include "data/snapshot_codec.h"
 #include "data/survivors.h"
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
@@ -88,9 +89,8 @@ static void show_group(struct showing *showing, const struct xgroup *group)
     }
 }
 
-static void show_stream(struct showing *showing, struct collection *data)
+static void show_entries(struct showing *showing, struct collection *data)
 {
-    struct xstream stream = xstream_of(data);
     struct tree_reader reader = {.tree = &data->items};
     struct xentry_reader shapes = {.stream = data};
     struct mailraft_buffer fields = {.bytes = NULL};
@@ -106,6 +106,11 @@ static void show_stream(struct showing *showing, struct collection *data)
         show(showing, entry);
     }
     buffer_fini(&fields);
+}
+
+static void show_head_and_groups(struct showing *showing, struct collection *data)
+{
+    struct xstream stream = xstream_of(data);
     show(showing,
          (struct rdb_part){RDB_HEAD, .id = stream.last_id, .deleted_id = stream.deleted_id_max, .count = stream.added});
     struct ranks groups = xstream_groups(&stream);
@@ -129,13 +134,36 @@ bool dump_show(struct databases *databases, const struct key *key, struct rdb_ke
         struct collection collection = databases_collection(databases, key_type(key), key);
         struct survivors living = survivors_of(databases, key_name(key), &collection);
         if (collection.type == TYPE_STREAM)
-            show_stream(&showing, &collection);
+            show_entries(&showing, &collection);
         else
             show_elements(&showing, &collection, living);
+        if (collection.type == TYPE_STREAM)
+            show_head_and_groups(&showing, &collection);
         memory_free(living.ranks);
         collection_clear(&collection);
     }
     return showing.good && sink->end(sink->context, err);
+}
+
+/* Fields that are gone are shown, too, because they were counted. */
+bool dump_show_portion(const struct value_portion *portion, struct rdb_key shown, int64_t wall_offset_ms,
+                       const struct rdb_sink *sink, struct mailraft_error *err)
+{
+    struct collection *trees = portion->trees;
+    shown.type = (enum rdb_type)trees->type;
+    shown.has_expiring_fields = fields_expiring(trees) > 0;
+    shown.count = portion->count;
+    shown.bytes = portion->bytes;
+    struct showing showing = {sink, err, !portion->is_first || sink->begin(sink->context, &shown, err), wall_offset_ms};
+    if (trees->type == TYPE_STRING)
+        show(&showing, (struct rdb_part){RDB_ELEMENT, .name = portion->piece});
+    else if (trees->type == TYPE_STREAM)
+        show_entries(&showing, trees);
+    else
+        show_elements(&showing, trees, (struct survivors){.count = collection_count(trees)});
+    if (trees->type == TYPE_STREAM && portion->is_last)
+        show_head_and_groups(&showing, trees);
+    return showing.good && (!portion->is_last || sink->end(sink->context, err));
 }
 
 /* ---- DUMP ---- */

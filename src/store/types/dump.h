@@ -10,6 +10,11 @@
 bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, int64_t wall_offset_ms,
                const struct rdb_sink *sink, struct mailraft_error *err);
 
+/* Does the same for a portion of a large value. shown: needs its name, too. */
+struct value_portion;
+bool dump_show_portion(const struct value_portion *portion, struct rdb_key shown, int64_t wall_offset_ms,
+                       const struct rdb_sink *sink, struct mailraft_error *err);
+
 struct store_call;
 void dump_show_restored(const struct store_call *call, struct text name); /* see store_show_restores() */
 
