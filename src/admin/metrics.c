@@ -40,8 +40,40 @@ static void put_seconds(struct mailraft_buffer *out, const char *name, int64_t u
     buffer_print(out, "%s %.6f\n", name, seconds(us));
 }
 
-/* label: such as command="get", or empty. */
-static void put_buckets(struct mailraft_buffer *out, const char *name, const char *label, const struct histogram *times)
+#define LABELS(...)    ((const char *const[]){__VA_ARGS__, NULL}) /* names and values in turn */
+#define DIGITS(number) digits_of(number, (char[24]){""})
+
+static const char *digits_of(int number, char digits[24])
+{
+    snprintf(digits, 24, "%d", number);
+    return digits;
+}
+
+/* Begins a line, up to its value. Labels without a value are left out. */
+static void put_name(struct mailraft_buffer *out, const char *name, const char *suffix, const char *const *labels)
+{
+    size_t count = 0;
+    buffer_print(out, "%s%s", name, suffix);
+    for (; labels[0] != NULL; labels += 2) {
+        if (labels[1] == NULL)
+            continue;
+        buffer_print(out, "%s%s=\"", count++ == 0 ? "{" : ",", labels[0]);
+        for (const char *at = labels[1]; *at != '\0'; at++)
+            buffer_print(out, "%s%c", strchr("\\\"\n", *at) != NULL ? "\\" : "", *at == '\n' ? 'n' : *at);
+        buffer_print(out, "\"");
+    }
+    buffer_print(out, "%s ", count > 0 ? "}" : "");
+}
+
+static void put_sample(struct mailraft_buffer *out, const char *name, const char *const *labels, uint64_t value)
+{
+    put_name(out, name, "", labels);
+    buffer_print(out, "%" PRIu64 "\n", value);
+}
+
+/* command: NULL if the histogram has no such label. */
+static void put_buckets(struct mailraft_buffer *out, const char *name, const char *command,
+                        const struct histogram *times)
 {
     uint64_t count = 0;
     for (int i = 0; i < HISTOGRAM_BUCKETS; i++) {
@@ -49,19 +81,22 @@ static void put_buckets(struct mailraft_buffer *out, const char *name, const cha
         count += times->counts[i];
         if (i < HISTOGRAM_BUCKETS - 1)
             snprintf(limit, sizeof limit, "%.6f", seconds(INT64_C(1) << i));
-        if (i >= FIRST_BUCKET)
-            buffer_print(out, "%s_bucket{%s%sle=\"%s\"} %" PRIu64 "\n", name, label, *label ? "," : "", limit, count);
+        if (i < FIRST_BUCKET)
+            continue;
+        put_name(out, name, "_bucket", LABELS("command", command, "le", limit));
+        buffer_print(out, "%" PRIu64 "\n", count);
     }
-    const char *open = *label ? "{" : "", *end = *label ? "}" : "";
-    buffer_print(out, "%s_sum%s%s%s %.6f\n", name, open, label, end, seconds((int64_t)times->sum_us));
-    buffer_print(out, "%s_count%s%s%s %" PRIu64 "\n", name, open, label, end, count);
+    put_name(out, name, "_sum", LABELS("command", command));
+    buffer_print(out, "%.6f\n", seconds((int64_t)times->sum_us));
+    put_name(out, name, "_count", LABELS("command", command));
+    buffer_print(out, "%" PRIu64 "\n", count);
 }
 
 static void put_histogram(struct mailraft_buffer *out, const char *name, const struct histogram *times,
                           const char *help)
 {
     put_head(out, name, help);
-    put_buckets(out, name, "", times);
+    put_buckets(out, name, NULL, times);
 }
 
 /* ---- The metrics ---- */
@@ -71,7 +106,7 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
     int64_t user_us, system_us;
     clock_cpu_us(&user_us, &system_us);
     put_head(out, "mailraft_build_info", "The version of the program.");
-    buffer_print(out, "mailraft_build_info{version=\"" MAILRAFT_VERSION "\"} 1\n");
+    put_sample(out, "mailraft_build_info", LABELS("version", MAILRAFT_VERSION), 1);
     put(out, "mailraft_node_id", (uint64_t)facts->id, "The id of this node.");
     put_seconds(out, "process_start_time_seconds", facts->started_us, "When the process was started.");
     put_seconds(out, "process_cpu_seconds_total", user_us + system_us, "Processor time of the process.");
@@ -124,14 +159,16 @@ static void put_cluster(struct mailraft_buffer *out, const struct vitals *vitals
     const struct duplicate *duplicate = &vitals->duplicate;
     put_head(out, "mailraft_duplicate_member", "1 while two processes run with the id of another member.");
     if (duplicate->id != 0)
-        buffer_print(out, "mailraft_duplicate_member{member=\"%d\",connected=\"%s\",refused=\"%s\"} 1\n", duplicate->id,
-                     duplicate->connected, duplicate->refused);
+        put_sample(
+            out, "mailraft_duplicate_member",
+            LABELS("member", DIGITS(duplicate->id), "connected", duplicate->connected, "refused", duplicate->refused),
+            1);
     else
         buffer_print(out, "mailraft_duplicate_member 0\n");
     if (cluster_uuid_is_none(&vitals->cluster_uuid))
         return;
     put_head(out, "mailraft_cluster_info", "The uuid of this node's cluster.");
-    buffer_print(out, "mailraft_cluster_info{uuid=\"%s\"} 1\n", id_format(vitals->cluster_uuid.bytes, uuid));
+    put_sample(out, "mailraft_cluster_info", LABELS("uuid", id_format(vitals->cluster_uuid.bytes, uuid)), 1);
 }
 
 static void put_leader_changes(struct mailraft_buffer *out, const struct board *board)
@@ -139,8 +176,7 @@ static void put_leader_changes(struct mailraft_buffer *out, const struct board *
     static const char *const CAUSES[CHANGE_CAUSE_COUNT] = {"handover", "connection_closed", "silence", "stepped_down"};
     put_head(out, "mailraft_leader_changes_total", "Changes of leader, as this node saw them. RAFT WHY says more.");
     for (int i = 0; i < CHANGE_CAUSE_COUNT; i++)
-        buffer_print(out, "mailraft_leader_changes_total{cause=\"%s\"} %" PRIu64 "\n", CAUSES[i],
-                     (uint64_t)board->leader_changes[i]);
+        put_sample(out, "mailraft_leader_changes_total", LABELS("cause", CAUSES[i]), board->leader_changes[i]);
 }
 
 /* Without a leader, only the members that are known to be unfit are listed, because the others' state is unknown. */
@@ -154,7 +190,7 @@ static void put_states(struct mailraft_buffer *out, const struct status *status,
             put_head(out, "mailraft_member_state",
                      "The member's state, as in RAFT MEMBERS. A node without a leader lists only unfit members.");
         has_head = true;
-        buffer_print(out, "mailraft_member_state{member=\"%" PRId32 "\",state=\"%s\"} 1\n", each->id, each->state);
+        put_sample(out, "mailraft_member_state", LABELS("member", DIGITS(each->id), "state", each->state), 1);
     }
 }
 
@@ -164,20 +200,20 @@ static void put_members(struct mailraft_buffer *out, const struct facts *facts)
     const struct member_status *end = status->members + status->member_count;
     put_head(out, "mailraft_member_up", "1 if the member answers heartbeats. Only the leader reports this.");
     for (const struct member_status *each = status->members; each < end; each++)
-        buffer_print(out, "mailraft_member_up{member=\"%" PRId32 "\"} %d\n", each->id, each->connected);
+        put_sample(out, "mailraft_member_up", LABELS("member", DIGITS(each->id)), each->connected);
     put_states(out, status, true);
     put_head(out, "mailraft_member_lag_entries", "How many entries the member lacks. Only the leader reports this.");
     for (const struct member_status *each = status->members; each < end; each++)
-        buffer_print(out, "mailraft_member_lag_entries{member=\"%" PRId32 "\"} %" PRIu64 "\n", each->id,
-                     each->id == facts->id ? 0 : status->last_index - each->match_index);
+        put_sample(out, "mailraft_member_lag_entries", LABELS("member", DIGITS(each->id)),
+                   each->id == facts->id ? 0 : status->last_index - each->match_index);
 }
 
 static void put_stuck(struct mailraft_buffer *out, raft_id peer, const char *direction, channel_set stuck)
 {
     for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
         if (channels_have(stuck, channel))
-            buffer_print(out, "mailraft_link_stuck{peer=\"%" PRId32 "\",channel=\"%s\",direction=\"%s\"} 1\n", peer,
-                         CHANNEL_NAMES[channel], direction);
+            put_sample(out, "mailraft_link_stuck",
+                       LABELS("peer", DIGITS(peer), "channel", CHANNEL_NAMES[channel], "direction", direction), 1);
 }
 
 static void put_links(struct mailraft_buffer *out, const struct status *status)
@@ -190,7 +226,7 @@ static void put_links(struct mailraft_buffer *out, const struct status *status)
     put_head(out, "mailraft_link_lossy", "1 if the link to the peer loses packets. Other links are not listed.");
     for (const struct member_status *each = status->members; each < status->members + status->member_count; each++)
         if (each->is_lossy)
-            buffer_print(out, "mailraft_link_lossy{peer=\"%" PRId32 "\"} 1\n", each->id);
+            put_sample(out, "mailraft_link_lossy", LABELS("peer", DIGITS(each->id)), 1);
 }
 
 static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
@@ -269,7 +305,7 @@ static void put_caches(struct mailraft_buffer *out, const struct client_stats *s
             put_head(out, metric->name, metric->help);
         has_head = true;
         uint64_t value = *(const _Atomic uint64_t *)((const char *)cache + metric->offset);
-        buffer_print(out, "%s{db=\"%d\"} %" PRIu64 "\n", metric->name, database, value);
+        put_sample(out, metric->name, LABELS("db", DIGITS(database)), value);
     }
 }
 
@@ -296,12 +332,9 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_failed_logins_total", stats->failed_logins, "Logins with a wrong user or password.");
     put_head(out, COMMANDS, "Time from the arrival of a command at this node to its answer.");
     for (const struct command_times *each = stats->commands; each < stats->commands + STATS_COMMANDS_MAX; each++) {
-        char label[80];
         const char *name = each->name;
-        if (name == NULL)
-            continue;
-        snprintf(label, sizeof label, "command=\"%s\"", name);
-        put_buckets(out, COMMANDS, label, &each->times);
+        if (name != NULL)
+            put_buckets(out, COMMANDS, name, &each->times);
     }
 }
 

@@ -187,14 +187,17 @@ static struct answer take_rest(struct remote *remote, struct answer head)
     keep(remote, take_body(remote, head));
     for (int64_t left = head.type == '*' ? head.number : 0; left > 0 && !remote->failed; left--) {
         struct answer element = remote_take(remote);
-        if (element.type == '*')
+        if (element.type == '*' && (left > 1 || element.number < 0 || element.number == INT64_MAX))
             refuse_protocol(remote);
+        else if (element.type == '*')
+            left += element.number;
         keep(remote, element);
     }
     struct answer *all = (void *)remote->whole.bytes;
-    for (size_t i = 0, at = 0; i < remote->whole.size / sizeof *all; at += all[i++].text.size + 1)
+    for (size_t i = 0, at = 0; i < remote->whole.size / sizeof *all; at += all[i++].text.size + 1) {
         all[i].text.bytes = remote->whole_texts.bytes + at;
-    all->elements = all + 1;
+        all[i].elements = all + i + 1;
+    }
     return remote->failed ? NO_ANSWER : *all;
 }
 

@@ -62,7 +62,7 @@ void remote_flush(struct remote *remote);
 
 /* All of these first send what is in `out`. */
 struct answer remote_take(struct remote *remote);
-struct answer remote_take_whole(struct remote *remote);       /* an array within an array fails the remote */
+struct answer remote_take_whole(struct remote *remote);       /* only the last element of an array may be an array */
 struct answer remote_expect(struct remote *remote);           /* a reply that is an error fails the remote */
 struct text remote_take_line(struct remote *remote);          /* without its end; passes over empty ones */
 struct text remote_peek(struct remote *remote, size_t least); /* returns all bytes that have come, but at least these */

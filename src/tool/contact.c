@@ -11,6 +11,8 @@
 #include "tool/scouts.h"
 
 #define NEAR_CONFIG     "mailraft.json"
+#define INIT_FOLDER     "mailraft-cluster"
+#define INIT_CONFIG     "node1/" NEAR_CONFIG /* in the folder of init */
 #define SYSTEM_CONFIG   "/etc/mailraft/mailraft.json"
 #define SERVICE_OPTIONS "/etc/default/mailraft"
 #define DEFAULT_URL     "redis://127.0.0.1:6379"
@@ -125,6 +127,12 @@ static bool read_config(struct tool *tool)
                            "./%s belongs to another user; to trust it, name it with --config", path);
     if (access(path, R_OK) != 0 && errno == EACCES)
         return error_raise(&tool->err, &CONFIG_ERROR, "you may not read %s; use sudo, or --url", path);
+    struct stat status;
+    if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
+        return error_raise(&tool->err, &CONFIG_ERROR,
+                           "%s is a folder; give --config a node's " NEAR_CONFIG
+                           ". In the folder of init, that is " INIT_CONFIG,
+                           path);
     struct config *config = memory_new(sizeof *config);
     if (choose_id(contact, path, &id, &tool->err) && config_read(path, (raft_id)id, config, &tool->err))
         contact->config = config;
@@ -515,6 +523,19 @@ static bool call_each(struct tool *tool, struct contact *contact, struct mailraf
     return contact->is_connected;
 }
 
+void contact_advise(struct tool *tool)
+{
+    const struct mailraft_error cause = tool->err;
+    const char *trusted = tool->contact->settings.authorities;
+    const char *near = access(INIT_CONFIG, F_OK) == 0 ? INIT_CONFIG : INIT_FOLDER "/" INIT_CONFIG;
+    if (uses_default_address(tool) && access(near, F_OK) == 0)
+        error_raise(&tool->err, cause.class, "%s. For the cluster of init, add --config %s", cause.message, near);
+    else if (trusted != NULL && strcmp(trusted, CLIENT_SYSTEM_AUTHORITIES) == 0 &&
+             strstr(cause.message, "certificate of") != NULL)
+        error_raise(&tool->err, cause.class, "%s. Name the cluster's ca.crt with --tls-ca", cause.message);
+    tool->err.os_errno = cause.os_errno;
+}
+
 struct remote *contact_connect(struct tool *tool)
 {
     struct contact *contact = contact_find(tool);
@@ -533,6 +554,7 @@ struct remote *contact_connect(struct tool *tool)
         error_prefix(&tool->err, "You may not read " SYSTEM_CONFIG " without sudo, so the default address was tried");
     if (error_is(&worst, &NETWORK_ERROR) && contact->address_count > 1)
         error_prefix(&tool->err, "None of %d addresses answers", contact->address_count);
+    contact_advise(tool);
     return NULL;
 }
 

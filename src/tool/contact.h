@@ -69,6 +69,8 @@ struct config *contact_local_config(struct tool *tool);
  * changed in its file since an earlier connection is read again. */
 struct remote *contact_connect(struct tool *tool);
 
+void contact_advise(struct tool *tool); /* appends a missing option to the error of a connection, if it can guess one */
+
 /* Closes the connection, if there is one. The next attempt begins with another node. */
 void contact_move_on(struct tool *tool);
 

@@ -8,6 +8,7 @@
 #include "move/choice.h"
 #include "move/sender.h"
 #include "move/value_hash.h"
+#include "rdb/input.h"
 #include "resp/number.h"
 #include "store/news.h"
 #include "tool/merger.h"
@@ -73,6 +74,11 @@ static bool merges(const struct lost_keys *keys)
 static bool may_merge(const struct lost_keys *keys, const struct rdb_key *key)
 {
     return merges(keys) && merger_takes(key->type) && !text_begins(key->name, BULL_PREFIX);
+}
+
+static bool needs_no_mark(const struct rdb_key *key, struct lost_key lost)
+{
+    return key->type != RDB_LIST && lost.fate == FATE_MISSING && lost.merged == 0;
 }
 
 static struct lost_key get(const struct lost_keys *keys, uint64_t database, struct text name)
@@ -141,13 +147,16 @@ static bool note_key(void *context, struct mailraft_error *err)
     return true;
 }
 
-/* Also reads the progress of earlier merges. */
+/* Also reads the marks and the record of earlier merges. No key that may be merged has the name of the record. */
 static bool compare_part(void *context, const struct rdb_part *part, struct mailraft_error *err)
 {
     struct hashing *hashing = context;
     struct lost_keys *keys = hashing->keys;
     int64_t count;
     if (merges(keys) && text_equals(hashing->key.name, text_from(keys->progress)) && number_read(part->value, &count)) {
+        uint32_t record = text_equals(part->name, hashing->key.name) ? 1u << hashing->key.database : 0;
+        keys->recorded |= record;
+        keys->may_hide |= (raft_index)count < keys->gap_end ? record : 0;
         struct lost_key lost = get(keys, hashing->key.database, part->name);
         lost.merged = (uint32_t)count;
         put(keys, hashing->key.database, part->name, lost);
@@ -186,7 +195,7 @@ static bool is_demanded(const struct patterns *patterns, struct text name)
     return false;
 }
 
-/* A plain undo leaves its trace only in the history, and a merge only in its hash. */
+/* Only the history shows a key that was restored whole, and only the hash one that was merged. */
 static enum fate fate_in_merge(const struct hashing *old, struct lost_key lost)
 {
     const struct lost_keys *keys = old->keys;
@@ -194,8 +203,8 @@ static enum fate fate_in_merge(const struct hashing *old, struct lost_key lost)
         return FATE_RESTORED;
     if (lost.fate == FATE_WRITTEN && lost.type != old->key.type)
         return FATE_WRITTEN;
-    bool may_lack_trace =
-        (keys->has_gap && lost.fate != FATE_MISSING) || (keys->lost_progress >> old->key.database & 1) != 0;
+    uint32_t doubted = keys->lost_progress | keys->may_hide;
+    bool may_lack_trace = (keys->gap_end != 0 && lost.fate != FATE_MISSING) || (doubted >> old->key.database & 1) != 0;
     if (may_lack_trace && lost.merged == 0 && !is_demanded(&keys->patterns, old->key.name))
         return FATE_DOUBTFUL;
     return lost.fate == FATE_MISSING ? FATE_MISSING : FATE_MERGED;
@@ -220,6 +229,8 @@ static bool judge_key(void *context, struct mailraft_error *err)
         lost.fate = (uint8_t)fate_in_merge(hashing, lost);
     else if (merges(keys) && keys->has_new_ids && text_begins(key->name, BULL_PREFIX))
         lost.fate = FATE_BULL;
+    keys->has_unmarked |= may_merge(keys, key) && needs_no_mark(key, lost);
+    keys->mergeable |= may_merge(keys, key) && lost.fate != FATE_DOUBTFUL ? 1u << key->database : 0;
     keys->has_queues |= merger_takes(key->type);
     keys->counts[lost.fate]++;
     keys->bytes += lost.fate != FATE_PRESENT ? hashing->bytes : 0;
@@ -313,14 +324,17 @@ void lost_keys_list(const struct lost_keys *keys,
 
 /* ---- Step 5: the way back ---- */
 
+enum pass { PASS_OTHERS, PASS_UNMARKED, PASS_QUEUES };
+
 struct returning {
     const struct lost_keys *keys;
     const struct key_delivery *delivery;
     struct sender sender;
     struct merger merger;
-    bool is_for_queues;   /* this pass sends the lists, sets and sorted sets, and nothing else */
-    struct rdb_sink next; /* the sender's or the merger's */
-    bool is_chosen;       /* the present key is sent */
+    enum pass pass;
+    struct names overtaken; /* keys of PASS_UNMARKED that a client has made meanwhile, so they are merged after all */
+    struct rdb_sink next;   /* the sender's or the merger's */
+    bool is_chosen;         /* the present key is sent */
 };
 
 /* Only a key that is known to be written or deleted is ever replaced. A missing one may have been written meanwhile. */
@@ -331,14 +345,18 @@ static bool begin_sending(void *context, const struct rdb_key *key, struct mailr
     struct lost_key lost = get(returning->keys, key->database, key->name);
     bool is_wanted = lost.fate == FATE_MISSING || lost.fate == FATE_MERGED ||
                      (delivery->replaces && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED));
-    returning->is_chosen =
-        is_wanted && merger_takes(key->type) == returning->is_for_queues && is_chosen(returning->keys, key);
+    bool is_overtaken = names_have(&returning->overtaken, key->database, key->name);
+    bool is_merged = may_merge(returning->keys, key) && (!needs_no_mark(key, lost) || is_overtaken);
+    enum pass pass = !merger_takes(key->type)                        ? PASS_OTHERS
+                     : may_merge(returning->keys, key) && !is_merged ? PASS_UNMARKED
+                                                                     : PASS_QUEUES;
+    returning->is_chosen = is_wanted && pass == returning->pass && is_chosen(returning->keys, key);
     if (!returning->is_chosen)
         return true;
-    delivery->advance(delivery->context);
+    if (!is_overtaken)
+        delivery->advance(delivery->context);
     returning->sender.keeps = lost.fate != FATE_WRITTEN;
-    returning->next =
-        may_merge(returning->keys, key) ? merger_sink(&returning->merger) : sender_sink(&returning->sender);
+    returning->next = is_merged ? merger_sink(&returning->merger) : sender_sink(&returning->sender);
     return returning->next.begin(returning->next.context, key, err);
 }
 
@@ -354,19 +372,48 @@ static bool end_sending(void *context, struct mailraft_error *err)
     return !returning->is_chosen || returning->next.end(returning->next.context, err);
 }
 
+static void see_existing(void *context, const struct rdb_key *key)
+{
+    struct returning *returning = context;
+    if (returning->pass == PASS_UNMARKED)
+        names_put(&returning->overtaken, key->database, key->name, text_from(""));
+    else
+        returning->delivery->keep(returning->delivery->context, key);
+}
+
+bool lost_keys_record(const struct lost_keys *keys, struct remote *remote)
+{
+    char digits[RDB_DIGITS_MAX];
+    struct pipeline pipeline = {.remote = remote};
+    struct text hash = text_from(keys->progress);
+    const struct text words[] = {text_from("HSETNX"), hash, hash, rdb_digits(digits, (int64_t)keys->present_index)};
+    for (uint64_t database = 0; database < DATABASE_COUNT; database++)
+        if (((keys->mergeable & ~keys->recorded) >> database & 1) != 0)
+            pipeline_put(&pipeline, &(struct rdb_key){database, hash, .expiry_ms = RDB_STAYS}, MEANS_NOTHING, words, 4);
+    return pipeline_finish(&pipeline);
+}
+
+/* Each pass awaits its answers, because the next one depends on them. */
 bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, const struct key_delivery *delivery)
 {
-    struct pipeline pipeline = {
-        .remote = delivery->remote, .see_existing = delivery->keep, .context = delivery->context};
-    struct returning returning = {keys, delivery, .sender.pipeline = &pipeline,
-                                  .merger = {&pipeline, .progress = text_from(keys->progress)}};
+    struct returning returning = {.keys = keys, .delivery = delivery};
+    struct pipeline pipeline = {.remote = delivery->remote, .see_existing = see_existing, .context = &returning};
     const struct rdb_sink sink = {&returning, begin_sending, send_part, end_sending, NULL};
-    bool good = !keys->has_queues || show(before, sink, keys->now_ms);
-    returning.is_for_queues = keys->has_queues;
-    rewind_expect_last_show(before);
-    if (!good || !show(before, sink, keys->now_ms))
-        delivery->remote->failed = true;
+    const enum pass last = keys->has_queues ? PASS_QUEUES : PASS_OTHERS;
+    returning.sender.pipeline = &pipeline;
+    returning.merger = (struct merger){&pipeline, .progress = text_from(keys->progress)};
+    if (keys->has_unmarked)
+        sender_learn_rights(&returning.sender);
+    returning.sender.lacks_names = false; /* other temporary names would leave no trace in the history */
+    for (enum pass pass = PASS_OTHERS; pipeline_finish(&pipeline) && pass <= last; pass++) {
+        returning.pass = pass;
+        if (pass == last)
+            rewind_expect_last_show(before);
+        if ((pass != PASS_UNMARKED || keys->has_unmarked) && !show(before, sink, keys->now_ms))
+            delivery->remote->failed = true;
+    }
+    names_fini(&returning.overtaken);
     merger_fini(&returning.merger);
     sender_fini(&returning.sender);
-    return pipeline_finish(&pipeline);
+    return !delivery->remote->failed;
 }

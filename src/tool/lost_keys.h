@@ -8,6 +8,10 @@
  *            5. lost_keys_send() with that state.
  * Functions: a library counts as a key of the database RDB_LIBRARIES, as it does for the mover.
  * Repeating: the writes of step 5 become history, too. So a second run finds these keys present, or deleted since.
+ * Merging:   a missing set or sorted set is restored as a whole, without a mark in the hash of merger.h, because marks
+ *            for all keys could fill the node. A plain undo before the merge leaves no marks either. Only the history
+ *            shows that such keys are back. So a merge first writes a *record* into that hash: a field that is named
+ *            like the hash, whose value is the index of the newest entry. A gap behind it may hide such keys.
  * Memory:    the names of the keys that were written since the flush. The names of all keys could take nearly as much
  *            as the data, so there is only a Bloom filter of them.
  * Errors:    those of the history and of the remote. */
@@ -37,22 +41,28 @@ enum fate {
     FATE_COUNT
 };
 
-/* The caller sets the first five fields, and leaves the rest zero. */
+/* The caller sets the first six fields, and leaves the rest zero. */
 struct lost_keys {
     struct patterns patterns; /* only keys that match one of these count; none: all keys */
     uint32_t databases;       /* a bit for each that counts. The caller may clear bits until step 3 */
     int64_t now_ms;           /* keys and fields that expire up to this date are gone */
     char progress[48];        /* the hash of merger.h; empty: nothing is merged */
-    bool has_gap;             /* in the history behind the flush. The caller may set this until step 4 */
+
+    /* The caller may set these until step 4. */
+    raft_index gap_end;       /* of the last gap in the history behind the flush; 0: there is none */
+    raft_index present_index; /* of the state of step 3 */
 
     /* Step 4 sets these. */
-    bool has_queues; /* a list, set or sorted set may come back */
+    bool has_queues;    /* a list, set or sorted set may come back */
+    bool has_unmarked;  /* a merge restores a key without a mark */
+    uint32_t mergeable; /* a bit for each database with a key that may be merged, and is not doubtful */
     uint64_t counts[FATE_COUNT];
     uint64_t bytes;        /* of the values that may come back */
     uint64_t buffer_bytes; /* the most that step 5 holds: one whole value, and a stream twice */
 
     bool has_new_ids;                     /* BullMQ has numbered a job since the flush */
     uint32_t had_progress, lost_progress; /* a bit for each database in which that hash was written; was then removed */
+    uint32_t recorded, may_hide;          /* a bit for each database that has the record; a gap behind it */
     struct rdb_sink restores;
     uint64_t *filter;
     size_t filter_words;
@@ -79,6 +89,9 @@ struct key_delivery {
     void (*advance)(void *context);                         /* one more key is on its way */
     void *context;
 };
+
+/* Writes the record of a merge into the databases that lack it. Call this before step 5. */
+bool lost_keys_record(const struct lost_keys *keys, struct remote *remote);
 
 /* Stores the missing keys in the cluster. Each appears at once, with its expiry, unless it is merged. Lists, sets and
  * sorted sets come last, because a worker drops a job if it gets its id before the job's own key is back. */

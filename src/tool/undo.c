@@ -240,7 +240,7 @@ static int list_flushes(struct undo *undo)
 static void plan_beginning(void *context, struct rewind_moment moment)
 {
     struct undo *undo = context;
-    undo->keys.has_gap = true;
+    undo->keys.gap_end = moment.index;
     undo->played = moment;
 }
 
@@ -282,6 +282,7 @@ static bool make_plan(struct undo *undo)
                            "This node's history has no flush at entry %" PRIu64 ". mailraft undo lists the flushes",
                            undo->flush.moment.index);
     undo->keys.databases &= undo->flush.databases;
+    undo->keys.present_index = undo->played.index;
     return lost_keys_compare(&undo->keys, undo->history) && seek_flush(undo) &&
            lost_keys_judge(&undo->keys, undo->history);
 }
@@ -357,8 +358,8 @@ static void show_plan(struct undo *undo)
     tool_say(tool, "All else stays as it is.");
     if (undo->keys.counts[FATE_BULL] > 0)
         tool_warn(tool, "the queues of BullMQ are not merged, because it uses its ids again. See history.md");
-    add_flag(plan, "has_gap", undo->keys.has_gap);
-    if (undo->keys.has_gap)
+    add_flag(plan, "has_gap", undo->keys.gap_end != 0);
+    if (undo->keys.gap_end != 0)
         tool_say(tool, "Warning: this node's history has a gap after the flush. Later deletions are unknown, so keys "
                        "that were deleted in it come back, too.");
 }
@@ -437,7 +438,10 @@ static int take_back(struct undo *undo)
         return tool_failed(tool);
     show_plan(undo);
     bool asks = planned_count(undo) > 0 && !tool_flag(tool, "yes");
-    if ((asks && !confirm(tool)) || (planned_count(undo) > 0 && !send_keys(undo)))
+    bool records = undo->keys.mergeable != 0 && (asks || tool_flag(tool, "yes"));
+    if ((asks && !confirm(tool)) ||
+        (records && !(ask_cluster(undo) && lost_keys_record(&undo->keys, &tool->contact->remote))) ||
+        (planned_count(undo) > 0 && !send_keys(undo)))
         return tool_failed(tool);
     uint64_t kept = undo->overtaken + (undo->replaces ? 0 : changed_count(undo));
     add_number(tool->result, "restored", undo->sent - undo->overtaken);
@@ -446,7 +450,7 @@ static int take_back(struct undo *undo)
     if (undo->keys.counts[FATE_DOUBTFUL] > 0)
         return tool_fail(tool, TOOL_ATTENTION,
                          "Some keys were not merged, because this history does not show whether an earlier undo "
-                         "has restored them. If none has, add --match '*'");
+                         "has restored them. Try another node. If none has, give their exact names with --match");
     if ((asks ? undo->overtaken : kept) == 0 || tool_flag(tool, "keep"))
         return TOOL_DONE;
     return tool_fail(tool, TOOL_ATTENTION,

@@ -1,10 +1,12 @@
 """merging.py TEST - tests of mailraft undo --merge. It is run as lone.py is."""
+import os
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from lib.daemon import main
+from lib.daemon import MAILRAFT, main
 from lib.nodes import configure, flood, member, run_nodes
-from lib.tool import tool
-from processes import wait_for
+from lib.tool import recipe_for_queues, tool
+from processes import WAIT_S, spawn, wait_for
 
 JOBS = [f"{n:0100}" for n in range(4000)]  # several batches, and too large for one RESTORE
 
@@ -90,6 +92,78 @@ def the_user_decides_if_the_history_may_hide_a_plain_undo():
     undo("--merge", "--match", "*")
     undo("--merge")
     assert user.lrange("queue", 0, -1) == ["third", "first", "second"]
+
+
+def missing_sets_get_no_marks_and_come_back_once():
+    user = start()
+    assert all(user.sadd(f"set:{n}", "old") for n in range(50)) and user.zadd("large", dict.fromkeys(JOBS, 1))
+    assert user.rpush("list", "old")
+    undo = flush(user)
+    assert undo("--merge")["restored"] == 52 and user.zcard("large") == len(JOBS)
+    progress, = user.keys("mailraft-move:*")
+    assert set(user.hkeys(progress)) == {"list", progress}
+    assert user.spop("set:1") and user.zpopmin("large") and user.lpop("list")
+    assert undo("--merge")["restored"] == 0 and not user.exists("set:1", "list")
+
+
+def a_set_that_a_producer_makes_during_the_merge_is_merged():
+    user = start()
+    assert user.sadd("set", "old") and user.zadd("large", dict.fromkeys(JOBS, 1))
+    user.flushall()
+    index = str(tool("undo", "--config", "1.json")["flushes"][-1]["index"])
+    terminal, its_end = os.openpty()
+    undo = spawn(MAILRAFT, "undo", index, "--merge", "--config", "1.json", stdin=its_end, log="out")
+    wait_for("the question", lambda: "[y/N]" in Path("out").read_text())
+    assert user.sadd("set", "new") and user.zadd("large", {"new": 2}) and os.write(terminal, b"y\n")
+    assert undo.wait(WAIT_S) == 0 and "restored=2 kept=0" in Path("out").read_text(), Path("out").read_text()
+    assert user.smembers("set") == {"old", "new"} and user.zcard("large") == len(JOBS) + 1
+    assert len(user.keys("mailraft-move:*")) == 1
+
+
+def a_gap_behind_the_beginning_of_a_merge_makes_a_missing_set_doubtful():
+    def make_gap():
+        index = user.info("raft")["raft_commit_index"]
+        wait_for("a gap", lambda: all(user.set("hot", "v" * 100_000) for _ in range(100)) and
+                 tool("undo", "--config", "1.json", status=None)["spans"][-1]["begins"]["index"] > index)
+
+    user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
+    assert user.sadd("first", "job") and user.sadd("second", "job") and user.rpush("list", "job")
+    undo = flush(user)
+    make_gap()
+    assert undo("--merge", "--match", "f*")["restored"] == 1 and user.spop("first")
+    make_gap()
+    result = undo("--merge", status=3)
+    assert (result["plan"]["doubtful"], result["restored"]) == (3, 0) and not user.exists("first", "second"), result
+    assert undo("--merge", "--match", "second")["restored"] == 1
+
+
+def a_merge_with_nothing_to_add_still_leaves_its_record():
+    user = start()
+    user.rpush("queue", "job")
+    undo = flush(user)
+    assert undo()["restored"] == 1 and user.keys() == ["queue"]
+    assert undo("--merge")["restored"] == 0 and len(user.keys("mailraft-move:undo:*")) == 1
+
+
+def the_manuals_recipe_merges_only_queues():
+    user = start()
+    lists = "queue:default", "celery", "celery\x06\x163", "rq:queue:default"
+    sorted_sets = "schedule", "retry", "dead", "rq:scheduled:default"
+
+    def fill(element):
+        assert all(user.rpush(name, element) for name in (*lists, "semaphore"))
+        assert all(user.zadd(name, {element: 1}) for name in (*sorted_sets, "scores"))
+
+    fill("old")
+    user.sadd("untouched", "old")
+    undo = flush(user)
+    fill("new")
+    plain, merge = recipe_for_queues()
+    for words in plain, merge, merge:
+        undo(*words)
+    assert all(user.lrange(name, 0, -1) == ["new", "old"] for name in lists)
+    assert all(user.zcard(name) == 2 for name in sorted_sets)
+    assert user.llen("semaphore") == user.zcard("scores") == user.scard("untouched") == 1
 
 
 def a_job_is_back_before_its_id():

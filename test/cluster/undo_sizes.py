@@ -15,13 +15,13 @@ LIMIT = 160 * MIB
 COUNT = 22000  # of values with 4 KB, which take more than half of the limit
 
 
-def start_container():
+def start_container(limit=LIMIT, data="100mb"):
     """The limit is only a file, which the node and the tools read."""
     Path("group").mkdir()
     Path("group/memory").symlink_to(".")
-    Path("group/memory.max").write_text(str(LIMIT))
+    Path("group/memory.max").write_text(str(limit))
     subprocess.run(["mount", "--bind", "group", "/sys/fs/cgroup"], check=True)
-    configure(1, max_memory_bytes="100mb", history_ms=86400000)
+    configure(1, max_memory_bytes=data, history_ms=86400000)
     run_nodes(1)
 
 
@@ -31,22 +31,22 @@ def start_full_container():
         member(1).eval("for i = ARGV[1], ARGV[1] + 199 do redis.call('SETRANGE', i, 3990, i) end", 0, first)
 
 
-def flush(user):
+def flush(user, limit=LIMIT):
     """Returns its index."""
     user.flushdb()
     Path("group/memory.max").write_text("max")
     index = tool("undo", *CONFIG)["flushes"][-1]["index"]
-    Path("group/memory.max").write_text(str(LIMIT))
+    Path("group/memory.max").write_text(str(limit))
     return str(index)
 
 
-def undo_within_limit(index, **environment):
+def undo_within_limit(index, limit=LIMIT, **environment):
     """Returns the exit status and the errors."""
     command = [MAILRAFT, "undo", index, "--yes", *CONFIG]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=os.environ | environment) as undo:
         while True:
             try:
-                assert bytes_of(nodes[1].pid, "RssAnon") + bytes_of(undo.pid, "RssAnon") < LIMIT
+                assert bytes_of(nodes[1].pid, "RssAnon") + bytes_of(undo.pid, "RssAnon") < limit
                 undo.wait(0.01)
             except subprocess.TimeoutExpired:
                 continue
@@ -61,6 +61,17 @@ def a_flush_of_all_data_is_undone_although_they_do_not_fit_twice():
     assert status == 0, errors
     assert member(1).dbsize() == COUNT and member(1).get(4711) == "\0" * 3990 + "4711"
     assert not list(Path("data1").glob("mailraft-*"))
+
+
+def a_small_flush_is_undone_beside_data_that_only_just_fit_twice():
+    start_container(512 * MIB, "230mb")
+    while member(1).info("memory")["used_memory"] < 212 * MIB:
+        member(1).eval("for i = 1, 500 do redis.call('SETRANGE', ARGV[1] .. i, 3890, 'x') end", 0, os.urandom(6))
+    user = member(1, db=1)
+    user.set("lost", "value")
+    index = flush(user, 512 * MIB)
+    status, errors = undo_within_limit(index, 512 * MIB)
+    assert status == 0 and user.get("lost") == "value", errors
 
 
 def beside_too_much_other_data_undo_names_a_way_that_works():

@@ -4,6 +4,8 @@ import os
 import random
 import signal
 import subprocess
+import time
+from datetime import datetime
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, REDIS_7, SOURCE, client, main, port_of
@@ -192,7 +194,12 @@ def a_pause_has_its_node_and_its_length():
     assert "127.0.0.1:6379 waits" in Path("progress").read_text().splitlines()[lines + 2]
     server.send_signal(signal.SIGCONT)
     run.await_calls(40)
-    pause = max(run.finish(0)["pauses"], key=lambda pause: pause["length_us"])
+    assert client().hlen(*client().keys()) <= 6, "marks that are judged are deleted"
+    result = run.finish(0)
+    pause = max(result["pauses"], key=lambda pause: pause["length_us"])
+    began = result["longest_pauses"][0].pop("began")
+    assert result["longest_pauses"][0] == pause and f"at {began} for" in str(result["text"]), result
+    assert 1 < time.time() - datetime.fromisoformat(began).timestamp() < WAIT_S
     longest = max(call["return_us"] - call["call_us"] for call in run.read())
     assert pause["node"] == "127.0.0.1:6379" and not pause["until_the_end"], pause
     assert 1e6 < longest <= pause["length_us"] < 2 * longest, pause
@@ -259,6 +266,23 @@ def each_url_has_its_own_login_and_mistakes_end_it_at_once():
     doubts = tool("verify", "redis://:sesame@127.0.0.1", status=4)["doubts"]
     assert "NOPERM" in doubts[0] and "cut short" in doubts[-1], doubts
     assert "refused" in tool("verify", "redis://127.0.0.1:6381", status=4)["error"]
+
+
+def a_failure_to_connect_names_the_next_step():
+    def error_of(*words):
+        return tool(*words, status=None)["error"]
+
+    ids = init(*HOSTS)
+    os.symlink("my cluster", "mailraft-cluster")
+    run_nodes(1)
+    assert "mailraft status --wait" in error_of("verify", *config(1))
+    assert "node1/mailraft.json" in error_of("status", "--config", "my cluster")
+    run_nodes(*ids[1:])
+    tool("status", "--wait", "60", *config(1))
+    for command in "status", "verify":
+        assert "--config mailraft-cluster/node1/mailraft.json" in error_of(command)
+        assert "--tls-ca" in error_of(command, "--url", "rediss://127.0.0.1")
+    assert "--tls-ca" in error_of("verify", "rediss://127.0.0.1")
 
 
 if __name__ == "__main__":

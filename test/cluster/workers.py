@@ -14,7 +14,7 @@ from pathlib import Path
 from lib.applications import AHEAD, ALL_KINDS, WORKERS, Applications
 from lib.daemon import MAILRAFTD, SOURCE, client, main, start, stop
 from lib.hosts import add_bridge, add_host, host, run
-from lib.tool import config, tool
+from lib.tool import config, recipe_for_queues, tool
 from processes import end, kill, nodes, spawn
 
 ROUNDS = int(os.environ["ROUNDS"])
@@ -142,9 +142,7 @@ def faults():
     print(applications)
 
 
-def undo_by_manual(option):
-    page = (SOURCE / "conf/manual/history.md").read_text()
-    options = shlex.split(re.search(rf"mailraft undo 4711 ({option}[^`\n]*)", page)[1])
+def undo(*options):
     return tool("undo", str(tool("undo", *config(1))["flushes"][-1]["index"]), "--yes", *options, *config(1))
 
 
@@ -174,16 +172,18 @@ def flush():
     signal_workers(applications, signal.SIGCONT)
     applications.make_busy()
     assert all(len(each.lost()) > 50 for each in applications), applications
-    for _ in range(2):
-        undo_by_manual("--merge")
-    applications.make_busy()
     applications.make_idle()
     applications.await_all("must finish", lambda _: not user.exists("bull:jobs:wait", "bull:jobs:active"))
     for worker in bull.workers:
         end(worker)
     user.unlink(*user.keys("bull:*"))
-    undo_by_manual("--replace")
+    page = (SOURCE / "conf/manual/history.md").read_text()
+    undo(*shlex.split(re.search(r"mailraft undo 4711 (--replace[^`]*)", page)[1]))
     bull.workers = [bull.start("worker", i) for i in range(WORKERS)]
+    applications.make_busy()
+    plain, merge = recipe_for_queues()
+    for options in plain, merge, merge:
+        undo(*options)
     applications.make_busy()
     applications.make_idle()
     applications.await_all("must run each waiting job", lambda each: each.lost() <= held[each])

@@ -7,7 +7,8 @@
 #include "base/clock.h"
 #include "base/disk.h"
 
-#define RESERVE_SHARE     8 /* this part of the limit stays free for the node */
+#define RESERVE_SHARE     16                 /* this part of the limit stays free for the node */
+#define RESERVE_BYTES_MIN (16 * 1024 * 1024) /* unless that is more than an eighth of the limit */
 #define RESERVE_BYTES_MAX (128 * 1024 * 1024)
 #define BYTES_PER_US      4000 /* no tool takes memory faster */
 #define PAUSE_US_MIN      1000
@@ -41,7 +42,8 @@ void memory_share_init(struct memory_share *share, const char *data_dir)
 uint64_t memory_share_left(const struct memory_share *share)
 {
     uint64_t free_bytes = memory_limit_free_bytes(&share->limit, share->node_pid);
-    return free_bytes - MIN(free_bytes, MIN(share->limit.bytes / RESERVE_SHARE, RESERVE_BYTES_MAX));
+    uint64_t part = share->limit.bytes / RESERVE_SHARE, reserve = MAX(part, MIN(2 * part, RESERVE_BYTES_MIN));
+    return free_bytes - MIN(free_bytes, MIN(reserve, RESERVE_BYTES_MAX));
 }
 
 bool memory_share_lasts(struct memory_share *share)

@@ -1,12 +1,29 @@
 #include "tool/verify/checker.h"
 
-/* Also returns true for a write so old that the ring may have forgotten it. */
-static bool was_uncertain(const struct checker *checker, int64_t number)
+#include "base/buffer.h"
+
+static size_t count_open(const struct checker *checker)
 {
-    for (int i = 0; i < CHECKER_UNCERTAIN_MAX; i++)
-        if (checker->uncertain[i] == number)
-            return number != 0;
-    return number < checker->uncertain[checker->uncertain_count % CHECKER_UNCERTAIN_MAX];
+    return checker->open.size / sizeof(int64_t);
+}
+
+void checker_see_mark(struct checker *checker, struct operation *call, int64_t number, int64_t times)
+{
+    int64_t *open = (void *)checker->open.bytes;
+    size_t place = count_open(checker);
+    while (place > 0 && open[place - 1] != number)
+        place--;
+    call->has_repetition |= times > 1;
+    call->late += place > 0;
+    if (place > 0 && call->number != 0) {
+        open[place - 1] = open[count_open(checker) - 1];
+        checker->open.size -= sizeof *open;
+    }
+}
+
+void checker_fini(struct checker *checker)
+{
+    buffer_fini(&checker->open);
 }
 
 /* Compares `first`, because a write may already have made the missing key anew. */
@@ -16,7 +33,8 @@ static bool has_vanished(const struct operation *call, const struct operation *e
 }
 
 /* Judges what has happened since the latest acknowledged write. Only uncertain writes may have run. */
-static enum violation judge_gap(struct checker *checker, int64_t count, int64_t last, struct operation *earlier)
+static enum violation judge_gap(const struct checker *checker, const struct operation *call, int64_t count,
+                                int64_t last, struct operation *earlier)
 {
     if (checker->written.is_partial)
         return VIOLATION_NONE;
@@ -24,12 +42,9 @@ static enum violation judge_gap(struct checker *checker, int64_t count, int64_t 
         return VIOLATION_LOST;
     *earlier = checker->written;
     int64_t added = count - earlier->value.count;
-    if (added == 0)
-        return last == earlier->number ? VIOLATION_NONE : VIOLATION_LOST;
-    if (added > checker->open || !was_uncertain(checker, last))
+    if (added > call->late || call->has_repetition)
         return VIOLATION_TWICE;
-    checker->open -= added;
-    return VIOLATION_NONE;
+    return added < call->late || (added == 0 && last != earlier->number) ? VIOLATION_LOST : VIOLATION_NONE;
 }
 
 static enum violation judge_write(struct checker *checker, const struct operation *call, struct operation *earlier,
@@ -37,7 +52,7 @@ static enum violation judge_write(struct checker *checker, const struct operatio
 {
     enum violation found = VIOLATION_UNPROVEN;
     if (!may_evict || !has_vanished(call, earlier))
-        found = judge_gap(checker, call->value.count - 1, call->previous, earlier);
+        found = judge_gap(checker, call, call->value.count - 1, call->previous, earlier);
     checker->has_lost |= found == VIOLATION_LOST;
     checker->written = checker->newest = *call;
     return found;
@@ -54,7 +69,7 @@ static enum violation judge_read(struct checker *checker, const struct operation
     if (checker->has_lost || call->value.first != newest->first || call->value.count <= newest->count)
         return VIOLATION_NONE;
     checker->newest = *call;
-    int64_t most = checker->written.value.count + checker->open + 1; /* one write may be in flight */
+    int64_t most = checker->written.value.count + (int64_t)count_open(checker) + 1; /* one write may be in flight */
     return call->value.count > most && !checker->written.is_partial ? VIOLATION_TWICE : VIOLATION_NONE;
 }
 
@@ -66,10 +81,8 @@ struct operation checker_begin(const struct checker *checker)
 enum violation checker_end(struct checker *checker, const struct operation *call, struct operation *earlier,
                            bool may_evict)
 {
-    if (call->outcome == OPERATION_UNCERTAIN && call->number != 0) {
-        checker->uncertain[checker->uncertain_count++ % CHECKER_UNCERTAIN_MAX] = call->number;
-        checker->open++;
-    }
+    if (call->outcome == OPERATION_UNCERTAIN && call->number != 0)
+        mailraft_buffer_put(&checker->open, &call->number, sizeof call->number);
     if (call->outcome != OPERATION_OK)
         return VIOLATION_NONE;
     if (call->is_partial) {
@@ -90,5 +103,5 @@ enum violation checker_finish(struct checker *checker, const struct operation *r
     *earlier = checker->written;
     if (may_evict && has_vanished(read, earlier))
         return VIOLATION_UNPROVEN;
-    return judge_gap(checker, read->value.count, read->value.last, earlier);
+    return judge_gap(checker, read, read->value.count, read->value.last, earlier);
 }

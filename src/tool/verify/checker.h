@@ -2,10 +2,10 @@
  *
  * The writer numbers its writes from 1, and sends each once. A write is one transaction, which changes all fields of
  * struct counter_value. An uncertain write may be executed at any later time, so the count alone cannot tell it from a
- * write that ran twice. That is why each write also returns the number of the write that ran before it.
+ * write that ran twice. That is why each write also raises its *mark*, a field that is named by its number. An
+ * uncertain write explains a higher count only when its mark shows, and only once.
  *
- * Exactness: a correct server never shows a violation. After the first, later ones may be its consequences. A fault
- *            can go unnoticed only if an uncertain write runs just after it, while a second one is still open.
+ * Exactness: a correct server never shows a violation. After the first, later ones may be its consequences.
  * Order:     call checker_begin() before a call is sent, and checker_end() after its answer. No clock is needed.
  * Threads:   one at a time. */
 #ifndef TOOL_CHECKER_H
@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CHECKER_UNCERTAIN_MAX 1024
+#include "mailraft/buffer.h"
 
 enum violation {
     VIOLATION_LOST,
@@ -38,8 +38,10 @@ struct operation {
     int64_t number; /* of a write; 0: this is a read */
     enum operation_outcome outcome;
     bool is_partial;            /* of an OK write: some of its commands have failed, so its value is not valid */
+    bool has_repetition;        /* of an OK write or a final read: a mark was raised twice */
     struct counter_value value; /* of an OK call. A write has the value after it */
     int64_t previous;           /* of an OK write: `last` before it */
+    int64_t late; /* of an OK write or a final read: how many open writes have their marks; see checker_see_mark() */
 
     /* The checker only keeps these, as evidence. */
     const char *node;
@@ -50,15 +52,19 @@ struct operation {
 struct checker {
     struct operation written; /* the latest acknowledged write */
     struct operation newest;  /* the call with the highest count since then. A later call must not find a lower one */
-    int64_t open;             /* this many uncertain writes may still run */
-    int64_t uncertain[CHECKER_UNCERTAIN_MAX]; /* a ring with the numbers of the latest uncertain writes */
-    uint64_t uncertain_count;
-    int64_t difference; /* between count and copy, as it was last reported */
-    bool has_lost;      /* a replica may still have the lost writes, so reads no longer raise `newest` */
+    struct mailraft_buffer open; /* the numbers (int64_t) of the uncertain writes that may still run */
+    int64_t difference;          /* between count and copy, as it was last reported */
+    bool has_lost;               /* a replica may still have the lost writes, so reads no longer raise `newest` */
 };
 
 /* Returns the earlier call that the next one must not fall behind. */
 struct operation checker_begin(const struct checker *checker);
+
+/* Notes a mark that an OK call has found, before that call is judged. If the call is a write, the marked one is no
+ * longer open, because later calls are compared with this one. */
+void checker_see_mark(struct checker *checker, struct operation *call, int64_t number, int64_t times);
+
+void checker_fini(struct checker *checker);
 
 /* Judges a call. *earlier: comes from checker_begin(), and afterwards is the call that a violation contradicts. */
 enum violation checker_end(struct checker *checker, const struct operation *call, struct operation *earlier,

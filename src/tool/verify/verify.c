@@ -3,15 +3,19 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "mailraftd/backups/rewind.h"
 #include "tool/roster.h"
 #include "tool/verify/workload.h"
 
 #define DURATION_S   600
+#define LONGEST_MAX  5 /* pauses */
 #define RATE         50
 #define WRITES_LEAST 100 /* a pass needs this many at all nodes together */
 #define READS_LEAST  20  /* and this many at each node */
@@ -200,24 +204,52 @@ static void report_nodes(struct tool *tool, const struct workload *workload)
         doubt(tool, "fewer than %d writes were acknowledged", WRITES_LEAST);
 }
 
-static void report_pauses(struct tool *tool, const struct workload *workload)
+static int64_t length_of(const struct workload_pause *pause)
 {
+    return pause->ended_us - pause->began_us;
+}
+
+/* began: the time of day; NULL: the pause is shown by the seconds since the start. */
+static void report_pause(struct tool *tool, struct json_object *list, const struct workload_pause *pause,
+                         const char *began)
+{
+    char start[32];
+    const char *calls = !pause->writes ? "reads" : pause->reads ? "reads and writes" : "writes";
+    struct json_object *item = add_item(list);
+    add_text(item, "node", pause->node->reader.remote.name);
+    add_text(item, "calls", calls);
+    add_number(item, "began_us", (uint64_t)pause->began_us);
+    add_number(item, "length_us", (uint64_t)length_of(pause));
+    add_flag(item, "until_the_end", pause->is_open);
+    if (began != NULL)
+        add_text(item, "began", began);
+    snprintf(start, sizeof start, "%7.2f s", seconds(pause->began_us));
+    tool_say(tool, "  at %s for %6.2f s: %s at %s%s", began != NULL ? began : start, seconds(length_of(pause)), calls,
+             pause->node->reader.remote.name, pause->is_open ? ", until the end" : "");
+}
+
+static int compare_lengths(const void *one, const void *other)
+{
+    return (length_of(one) < length_of(other)) - (length_of(one) > length_of(other));
+}
+
+/* Leaves the pauses sorted by their lengths. */
+static void report_pauses(struct tool *tool, struct workload *workload)
+{
+    char began[REWIND_TIME_MAX];
+    size_t count = MIN(workload->pause_count, WORKLOAD_PAUSES_MAX);
     struct json_object *list = add_list(tool->result, "pauses");
     add_number(tool->result, "pause_count", workload->pause_count);
     tool_say(tool, "\nPauses: %" PRIu64, workload->pause_count);
-    for (uint64_t i = 0; i < workload->pause_count && i < WORKLOAD_PAUSES_MAX; i++) {
-        const struct workload_pause *pause = &workload->pauses[i];
-        const char *calls = !pause->writes ? "reads" : pause->reads ? "reads and writes" : "writes";
-        struct json_object *item = add_item(list);
-        add_text(item, "node", pause->node->reader.remote.name);
-        add_text(item, "calls", calls);
-        add_number(item, "began_us", (uint64_t)pause->began_us);
-        add_number(item, "length_us", (uint64_t)(pause->ended_us - pause->began_us));
-        add_flag(item, "until_the_end", pause->is_open);
-        tool_say(tool, "  at %7.2f s for %6.2f s: %s at %s%s", seconds(pause->began_us),
-                 seconds(pause->ended_us - pause->began_us), calls, pause->node->reader.remote.name,
-                 pause->is_open ? ", until the end" : "");
-    }
+    for (size_t i = 0; i < count; i++)
+        report_pause(tool, list, &workload->pauses[i], NULL);
+    qsort(workload->pauses, count, sizeof *workload->pauses, compare_lengths);
+    list = add_list(tool->result, "longest_pauses");
+    if (count > 0)
+        tool_say(tool, "The longest:");
+    for (const struct workload_pause *pause = workload->pauses; pause < workload->pauses + MIN(count, LONGEST_MAX);
+         pause++)
+        report_pause(tool, list, pause, rewind_format_time(workload->began_wall_us + pause->began_us, began));
 }
 
 static void report_call(struct tool *tool, struct json_object *list, const struct operation *call, const char *key)
@@ -248,7 +280,7 @@ static void report_violations(struct tool *tool, const struct workload *workload
     }
 }
 
-static int report(struct tool *tool, const struct workload *workload)
+static int report(struct tool *tool, struct workload *workload)
 {
     report_nodes(tool, workload);
     report_pauses(tool, workload);
@@ -272,6 +304,16 @@ static int report(struct tool *tool, const struct workload *workload)
     return fails ? TOOL_ATTENTION : passes ? TOOL_DONE : TOOL_UNKNOWN;
 }
 
+static int fail_to_begin(struct tool *tool)
+{
+    const struct mailraft_error cause = tool->err;
+    if (error_is(&cause, &CONNECT_ERROR) || strstr(cause.message, "CLUSTERDOWN") != NULL)
+        error_raise(&tool->err, cause.class,
+                    "%s. A node may refuse clients while it has no leader: mailraft status --wait 60 waits for one",
+                    cause.message);
+    return tool_failed(tool);
+}
+
 static int run_workload(struct tool *tool, struct workload *workload, int64_t duration_s)
 {
     sigset_t signals = block_signals();
@@ -281,7 +323,9 @@ static int run_workload(struct tool *tool, struct workload *workload, int64_t du
     bool is_removed = workload_stop(workload), is_written = close_calls(workload);
     if (poll(&(struct pollfd){.fd = fileno(stdout)}, 1, 0) > 0) /* Ctrl-C has also ended a program such as tee */
         tool->out = stderr;
-    int status = is_started ? report(tool, workload) : tool_failed(tool);
+    if (!is_started)
+        contact_advise(tool);
+    int status = is_started ? report(tool, workload) : fail_to_begin(tool);
     int failure = status == TOOL_DONE ? TOOL_FAILED : status;
     if (!is_removed)
         status = tool_fail(tool, failure, "Couldn't remove the keys %s:*; delete them with DEL", workload->prefix);
@@ -299,7 +343,7 @@ static int run_verify(struct tool *tool)
     bool good = tool_option_number(tool, "duration", 1, INT32_MAX, &duration_s) &&
                 tool_option_number(tool, "rate", 1, 10000, &workload->rate) &&
                 (tool->count > 0 ? add_urls : add_cluster)(tool, workload) && open_calls(tool, workload);
-    int status = good ? run_workload(tool, workload, duration_s) : tool_failed(tool);
+    int status = good ? run_workload(tool, workload, duration_s) : fail_to_begin(tool);
     memory_free(workload);
     return status;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "admin/json_fields.h"
+#include "base/buffer.h"
 #include "base/clock.h"
 #include "base/random.h"
 #include "resp/number.h"
@@ -12,7 +13,12 @@
 #define CONNECT_S      2
 #define SILENCE_S      6 /* a node without a leader says so after 5 seconds, by default */
 #define FINAL_US       10000000
-#define WRITE_COMMANDS 6
+#define WRITE_COMMANDS 9
+#define DELETED_MAX    16 /* marks, by one write */
+
+struct mark {
+    int64_t number, times;
+};
 
 int64_t workload_now_us(const struct workload *workload)
 {
@@ -70,6 +76,46 @@ static void send_read(struct workload_client *client, const char *key, struct op
     call->value = (struct counter_value){number_in(at[0]), number_in(at[1]), number_in(at[2]), number_in(at[3])};
 }
 
+/* Takes the answer to HGETALL. Returns the fields that are no marks. */
+static struct counter_value take_hash(struct workload_client *client, struct answer hash)
+{
+    struct counter_value value = {.count = 0};
+    buffer_clear(&client->marks);
+    for (int64_t i = 0; hash.type == '*' && i + 1 < hash.number; i += 2) {
+        struct text name = hash.elements[i].text;
+        struct mark mark = {.times = number_in(hash.elements[i + 1])};
+        if (number_read(name, &mark.number))
+            mailraft_buffer_put(&client->marks, &mark, sizeof mark);
+        else
+            *(text_is(name, "count")   ? &value.count
+              : text_is(name, "copy")  ? &value.copy
+              : text_is(name, "first") ? &value.first
+                                       : &value.last) = mark.times;
+    }
+    return value;
+}
+
+static void send_final_read(struct workload_client *client, const char *key, struct operation *call)
+{
+    remote_say(&client->remote, "HGETALL %s", key);
+    struct answer answer = take(client);
+    call->outcome = answer.type == '*' ? OPERATION_OK : call->outcome;
+    call->value = take_hash(client, answer);
+}
+
+/* Deletes marks that are judged. The mark 0 never exists, and keeps the command valid. */
+static void delete_marks(struct workload_client *client, const char *key)
+{
+    char digits[DELETED_MAX][24];
+    const char *words[DELETED_MAX + 4] = {"HDEL", key, "0"};
+    const struct mark *marks = (const void *)client->marks.bytes;
+    for (size_t i = 0; i < DELETED_MAX && i < client->marks.size / sizeof *marks; i++) {
+        snprintf(digits[i], sizeof digits[i], "%" PRId64, marks[i].number);
+        words[i + 3] = digits[i];
+    }
+    remote_put_words(&client->remote, words);
+}
+
 static void take_result(struct workload_client *client, struct operation *call)
 {
     struct answer answer = take(client);
@@ -79,14 +125,15 @@ static void take_result(struct workload_client *client, struct operation *call)
     call->outcome = is_refused ? OPERATION_REFUSED : OPERATION_UNCERTAIN;
     if (answer.type != '*' || answer.number != WRITE_COMMANDS)
         return;
-    int done = (at[0].type != '-') + (at[4].type != '-') + (at[5].type != '-'); /* HINCRBY, HSET, HINCRBY */
+    int done = (at[0].type != '-') + (at[4].type != '-') + (at[7].type != '-'); /* count, last, copy */
     if (done == 0)
         error_raise(&client->err, &SERVER_ERROR, "%s", answer_string(at[0]));
     call->outcome = done > 0 ? OPERATION_OK : OPERATION_REFUSED;
     for (int i = 0; i < WRITE_COMMANDS; i++)
         call->is_partial |= at[i].type == '-';
-    call->value = (struct counter_value){number_in(at[0]), number_in(at[5]), number_in(at[2]), call->number};
+    call->value = (struct counter_value){number_in(at[0]), number_in(at[7]), number_in(at[2]), call->number};
     call->previous = number_in(at[3]);
+    take_hash(client, at[8]);
 }
 
 /* MULTI goes ahead alone. If it were refused in a pipeline, the commands behind it would run one by one. */
@@ -104,7 +151,10 @@ static void send_write(struct workload_client *client, const char *key, struct o
     remote_say(remote, "HGET %s first", key);
     remote_say(remote, "HGET %s last", key);
     remote_say(remote, "HSET %s last %" PRId64, key, call->number);
+    delete_marks(client, key);
+    remote_say(remote, "HINCRBY %s %" PRId64 " 1", key, call->number);
     remote_say(remote, "HINCRBY %s copy 1", key);
+    remote_say(remote, "HGETALL %s", key);
     remote_say(remote, "EXEC");
     for (int i = 0; i < WRITE_COMMANDS; i++)
         take(client);
@@ -126,14 +176,14 @@ struct json_object *workload_describe(const struct operation *call, const char *
 }
 
 /* Sends a call, and writes it into the file of calls. */
-static void send_call(struct workload_client *client, const char *key, struct operation *call)
+static void send_call(struct workload_client *client, const char *key, struct operation *call, bool is_final)
 {
     struct workload *workload = client->workload;
     client->err.message[0] = '\0';
     bool is_connected = reconnect(client);
     call->began_us = workload_now_us(workload);
     if (is_connected)
-        (call->number != 0 ? send_write : send_read)(client, key, call);
+        (call->number != 0 ? send_write : is_final ? send_final_read : send_read)(client, key, call);
     call->ended_us = workload_now_us(workload);
     if (workload->calls == NULL)
         return;
@@ -224,12 +274,16 @@ static struct operation make_call(struct workload_client *client, struct workloa
     struct operation earlier = checker_begin(&owner->checker);
     if (client->waiting_since_us == 0)
         client->waiting_since_us = workload_now_us(workload);
+    bool is_final = workload->phase == WORKLOAD_FINAL_READS;
     mutex_unlock(&workload->mutex);
-    send_call(client, owner->key, &call);
+    send_call(client, owner->key, &call, is_final);
     if (call.outcome == OPERATION_OK && call.value.first != earlier.value.first)
         ask_for_policy(client); /* it may have changed */
     mutex_lock(&workload->mutex);
     count_call(client, &call);
+    const struct mark *marks = (const void *)client->marks.bytes;
+    for (size_t i = 0; call.outcome == OPERATION_OK && i < client->marks.size / sizeof *marks; i++)
+        checker_see_mark(&owner->checker, &call, marks[i].number, marks[i].times);
     enum violation found = checker_end(&owner->checker, &call, &earlier, workload->may_evict);
     int64_t *behind = &client->node->stale_behind[owner - workload->nodes];
     if (found != VIOLATION_STALE || *behind != earlier.value.count)
@@ -344,6 +398,7 @@ bool workload_start(struct workload *workload, struct mailraft_error *err)
         sprintf(stpcpy(workload->nodes[i].key, workload->prefix), ":%d", i + 1);
     bool good = connect_all(workload, err);
     workload->began_us = clock_now_us() - 1;
+    workload->began_wall_us = clock_wall_us();
     for (int i = 0; good && i < 2 * workload->count; i++) {
         struct workload_client *client = client_at(workload, i);
         client->is_started = good =
@@ -396,6 +451,8 @@ bool workload_stop(struct workload *workload)
         if (client->waiting_since_us != 0 && client->waiting_since_us < ended_us)
             add_pause(client, ended_us, true);
         remote_close(&client->remote);
+        buffer_fini(&client->marks);
+        checker_fini(&workload->nodes[i % workload->count].checker);
     }
     wake_fini(&workload->wake);
     mutex_fini(&workload->mutex);

@@ -24,6 +24,7 @@ struct workload_client {
     bool is_started;
     struct remote remote;
     struct mailraft_error err;
+    struct mailraft_buffer marks; /* a struct mark for each that its last OK call has found */
 
     /* Results. */
     uint64_t counts[OPERATION_UNCERTAIN + 1]; /* of calls, by their outcome */
@@ -54,7 +55,7 @@ struct workload {
     char prefix[40];
     int count;
     struct workload_node nodes[MEMBERS_MAX];
-    int64_t began_us;
+    int64_t began_us, began_wall_us;
     struct mutex mutex;
     struct wake wake; /* a write is acknowledged */
 

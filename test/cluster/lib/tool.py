@@ -1,9 +1,11 @@
 """Runs the tool, and the clusters that its init makes."""
 import json
+import re
+import shlex
 import subprocess
 from pathlib import Path
 
-from lib.daemon import MAILRAFT, MAILRAFTD, start
+from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, start
 from processes import WAIT_S, launch, wait_for
 
 
@@ -13,6 +15,12 @@ def tool(*words, status=0):
     result = json.loads((done.stdout or done.stderr).splitlines()[-1])
     assert done.returncode == result["exit_status"] and status in (None, done.returncode), done
     return result
+
+
+def recipe_for_queues():
+    """Returns the options of the manual's two commands that undo a flush of job queues."""
+    page = (SOURCE / "conf/manual/history.md").read_text().partition("# Job queues")[2].replace("\\\n", " ")
+    return [shlex.split(options) for options in re.findall(r"^ +mailraft undo 4711(.*)", page, re.MULTILINE)]
 
 
 def start_alone(*words):

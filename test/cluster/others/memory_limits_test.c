@@ -18,6 +18,7 @@ SCRIPTED(deletions_make_room_only_for_values_that_fill_their_gaps)
 #define UNDOING(...) ISOLATED_TEST(memory_limits, "test/cluster/undo_sizes.py", __VA_ARGS__)
 
 UNDOING(a_flush_of_all_data_is_undone_although_they_do_not_fit_twice)
+UNDOING(a_small_flush_is_undone_beside_data_that_only_just_fit_twice)
 UNDOING(beside_too_much_other_data_undo_names_a_way_that_works)
 UNDOING(a_stream_that_is_too_large_to_send_is_refused_beforehand)
 UNDOING(a_small_history_keeps_a_flush_and_takes_large_entries)

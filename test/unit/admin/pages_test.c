@@ -55,6 +55,12 @@ Test(pages, healthz_needs_no_leader_but_a_vote_and_a_recent_log)
     check_page(page_healthz, 503, "[-]log");
 }
 
+Test(pages, metrics_escape_their_labels)
+{
+    status.vitals.duplicate = (struct duplicate){.id = 2, .connected = "[fe80::1%a\"b]:1", .refused = "c\\d\n"};
+    check_page(page_metrics, 200, "{member=\"2\",connected=\"[fe80::1%a\\\"b]:1\",refused=\"c\\\\d\\n\"} 1\n");
+}
+
 Test(pages, metrics_show_damage_and_the_scrub_if_it_is_on)
 {
     status.vitals = (struct vitals){.damage_found = 3, .is_damaged = true, .scrubs = true, .scrubbed_us = 7500000};
