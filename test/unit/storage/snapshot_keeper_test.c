@@ -414,7 +414,7 @@ static void end_copy(void *state)
 
 static void convert_five(void)
 {
-    static const struct snapshot_converter COPIER = {begin_copy, copy, end_copy};
+    static const struct snapshot_converter COPIER = {.begin = begin_copy, .convert = copy, .end = end_copy};
     scene.converter = &COPIER;
     save(5);
     for (uint64_t transfer = 1; transfer <= 4; transfer++)
