@@ -23,12 +23,27 @@ static struct mailraft_error err;
 static bool is_used;        /* the test's disk is one on which files are held; otherwise each goes at once */
 static int64_t large_bytes; /* such a file is held for many seconds */
 
+/* The trash makes up for the space that its disk loses. Other tests write to that disk, so its free space is faked. */
+static _Atomic int64_t free_blocks; /* 0: the real number */
+
+int real_fstatfs(int fd, struct statfs *disk) __asm__("__real_fstatfs");
+int wrapped_fstatfs(int fd, struct statfs *disk) __asm__("__wrap_fstatfs");
+
+int wrapped_fstatfs(int fd, struct statfs *disk)
+{
+    int result = real_fstatfs(fd, disk);
+    if (free_blocks != 0)
+        disk->f_bavail = (fsblkcnt_t)free_blocks;
+    return result;
+}
+
 static void begin(void)
 {
     struct statfs disk;
     cr_assert_not_null(mkdtemp(folder));
     cr_assert_eq(chdir(folder), 0);
     cr_assert_eq(statfs(".", &disk), 0);
+    free_blocks = (int64_t)disk.f_bavail;
     large_bytes = (int64_t)disk.f_bavail * disk.f_bsize / 16;
     is_used = (disk.f_type == EXT4_SUPER_MAGIC || disk.f_type == XFS_SUPER_MAGIC) && large_bytes > 256 * MIB;
     trash_start();
