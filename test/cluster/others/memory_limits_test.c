@@ -15,6 +15,11 @@ SCRIPTED(after_a_start_with_less_memory_a_cache_evicts_and_its_budget_still_star
 SCRIPTED(after_a_start_with_less_memory_other_data_stay_whole_and_cannot_grow)
 SCRIPTED(deletions_make_room_only_for_values_that_fill_their_gaps)
 
+#define SOCKETS(...) ISOLATED_TEST(memory_limits, "test/cluster/sockets.py", __VA_ARGS__)
+
+SOCKETS(messages_may_use_free_memory_unless_the_config_limits_them)
+SOCKETS(an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows)
+
 #define UNDOING(...) ISOLATED_TEST(memory_limits, "test/cluster/undo_sizes.py", __VA_ARGS__)
 
 UNDOING(a_flush_of_all_data_is_undone_although_they_do_not_fit_twice)
