@@ -253,3 +253,34 @@ Test(snapshots, one_that_is_asked_for_while_the_cluster_is_born_waits_for_the_uu
     cr_assert_gt(sim_server(sim, 1)->compaction.status.index, 0);
     sim_free(sim);
 }
+
+/* After a rollback of the others, this snapshot may be the only copy of the newest writes. */
+Test(snapshots, one_that_is_asked_for_without_a_leader_waits_for_the_replay_of_the_log)
+{
+    struct sim *sim = hands_open_with(1, 3, NULL);
+    raft_id id = sim_leader(sim);
+    for (int i = 0; i < 1000; i++)
+        hands_write(sim, id, "add 1");
+    raft_index last = hands_last_index(sim, id);
+    for (raft_id each = 1; each <= 3; each++)
+        sim_kill(sim, each);
+    sim_script_network(sim);
+    sim_restart(sim, id);
+    sim_settle(sim);
+    struct server *server = sim_server(sim, id);
+    const struct message heartbeat = {.type_of_message = REQUEST_APPEND_ENTRIES,
+                                      .server_id = hands_next(id, 1, 3),
+                                      .curr_term = server->current_term,
+                                      .term_begin_index = 2,
+                                      .term_begin_us = INT64_MAX / 2};
+    sim_disk_hang(sim, id, true);
+    sim_deliver(sim, id, &heartbeat);
+    cr_assert(server->is_contradicted);
+    cr_assert_lt(server->handed_index, last);
+    pile_put(server->pile, LANE_CLIENTS, letter_new(LETTER_SAVE_WANTED));
+    sim_run_us(sim, 2 * SECOND);
+    sim_disk_hang(sim, id, false);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert_eq(server->compaction.status.index, last);
+    sim_free(sim);
+}

@@ -269,11 +269,15 @@ static void note_advance(struct server *server)
     compaction->advanced_index = server->handed_index;
 }
 
-/* Returns whether a client's snapshot would lack a committed entry, and we can expect to get that entry. */
+/* Returns whether a client's snapshot would lack a committed entry, and we can expect to get that entry from the leader
+ * or from our own log. */
 static bool catches_up(const struct server *server)
 {
-    return server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
-           server->room.own == MAILRAFT_ROOM_ENOUGH && server->now_us < server->compaction.advanced_us + STALL_US;
+    bool awaits_leader = server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
+                         server->room.own == MAILRAFT_ROOM_ENOUGH;
+    bool is_busy = server->handing.read_number != 0 || server->handing.applying_bytes > 0;
+    bool replays = server->leader_id == NO_ONE && server->handed_index < server->commit_index && is_busy;
+    return (awaits_leader || replays) && server->now_us < server->compaction.advanced_us + STALL_US;
 }
 
 static void save_if_asked(struct server *server)
