@@ -99,7 +99,7 @@ static void handle_message(struct server *server)
         if (!membership_is_replaced(server) && rollback_check(server))
             answer_append(server);
         break;
-    case REQUEST_INSTALL_SNAPSHOT: /* heartbeats have said who leads */
+    case REQUEST_INSTALL_SNAPSHOT: /* a REQUEST_APPEND_ENTRIES has said who leads */
         if (server->message->server_id == server->leader_id && !membership_is_replaced(server) &&
             rollback_check(server))
             install_take(server);

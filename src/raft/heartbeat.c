@@ -1,6 +1,7 @@
 #include "raft/heartbeat.h"
 
 #include "base/clock.h"
+#include "raft/repair/rollback.h"
 #include "raft/replication.h"
 
 /* The leader waits this long before it announces a commit, because new entries may carry the commit index anyway. After
@@ -105,12 +106,11 @@ static void send_heartbeat(struct server *server, int position)
                               .commit_index = server->commit_index,
                               .round_trip_max_us = round_trip_max_us(server),
                               .time_epoch = server->downtime.epoch,
-                              .term_begin_index = server->term_begin_index,
-                              .term_begin_us = server->term_begin_us,
                               .time_us = cluster_time_now(&server->time, server->now_us),
                               .round = server->heartbeats.round,
                               .room = server->room.least,
                               .digest = server->digests.agreed};
+    rollback_put_evidence(server, &request);
     healing_bound_debt(server, position, &request);
     server_send(server, server->peers[position].id, &request);
 }

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "raft/entries.h"
 #include "raft/members/joining.h"
+#include "raft/repair/rollback.h"
 
 #define OVERLAP_FACTOR 12 /* entries overlap from a round trip of this many times MIN_RTT_FAR_US, so about 5 ms */
 
@@ -49,6 +50,8 @@ static void send_batch(struct server *server, int position, struct batch *entrie
                               .data_id = quorum_data_id(server, position),
                               .time_epoch = server->downtime.epoch,
                               .time_us = cluster_time_now(&server->time, server->now_us)};
+    if (progress->match_index == 0) /* the follower may not have had a heartbeat yet */
+        rollback_put_evidence(server, &request);
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);
     server->peers[position].install.sent_bytes += entries->bytes;
     progress_tell(progress, server->commit_index, entries->list[entries->count - 1]->index);

@@ -161,7 +161,7 @@ struct message {
     uint32_t round_trip_max_us;  /* in a heartbeat: the longest recent round trip between the leader and a follower */
     int64_t time_us;             /* the cluster's time when the message was sent (raft/requests/cluster_time.h) */
     raft_term time_epoch;        /* of that time (raft/requests/downtime.h); 0: the sender names none */
-    raft_index term_begin_index; /* in a heartbeat: the first entry of this term; 0: the sender names none */
+    raft_index term_begin_index; /* the first entry of the leader's term (raft/repair/rollback.h); 0: not named */
     int64_t term_begin_us;       /* the time of that entry */
 
     /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "raft/repair/rollback.h"
 #include "raft/replication.h"
 
 #define READ_US           10000000 /* how long a follower may read a complete file before it is asked again */
@@ -152,6 +153,7 @@ void install_read(struct server *server)
                               .file_bytes = part->file_bytes,
                               .data_id = quorum_data_id(server, (int)(peer - server->peers))};
     struct mailraft_buffer none = {.bytes = NULL};
+    rollback_put_evidence(server, &request);
     server_forward(server, peer->id, &request, &none, &part->bytes);
 }
 

@@ -67,6 +67,12 @@ static void withdraw(struct server *server)
               server->commit_index);
 }
 
+void rollback_put_evidence(const struct server *server, struct message *request)
+{
+    request->term_begin_index = server->term_begin_index;
+    request->term_begin_us = server->term_begin_us;
+}
+
 void rollback_begin(struct server *server, const struct storage_opened *opened)
 {
     if (opened->is_contradicted)

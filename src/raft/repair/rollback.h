@@ -1,8 +1,9 @@
 /* rollback.h - protects the data of this node after other members were put back to older copies of their disks.
  *
  * Evidence:  a leader has all committed entries (section 5.4). So a leader whose log contradicts one of ours was
- *            elected by members that have forgotten it. Each heartbeat names the first entry of the leader's term, so
- *            this shows before a read is served or a snapshot is taken.
+ *            elected by members that have forgotten it. The leader names the first entry of its term in each heartbeat,
+ *            in each part of a snapshot, and with entries until the follower has acknowledged any. These take different
+ *            channels, so any of them may arrive first. The contradiction thus shows before the data change.
  * Mark:      this node may then have the only copy of acknowledged writes. It marks its folder (storage/folder.h), and
  *            from then on follows no leader, grants no vote, and does not stand. Only an operator can decide which data
  *            stay. The node applies its whole log for a backup, because it may not have heard of the last commit.
@@ -14,7 +15,10 @@
 
 #include "base/cargo/opened.h"
 
+struct message;
 struct server;
+
+void rollback_put_evidence(const struct server *server, struct message *request); /* for a leader */
 
 void rollback_begin(struct server *server, const struct storage_opened *opened); /* at the start of the node */
 

@@ -273,6 +273,8 @@ void check_sending(struct machine *machine, raft_id to, const struct message *me
         leader_in(the_sim, message->curr_term) != machine->id)
         sim_fail("node %d sends a message as leader of term %" PRIu64 ", but it never led that term", machine->id,
                  message->curr_term);
+    if (message->type_of_message == REQUEST_INSTALL_SNAPSHOT && message->term_begin_index == 0)
+        sim_fail("node %d sends a snapshot that a follower could not check for a rollback", machine->id);
 }
 
 /* ---- Running leaders ---- */

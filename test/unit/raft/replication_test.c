@@ -100,6 +100,19 @@ Test(replication, begins_a_term_with_a_no_op)
     stage_close(sim);
 }
 
+/* Entries can overtake the first heartbeat, and a follower must find a rollback before it takes them. */
+Test(replication, names_the_first_entry_of_the_term_until_a_follower_acknowledges)
+{
+    struct sim *sim = open_leader_with_log(3, "1123");
+    struct message first = stage_expect_append(sim, 2);
+    cr_assert_eq(first.term_begin_index, 5);
+    cr_assert_eq(first.term_begin_us, raft_log_at(&stage_server(sim)->raft_log, 5)->time_us);
+    stage_acknowledge(sim, 2, 4, 5);
+    propose(sim, 1, 10);
+    cr_assert_eq(stage_expect_append(sim, 2).term_begin_index, 0);
+    stage_close(sim);
+}
+
 Test(replication, knows_nothing_of_other_logs_when_a_term_begins)
 {
     struct sim *sim = open_leader(3);
