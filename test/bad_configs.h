@@ -103,14 +103,12 @@ static const struct bad_config {
      "heartbeat_ms, fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, "
      "snapshot_log_bytes, "
      "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, busy_poll_us, "
-     "count_downtime, script_timeout_ms, lua_time_limit_ms, feature_level_max, "
-     "client_timeout_ms, client_stall_ms, timeout, "
-     "client_output_bytes, tracking_bytes, tracking_keys, max_request_bytes, "
-     "max_clients, max_memory_bytes, max_memory_policy, cache_databases, take_over, "
-     "present_as, refuse_without_leader, disconnect_without_leader, list_all_clients, debug_commands, "
-     "disabled_commands, keyspace_events, redeliver_pops, slowlog, "
-     "latency_threshold_ms, acllog_max_len, trusted_network, protected_mode, requirepass, unlock_default_user, tls, "
-     "log"},
+     "script_timeout_ms, lua_time_limit_ms, client_timeout_ms, timeout, tracking_bytes, tracking_keys, "
+     "max_request_bytes, max_clients, max_memory_bytes, max_memory_policy, cache_databases, present_as, "
+     "refuse_without_leader, disconnect_without_leader, list_all_clients, debug_commands, keyspace_events, "
+     "redeliver_pops, slowlog, latency_threshold_ms, acllog_max_len, unlock_default_user, count_downtime, "
+     "feature_level_max, client_stall_ms, client_output_bytes, take_over, disabled_commands, trusted_network, "
+     "protected_mode, requirepass, tls, log"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",

@@ -24,6 +24,9 @@ struct setup {
     bool unlocks_default_user;
     const _Atomic bool *dump_has_failed; /* NULL: this is no lone node */
 
+    /* For mailraft init --grow, as in struct config. written is NULL if the config lists further members. */
+    const char *written, *lone_names;
+
     /* The settings that must be the same on all members, as a JSON object. The second text holds while the cluster has
      * large entries. */
     char settings[2][6000];

@@ -196,6 +196,10 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_outdated(add_list(object, "outdated"), facts->space);
     add_refused(add_list(object, "refused"), facts->status);
     json_object_object_add(object, "settings", json_tokener_parse(setup->settings[facts->status->has_large_entries]));
+    if (setup->written != NULL) {
+        json_object_object_add(object, "written", json_tokener_parse(setup->written));
+        add_text(object, "lone_names", setup->lone_names);
+    }
     if (facts->certificate_expiry_s != NULL)
         json_object_object_add(object, "certificate_left_s",
                                json_object_new_int64(*facts->certificate_expiry_s - clock_wall_us() / 1000000));

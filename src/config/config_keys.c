@@ -1,5 +1,6 @@
 #include "config/config_keys.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +30,6 @@ static const char *const WRONG[] = {
     [KEY_ADDRESS] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [KEY_ADDRESSES] = "is not right; write a list of %" PRId64 " to %" PRId64 " addresses: [\"host:port\", ...]",
     [KEY_REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
-    [KEY_READS] = "is not right; write \"index\" or \"lease\"",
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [KEY_TEXT] = "is not right; write a text of %" PRId64 " to %" PRId64 " bytes",
     [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
@@ -221,9 +221,6 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return address_parse(text, field);
     case KEY_ADDRESSES:
         return put_addresses(value, field);
-    case KEY_READS:
-        put_number(key, strcmp(text, "lease") == 0, field);
-        return strcmp(text, "lease") == 0 || strcmp(text, "index") == 0;
     case KEY_CHOICE:
         return put_choice(key, text, field);
     case KEY_LEVEL:
@@ -301,6 +298,8 @@ static bool read_value(const char *path, struct json_object *value, const struct
                        struct mailraft_error *err)
 {
     void *field = (char *)fields + key->offset;
+    if (key->given_offset != 0)
+        ((bool *)fields)[key->given_offset] = true;
     if (key->kind == KEY_OBJECT)
         return read_object(path, value, key->inner, fields, err);
     if (key->kind == KEY_MEMBERS)
@@ -347,20 +346,78 @@ static bool read_object(const char *path, struct json_object *object, const stru
     return true;
 }
 
-static void set_defaults(const struct config_key *table, void *fields)
-{
-    for (const struct config_key *key = table; key->name != NULL; key++)
-        if (key->kind == KEY_OBJECT)
-            set_defaults(key->inner, fields);
-        else if (key->initial != 0)
-            put_number(key, key->initial, (char *)fields + key->offset);
-}
-
 bool config_keys_read(struct json_object *object, const struct config_key *table, void *fields,
                       struct mailraft_error *err)
 {
-    set_defaults(table, fields);
+    CONFIG_FOR_EACH (row, table)
+        if (row->key->initial != 0)
+            config_key_set(row->key, row->key->initial, fields);
     return read_object("", object, table, fields, err);
+}
+
+/* ---- Single keys ---- */
+
+/* No object in a table has a further object in it. */
+const struct config_row *config_keys_list(const struct config_key *table, struct config_row rows[CONFIG_ROWS_MAX])
+{
+    struct config_row *row = rows;
+    for (const struct config_key *outer = table; outer->name != NULL; outer++) {
+        const struct config_key *key = outer->inner != NULL ? outer->inner : outer;
+        do {
+            assert(row + 1 < rows + CONFIG_ROWS_MAX);
+            *row = (struct config_row){key, .scope = key->scope != SCOPE_CLUSTER ? key->scope : outer->scope};
+            snprintf(row++->path, sizeof row->path, key != outer ? "%s.%s" : "%s", outer->name, key->name);
+        } while (key != outer && (++key)->name != NULL);
+    }
+    return rows;
+}
+
+int64_t config_key_get(const struct config_key *key, const void *fields)
+{
+    const void *field = (const char *)fields + key->offset;
+    int64_t number = key->size == sizeof(bool)      ? *(const bool *)field
+                     : key->size == sizeof(int32_t) ? *(const int32_t *)field
+                                                    : *(const int64_t *)field;
+    return key->kind == KEY_MILLISECONDS ? number / 1000 : number;
+}
+
+void config_key_set(const struct config_key *key, int64_t number, void *fields)
+{
+    put_number(key, number, (char *)fields + key->offset);
+}
+
+struct json_object *config_key_from_redis(const struct config_key *key, const char *value)
+{
+    if (key->kind == KEY_WHOLE || key->kind == KEY_MILLISECONDS)
+        return json_object_new_int64(strtoll(value, NULL, 10));
+    return key->kind == KEY_FLAG ? json_object_new_boolean(strcasecmp(value, "yes") == 0)
+                                 : json_object_new_string(value);
+}
+
+/* Returns the object that has the key of a path, and leaves only that key's name in *path. */
+static struct json_object *parent_of(struct json_object *object, const char **path, bool creates)
+{
+    char name[32];
+    const char *dot = strchr(*path, '.');
+    if (dot == NULL)
+        return object;
+    snprintf(name, sizeof name, "%.*s", (int)(dot - *path), *path);
+    *path = dot + 1;
+    if (creates && !json_object_object_get_ex(object, name, NULL))
+        json_object_object_add(object, name, json_object_new_object());
+    return json_object_object_get(object, name);
+}
+
+struct json_object *config_keys_find(struct json_object *object, const char *path)
+{
+    struct json_object *parent = parent_of(object, &path, false);
+    return json_object_object_get(parent, path);
+}
+
+void config_keys_put(struct json_object *object, const char *path, struct json_object *value)
+{
+    struct json_object *parent = parent_of(object, &path, true);
+    json_object_object_add(parent, path, value);
 }
 
 /* ---- The text ---- */

@@ -33,7 +33,6 @@ enum key_kind {
     KEY_ADDRESS,      /* "host:port" */
     KEY_ADDRESSES,    /* a list of them */
     KEY_REACHABLE,    /* an address that other machines can connect to */
-    KEY_READS,        /* "index" or "lease" */
     KEY_CHOICE,       /* one of the words in `choices`; the field gets its position */
     KEY_LEVEL,        /* the name of a log level */
     KEY_NAME,         /* the cluster's name */
@@ -49,8 +48,26 @@ enum key_kind {
     KEY_DATA_DIR  /* a folder; node_config_set_paths() stores it later, because it depends on the id */
 };
 
-/* A key that an object in the file may have. To add a setting, add a row to the table of its object. A number's row is:
- * name, kind, field, min, max, initial value. */
+/* To whom a setting belongs. The keys of an object have its scope, unless they name another one. */
+enum key_scope {
+    SCOPE_CLUSTER, /* all members should have the same value */
+    SCOPE_EQUAL,   /* they must, because otherwise the behaviour depends on who leads, or on whom a client asks */
+    SCOPE_NODE,
+    SCOPE_ACCESS, /* it says who the members are, or who may connect. mailraft init sets all of these anew */
+    SCOPE_LONE    /* only a cluster of one can have it */
+};
+
+/* What a restart does to a value of CONFIG SET. From RESTART_OVERWRITES on, the cluster saves that value. */
+enum restart_rule {
+    RESTART_NEEDED,     /* CONFIG SET cannot change the setting */
+    RESTART_FORGETS,    /* the value holds at one node, until that node restarts */
+    RESTART_OVERWRITES, /* each start sets the config's value, if the config has one */
+    RESTART_IF_CHANGED, /* a start sets the config's value only if the config has changed */
+    RESTART_LIMITS      /* the config's value is an upper limit. At a lone node, it replaces the saved value */
+};
+
+/* A key that an object in the file may have. To add a setting, add a row to the table of its object. A number's row
+ * begins: name, kind, field, min, max, initial value. */
 struct config_key {
     const char *name; /* NULL: the end of the table */
     enum key_kind kind;
@@ -60,14 +77,58 @@ struct config_key {
     const char *needed;             /* what to write if the key is missing; NULL: it may be missing */
     const struct config_key *inner; /* the table of an KEY_OBJECT */
     const char *const *choices;     /* the words of a KEY_CHOICE, and NULL */
+    const char *variable;           /* of the environment; --print-config names it in place of a KEY_SECRET */
+    size_t given_offset;            /* of a bool that is set if the file has the key; 0: there is none */
+    uint32_t level;                 /* the feature level that the setting needs; 0: any */
+    enum key_scope scope;
+    enum restart_rule restart;
+    bool is_lenient; /* a wrong value in redis.conf only gets a warning, because releases ignored it */
+
+    const char *redis;            /* its names in redis.conf and for CONFIG, with spaces between them; may be NULL */
+    const char *valkey;           /* a further name in redis.conf; may be NULL */
+    int64_t redis_min, redis_max; /* the bounds that CONFIG SET checks first, as Redis does; both 0: there are none */
 };
 
+/* A key that has a value of its own, with its place in the whole file. */
+struct config_row {
+    const struct config_key *key; /* NULL: the end of the list */
+    char path[40];                /* such as "tls.cert_file" */
+    enum key_scope scope;
+};
+
+#define CONFIG_ROWS_MAX 100
+
+/* Declares Row, and runs a statement for each key of a table and of its inner tables. */
+#define CONFIG_FOR_EACH(Row, Table)                                                                                    \
+    for (const struct config_row *(Row) = config_keys_list(Table, (struct config_row[CONFIG_ROWS_MAX]){{NULL}});       \
+         (Row)->key != NULL; (Row)++)
+
 #define KEY_IN(type, field) .offset = offsetof(type, field), .size = sizeof((type *)NULL)->field
+
+/* Fills in the rows, which are all zeros, and returns them. */
+const struct config_row *config_keys_list(const struct config_key *table, struct config_row rows[CONFIG_ROWS_MAX]);
+
+/* These two are for a number, a flag or a choice. The number has the unit of the file. */
+int64_t config_key_get(const struct config_key *key, const void *fields);
+void config_key_set(const struct config_key *key, int64_t number, void *fields);
+
+/* Returns false if the key has a given_offset, and the file lacks the key. */
+static inline bool config_key_is_given(const struct config_key *key, const void *fields)
+{
+    return key->given_offset == 0 || ((const bool *)fields)[key->given_offset];
+}
 
 /* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
 int64_t config_size_of(const void *text, size_t size);
 
 struct json_object;
+
+/* Returns the JSON for a value as Redis writes it, such as "yes". */
+struct json_object *config_key_from_redis(const struct config_key *key, const char *value);
+
+/* These two look a value up in a config's object, or give one to it. path: as in struct config_row. */
+struct json_object *config_keys_find(struct json_object *object, const char *path); /* NULL: there is none */
+void config_keys_put(struct json_object *object, const char *path, struct json_object *value);
 
 /* Returns the object that a text holds, for json_object_put(). The text has a zero behind its `size` bytes. */
 struct json_object *config_keys_parse(const char *text, size_t size, struct mailraft_error *err);

@@ -23,17 +23,16 @@
 
 /* ---- The tables of settings ---- */
 
-#define TO(field) KEY_IN(struct config, field)
+#define TO(field)          KEY_IN(struct config, field)
+#define IN_SESSIONS(field) offsetof(struct config, service.sessions.field)
 
 #include "config/node_keys.def"
-
-const char *const CONFIG_PRESENTATIONS[] = {
-    [PRESENT_STANDALONE] = "standalone", [PRESENT_REPLICAS] = "replicas", [PRESENT_CLUSTER] = "cluster", NULL};
+#include "redis/queue/session_keys.def"
 
 static const struct config_key TLS[] = {
     NODE_TLS_KEYS,
     {"clients", KEY_FLAG, TO(service.clients.port.used), .initial = true},
-    {"client_certificates", KEY_FLAG, TO(service.clients.port.checks_others)},
+    {"client_certificates", KEY_FLAG, TO(service.clients.port.checks_others), .scope = SCOPE_EQUAL},
     {"optional", KEY_FLAG, TO(tls_optional)},
     {"plain_port", KEY_WHOLE, TO(service.clients.plain_port), 1, UINT16_MAX},
     {.name = NULL},
@@ -45,65 +44,40 @@ static const struct config_key LISTEN[] = {
     {"admin", KEY_ADDRESS, TO(listen_admin)},
     {"operator", KEY_ADDRESS, TO(service.clients.listen_operator)},
     {"sentinel", KEY_ADDRESS, TO(service.clients.listen_sentinel)},
-    {"unix", KEY_PATH, TO(listen_unix)},
-    {"unix_mode", KEY_MODE, TO(service.clients.unix_mode)},
+    {"unix", KEY_PATH, TO(listen_unix), .redis = "unixsocket"},
+    {"unix_mode", KEY_MODE, TO(service.clients.unix_mode), .redis = "unixsocketperm"},
     {"also", KEY_ADDRESSES, TO(service.clients.listen_also), 0, ADDRESSES_MAX},
     {"ipv6_only", KEY_FLAG, TO(service.clients.is_ipv6_only)},
     {.name = NULL},
 };
 
-static const struct config_key SLOWLOG[] = {
-    {"slower_than_us", KEY_WHOLE, TO(service.sessions.first.slow_us), -1, INT64_MAX, SLOW_US_USUAL},
-    {"max_len", KEY_WHOLE, TO(service.sessions.first.slow_count_max), 0, SLOW_COUNT_MAX, SLOW_COUNT_USUAL},
-    {.name = NULL},
-};
-
 static const struct config_key TAKE_OVER[] = {
     {"dir", KEY_PATH, TO(take_over.path)},
-    {"dbfilename", KEY_PATH, TO(take_over.dump)},
-    {"appendonly", KEY_FLAG, TO(take_over.is_append_only)},
-    {"appendfilename", KEY_PATH, TO(take_over.append_file)},
-    {"appenddirname", KEY_PATH, TO(take_over.append_folder)},
+    {"dbfilename", KEY_PATH, TO(take_over.dump), .redis = "dbfilename"},
+    {"appendonly", KEY_FLAG, TO(take_over.is_append_only), .redis = "appendonly"},
+    {"appendfilename", KEY_PATH, TO(take_over.append_file), .redis = "appendfilename"},
+    {"appenddirname", KEY_PATH, TO(take_over.append_folder), .redis = "appenddirname"},
     {.name = NULL},
 };
 
 /* The whole file. If a default depends on another setting, complete() sets it. sizing.h fits it to the machine. */
-static const struct config_key TOP[] = {
+const struct config_key CONFIG_KEYS[] = {
     NODE_KEYS,
-    {"count_downtime", KEY_FLAG, TO(node.counts_downtime), .initial = true},
-    {"script_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.script_timeouts.total_us), 1, CONFIG_SCRIPT_MS_MAX},
-    {"lua_time_limit_ms", KEY_WHOLE, TO(service.sessions.lua_limit_ms), 0, INT64_MAX, LUA_LIMIT_MS_USUAL},
+    SESSION_KEYS,
+    {"count_downtime", KEY_FLAG, TO(node.counts_downtime), .initial = true, .redis = "count-downtime",
+     .scope = SCOPE_EQUAL},
     {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
-    {"client_timeout_ms", KEY_MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
-    {"client_stall_ms", KEY_MILLISECONDS, TO(service.clients.client_stall_us), 1, CONFIG_CLIENT_MS_MAX, 30000},
-    {"timeout", KEY_WHOLE, TO(service.sessions.idle_timeout_s), 0, INT64_MAX},
+    {"client_stall_ms", KEY_MILLISECONDS, TO(service.clients.client_stall_us), 1, CLIENT_MS_MAX, 30000},
     {"client_output_bytes", KEY_SIZE, TO(service.clients.output_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX,
      64 * CONFIG_MIB},
-    {"tracking_bytes", KEY_SIZE, TO(service.sessions.tracking_bytes_max), 4096, CONFIG_CACHE_BYTES_MAX,
-     32 * CONFIG_MIB},
-    {"tracking_keys", KEY_WHOLE, TO(service.sessions.tracking_keys_max), 0, INT64_MAX, TRACKING_KEYS_USUAL},
-    {"max_request_bytes", KEY_SIZE, TO(service.sessions.request_bytes_max), 4096, 64 * CONFIG_MIB},
-    {"max_clients", KEY_WHOLE, TO(service.clients.connections_max), 1, CONFIG_CLIENTS_MAX, 10000},
-    {"max_memory_bytes", KEY_SIZE, TO(node.memory_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX},
-    {"max_memory_policy", KEY_CHOICE, TO(service.sessions.first.policy), .choices = POLICY_NAMES},
-    {"cache_databases", KEY_TEXT, TO(cache_databases), 0, CONFIG_BUDGETS_MAX},
-    {"take_over", KEY_OBJECT, .inner = TAKE_OVER},
-    {"present_as", KEY_CHOICE, TO(service.sessions.present_as), .choices = CONFIG_PRESENTATIONS},
-    {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
-    {"disconnect_without_leader", KEY_FLAG, TO(service.sessions.disconnect_without_leader)},
-    {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
-    {"debug_commands", KEY_FLAG, TO(service.sessions.debug_commands)},
-    {"disabled_commands", KEY_TEXT, TO(disabled_commands), 0, CONFIG_COMMANDS_MAX},
-    {"keyspace_events", KEY_TEXT, TO(service.sessions.first.events), 0, sizeof((struct first_settings){0}).events - 1},
-    {"redeliver_pops", KEY_TEXT, TO(service.sessions.first.patterns), 0, REDELIVERY_BYTES_MAX},
-    {"slowlog", KEY_OBJECT, .inner = SLOWLOG},
-    {"latency_threshold_ms", KEY_WHOLE, TO(service.sessions.first.threshold_ms), 0, INT64_MAX},
-    {"acllog_max_len", KEY_WHOLE, TO(service.sessions.first.denial_count_max), 0, INT64_MAX, DENIAL_COUNT_USUAL},
-    {"trusted_network", KEY_FLAG, TO(trusted_network)},
-    {"protected_mode", KEY_FLAG, TO(is_protected)},
-    {"requirepass", KEY_SECRET, TO(password), 1, CONFIG_SECRET_MAX},
-    {"unlock_default_user", KEY_FLAG, TO(service.sessions.unlocks_default_user)},
-    {"tls", KEY_OBJECT, .inner = TLS},
+    {"take_over", KEY_OBJECT, .inner = TAKE_OVER, .scope = SCOPE_LONE},
+    {"disabled_commands", KEY_TEXT, TO(disabled_commands), 0, CONFIG_COMMANDS_MAX, .redis = "rename-command",
+     .scope = SCOPE_EQUAL},
+    {"trusted_network", KEY_FLAG, TO(trusted_network), .scope = SCOPE_ACCESS},
+    {"protected_mode", KEY_FLAG, TO(is_protected), .scope = SCOPE_ACCESS},
+    {"requirepass", KEY_SECRET, TO(password), 1, CONFIG_SECRET_MAX, .variable = "MAILRAFT_PASSWORD",
+     .redis = "requirepass", .scope = SCOPE_ACCESS},
+    {"tls", KEY_OBJECT, .inner = TLS, .scope = SCOPE_ACCESS},
     {"log", KEY_OBJECT, .inner = LOG},
     {.name = NULL},
 };
@@ -226,16 +200,6 @@ void config_disable_commands(const struct config *config)
         command_disable(text_take_until(&rest, ' '));
 }
 
-static int64_t at_most(int64_t max, int64_t number)
-{
-    return number > max ? max : number;
-}
-
-static size_t at_least(size_t min, size_t number)
-{
-    return number < min ? min : number;
-}
-
 /* Returns the highest format that the release with this feature level knows. An operator who names an older level keeps
  * the way back to that release. */
 static uint32_t format_of_level(uint32_t level)
@@ -255,12 +219,12 @@ static struct script_timeouts script_timeouts_of(const struct sessions_settings 
 {
     struct script_timeouts timeouts = SCRIPT_TIMEOUTS_ALL(sessions->script_timeouts.total_us);
     if (timeouts.total_us == 0) {
-        int64_t limit_ms = sessions->lua_limit_ms == 0 ? CONFIG_SCRIPT_MS_USUAL
-                                                       : at_most(CONFIG_SCRIPT_MS_MAX, sessions->lua_limit_ms);
+        int64_t limit_ms =
+            sessions->lua_limit_ms == 0 ? CONFIG_SCRIPT_MS_USUAL : MIN(SCRIPT_MS_MAX, sessions->lua_limit_ms);
         timeouts.total_us = 1000 * MAX(limit_ms, CONFIG_SCRIPT_MS_USUAL);
         timeouts.idle_us = 1000 * MAX(limit_ms, CONFIG_SCRIPT_MS_IDLE);
     }
-    timeouts.older_us = at_most(timeouts.idle_us, node->machine_stall_us / 2);
+    timeouts.older_us = MIN(timeouts.idle_us, node->machine_stall_us / 2);
     return timeouts;
 }
 
@@ -287,7 +251,7 @@ static void complete(struct config *config)
     sessions->script_timeouts = script_timeouts_of(sessions, node);
     sessions->id = node->id;
     sessions->has_config_file = config->path != NULL;
-    sessions->first.is_set = true;
+    node->memory_bytes_max = sessions->memory_bytes_max;
     sessions->first.is_alone = node->members.count == 1;
     sessions->first.needs_maxmemory = sessions->first.is_alone && node->memory_bytes_max == 0;
     strcpy(sessions->cluster_name, node->cluster_name);
@@ -295,16 +259,16 @@ static void complete(struct config *config)
     sessions->placement = self->placement;
     sessions->client = self->client.port != 0 ? self->client : clients->listen;
     sessions->sentinel = self->sentinel.port != 0 ? self->sentinel : clients->listen_sentinel;
-    sessions->connections_max = clients->connections_max;
+    clients->connections_max = sessions->connections_max;
     sessions->heartbeat_us = node->heartbeat_us;
     sessions->leader_timeout_us = 2 * node->election_timeout_max_us;
-    sessions->flight_bytes_max = at_least(16 * CONFIG_MIB, 4 * sessions->request_bytes_max);
+    sessions->flight_bytes_max = MAX(16 * CONFIG_MIB, 4 * sessions->request_bytes_max);
     sessions->subscription_bytes_max = SUBSCRIPTION_BYTES_USUAL;
     sessions->monitor_bytes_max = MONITOR_BYTES_USUAL;
     clients->too_many = WORDS_TOO_MANY;
     clients->needs_tls = WORDS_NEEDS_TLS;
-    clients->input_bytes_max = at_least(64 * CONFIG_MIB, 4 * sessions->request_bytes_max);
-    clients->output_total_max = at_least(256 * CONFIG_MIB, 4 * clients->output_bytes_max);
+    clients->input_bytes_max = MAX(64 * CONFIG_MIB, 4 * sessions->request_bytes_max);
+    clients->output_total_max = MAX(256 * CONFIG_MIB, 4 * clients->output_bytes_max);
     config->service.feature_highest = FEATURE_HIGHEST;
 }
 
@@ -331,31 +295,31 @@ bool config_check_budgets(const struct config *config, uint64_t limit, struct ma
                        config->path != NULL ? "max_memory_bytes" : "maxmemory");
 }
 
-static bool set_patterns(struct json_object *object, struct config *config, struct mailraft_error *err)
+/* what: names the setting, and why it needs that level. */
+static bool check_level(const struct config *config, uint32_t level, const char *what, struct mailraft_error *err)
 {
-    struct first_settings *first = &config->service.sessions.first;
-    first->has_patterns = json_object_object_get_ex(object, "redeliver_pops", NULL);
-    const char *mistake = redelivery_check(text_from(first->patterns));
-    if (mistake != NULL)
-        return error_raise(err, &CONFIG_ERROR, "redeliver_pops: %s", mistake);
-    uint32_t level = config->node.feature_allowed;
-    return first->patterns[0] == '\0' || level == 0 || level >= FEATURE_REDELIVERY ||
-           error_raise(err, &CONFIG_ERROR, "redeliver_pops: needs a feature_level_max of at least %d",
-                       FEATURE_REDELIVERY);
+    return config->node.feature_allowed >= level ||
+           error_raise(err, &CONFIG_ERROR, "%s needs a feature_level_max of at least %" PRIu32, what, level);
 }
 
-static bool set_budgets(struct json_object *object, struct config *config, struct mailraft_error *err)
+static bool check_patterns(const struct config *config, struct mailraft_error *err)
+{
+    struct text patterns = text_from(config->service.sessions.first.patterns);
+    const char *mistake = redelivery_check(patterns);
+    if (mistake != NULL)
+        return error_raise(err, &CONFIG_ERROR, "redeliver_pops: %s", mistake);
+    return patterns.size == 0 || check_level(config, FEATURE_REDELIVERY, "redeliver_pops:", err);
+}
+
+static bool set_budgets(struct config *config, struct mailraft_error *err)
 {
     struct first_settings *first = &config->service.sessions.first;
-    first->has_budgets = json_object_object_get_ex(object, "cache_databases", NULL);
-    const char *mistake = budgets_read(text_from(config->cache_databases), first->budgets);
+    const char *mistake = budgets_read(text_from(first->caches), first->budgets);
     if (mistake != NULL)
         return error_raise(err, &CONFIG_ERROR, "cache_databases: %s", mistake);
-    uint32_t level = config->node.feature_allowed;
-    if (budgets_have_policies(first->budgets) && level != 0 && level < FEATURE_CACHE_POLICY)
-        return error_raise(err, &CONFIG_ERROR,
-                           "cache_databases: a budget with a policy needs a feature_level_max of at least %d",
-                           FEATURE_CACHE_POLICY);
+    if (budgets_have_policies(first->budgets) &&
+        !check_level(config, FEATURE_CACHE_POLICY, "cache_databases: a budget with a policy", err))
+        return false;
     return config->node.memory_bytes_max == 0 || config_check_budgets(config, config->node.memory_bytes_max, err);
 }
 
@@ -399,12 +363,34 @@ static bool set_paths(struct json_object *object, struct config *config, struct 
            set_take_over(object, config, err) && set_unix_path(config, err);
 }
 
+void config_name_lone(struct config *config, const char *name)
+{
+    size_t used = strlen(config->lone_names);
+    snprintf(config->lone_names + used, sizeof config->lone_names - used, "%s%s", used > 0 ? ", " : "", name);
+}
+
+static void keep_written(struct json_object *object, struct config *config)
+{
+    struct json_object *kept = NULL;
+    json_object_deep_copy(object, &kept, NULL);
+    for (const struct config_key *key = CONFIG_KEYS; key->name != NULL; key++) {
+        if (key->scope == SCOPE_LONE && config->path != NULL && json_object_object_get_ex(kept, key->name, NULL))
+            config_name_lone(config, key->name);
+        if (key->scope > SCOPE_NODE)
+            json_object_object_del(kept, key->name);
+    }
+    if (config->listen_unix[0] != '\0') /* a relative path would lead elsewhere from another config */
+        config_keys_put(kept, "listen.unix", json_object_new_string(config->listen_unix));
+    snprintf(config->written, sizeof config->written, "%s", json_object_to_json_string(kept));
+    json_object_put(kept);
+}
+
 bool config_take(struct json_object *object, const char *path, raft_id id, struct config *config,
                  struct mailraft_error *err)
 {
     memset(config, 0, sizeof *config);
     config->path = path;
-    if (!config_keys_read(object, TOP, config, err))
+    if (!config_keys_read(object, CONFIG_KEYS, config, err))
         return false;
     node_config_complete_port(&config->node.port, &config->tls_files, config->tls_optional);
     node_config_complete_port(&config->service.clients.port, &config->tls_files, config->tls_optional);
@@ -416,11 +402,9 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
     complete(config);
     config->node.is_history_soft = !json_object_object_get_ex(object, "history_bytes", NULL);
     config->named_sizes = named_sizes_of(object);
-    config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
-    config->service.sessions.first.has_maxmemory = json_object_object_get_ex(object, "max_memory_bytes", NULL);
-    config->service.sessions.first.has_policy = json_object_object_get_ex(object, "max_memory_policy", NULL);
+    keep_written(object, config);
     return check_listen(config, err) && check_numbers(config, err) && check_events(config, err) &&
-           check_disabled(config, err) && set_budgets(object, config, err) && set_patterns(object, config, err);
+           check_disabled(config, err) && set_budgets(config, err) && check_patterns(config, err);
 }
 
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err)
@@ -438,19 +422,15 @@ void config_place(struct config *config, const struct placement *placement)
     placement_override(&config->service.sessions.placement, placement);
 }
 
-static void hide_secret(struct json_object *parent, const char *key, const char *variable)
-{
-    if (!json_object_is_type(json_object_object_get(parent, key), json_type_string))
-        return;
-    struct json_object *source = json_object_new_object();
-    json_object_object_add(source, "env", json_object_new_string(variable));
-    json_object_object_add(parent, key, source);
-}
-
 void config_hide_secrets(struct json_object *object)
 {
-    hide_secret(object, "requirepass", "MAILRAFT_PASSWORD");
-    hide_secret(json_object_object_get(object, "cluster"), "secret", "MAILRAFT_SECRET");
+    CONFIG_FOR_EACH (row, CONFIG_KEYS) {
+        if (row->key->kind != KEY_SECRET || !json_object_is_type(config_keys_find(object, row->path), json_type_string))
+            continue;
+        struct json_object *source = json_object_new_object();
+        json_object_object_add(source, "env", json_object_new_string(row->key->variable));
+        config_keys_put(object, row->path, source);
+    }
 }
 
 uint64_t config_least_segment_bytes(const struct config *config)

@@ -1,6 +1,7 @@
 /* config.h - reads the JSON file that a node is started with.
  *
- * Settings:  the tables in config.c and config/node_keys.def define them, and the manual explains them.
+ * Settings:  each is one row: in config/node_keys.def if the library has it, too, in redis/queue/session_keys.def if
+ *            the sessions use it, and otherwise in config.c. The manual explains them.
  * Errors:    CONFIG_ERROR. Its message is one line: the file, the path of the key ("cluster.members[1].peer"), the
  *            value, and what would be right. */
 #ifndef MAILRAFTD_CONFIG_H
@@ -11,15 +12,11 @@
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/service.h"
 
-#define CONFIG_CLIENT_MS_MAX   3600000
-#define CONFIG_SCRIPT_MS_IDLE  5000   /* by default, for a script that changes nothing ... */
-#define CONFIG_SCRIPT_MS_USUAL 60000  /* ... and for any script */
-#define CONFIG_SCRIPT_MS_MAX   300000 /* half the time for which the store keeps a blocked client's answer */
-#define CONFIG_CLIENTS_MAX     1000000
-#define CONFIG_BUDGETS_MAX     600  /* bytes of the text of cache_databases */
-#define CONFIG_COMMANDS_MAX    4000 /* bytes of the text of disabled_commands */
+#define CONFIG_SCRIPT_MS_IDLE  5000  /* by default, for a script that changes nothing ... */
+#define CONFIG_SCRIPT_MS_USUAL 60000 /* ... and for any script */
+#define CONFIG_COMMANDS_MAX    4000  /* bytes of the text of disabled_commands */
 
-extern const char *const CONFIG_PRESENTATIONS[]; /* the values of present_as */
+extern const struct config_key CONFIG_KEYS[]; /* all settings, for a struct config */
 
 /* The limits whose defaults follow the machine's memory (sizing.h). */
 enum named_size {
@@ -47,10 +44,13 @@ struct config {
     bool is_protected;          /* without a password, clients on other machines get only an error */
     char disabled_commands[CONFIG_COMMANDS_MAX + 1]; /* names with spaces between them */
     bool reads_by_lease;                             /* otherwise node.lease_us is 0 */
-    char cache_databases[CONFIG_BUDGETS_MAX + 1];    /* as it was written; service.sessions.first has the budgets */
     enum log_level log_level;
     struct config_paths paths; /* has the warning about paths */
     unsigned named_sizes;      /* those that the file names */
+
+    /* For mailraft init --grow. The first is a JSON object with the file's settings of the cluster and of the node. */
+    char written[24 * 1024];
+    char lone_names[200]; /* lists the given settings that a cluster cannot have */
 
     /* sizing_fit() sets these. */
     struct memory_limit memory; /* of this process */
@@ -79,6 +79,8 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
 /* Replaces each secret that an object has as a text by the name of a variable. So the object can be shown, and a node
  * that is started with it does not run without the secret. */
 void config_hide_secrets(struct json_object *object);
+
+void config_name_lone(struct config *config, const char *name); /* adds to lone_names */
 
 /* Makes the disabled_commands unknown in this whole process. Call it before a thread starts. */
 void config_disable_commands(const struct config *config);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <xxhash.h>
 
 #include "admin/json_fields.h"
@@ -69,50 +68,46 @@ static void add_disabled_commands(struct json_object *object, const char *writte
     add_text(object, "disabled_commands", sorted + 1);
 }
 
-/* Adds the settings that are stored with the data. A config that omits one conflicts with no other config. */
-static void add_saved_settings(struct json_object *object, const struct first_settings *first)
+/* Adds the settings of SCOPE_EQUAL as the config has them. One that the cluster saves conflicts with no other config if
+ * this one omits it. */
+static void add_rows(struct json_object *object, const struct config *config)
 {
-    char budgets[BUDGETS_TEXT_MAX];
-    struct news news = {.out = NULL};
-    channels_spell_out(text_from(first->events), &news);
-    if (first->has_policy)
-        add_text(object, "max_memory_policy", POLICY_NAMES[first->policy]);
-    if (first->has_budgets)
-        add_text(object, "cache_databases", budgets_text(first->budgets, budgets));
-    if (first->has_events)
-        add_text(object, "keyspace_events", news.events);
-    if (first->has_patterns)
-        add_text(object, "redeliver_pops", first->patterns);
+    CONFIG_FOR_EACH (row, CONFIG_KEYS) {
+        const struct config_key *key = row->key;
+        if (row->scope != SCOPE_EQUAL || !config_key_is_given(key, config))
+            continue;
+        if (key->kind == KEY_TEXT)
+            add_text(object, row->path, (const char *)config + key->offset);
+        else if (key->kind == KEY_CHOICE)
+            add_text(object, row->path, key->choices[config_key_get(key, config)]);
+        else if (key->kind == KEY_FLAG)
+            add_flag(object, row->path, config_key_get(key, config));
+        else
+            add_number(object, row->path, (uint64_t)config_key_get(key, config));
+    }
 }
 
-/* With a difference in one of these, the cluster's behaviour depends on who leads, or on which node a client asks. */
+/* Replaces the values that can be written in several ways, or that depend on more than their own key. */
 static void write_settings(const struct config *config, bool is_large, char *text, size_t size)
 {
-    const struct node_settings *node = &config->node;
     const struct sessions_settings *sessions = &config->service.sessions;
     struct json_object *object = json_object_new_object();
-    add_number(object, "election_timeout_ms.min", (uint64_t)node->election_timeout_min_us / 1000);
-    add_number(object, "election_timeout_ms.max", (uint64_t)node->election_timeout_max_us / 1000);
-    add_number(object, "heartbeat_ms", (uint64_t)node->heartbeat_us / 1000);
-    add_flag(object, "fast_failover", node->fast_failover);
-    add_flag(object, "count_downtime", node->counts_downtime);
-    add_text(object, "reads", config->reads_by_lease ? "lease" : "index");
-    if (config->reads_by_lease)
-        add_number(object, "lease_ms", node->lease_us / 1000);
-    add_number(object, "max_entry_bytes", MAX(node->entry_bytes_max, is_large ? LARGE_ENTRY_BYTES : 0));
-    add_number(object, "max_request_bytes",
-               is_large && sessions->takes_large_requests ? LARGE_REQUEST_BYTES : sessions->request_bytes_max);
+    struct news news = {.out = NULL};
+    add_rows(object, config);
+    if (!config->reads_by_lease)
+        json_object_object_del(object, "lease_ms");
+    if (is_large && config->node.entry_bytes_max < LARGE_ENTRY_BYTES)
+        add_number(object, "max_entry_bytes", LARGE_ENTRY_BYTES);
+    if (is_large && sessions->takes_large_requests)
+        add_number(object, "max_request_bytes", LARGE_REQUEST_BYTES);
     if (sessions->script_timeouts.total_us != sessions->script_timeouts.idle_us)
         add_text(object, "script_timeout_ms", "default");
-    else
-        add_number(object, "script_timeout_ms", (uint64_t)sessions->script_timeouts.total_us / 1000);
-    add_number(object, "lua_time_limit_ms", (uint64_t)sessions->lua_limit_ms);
-    add_text(object, "present_as", CONFIG_PRESENTATIONS[sessions->present_as]);
-    add_flag(object, "refuse_without_leader", sessions->refuse_without_leader);
-    add_flag(object, "disconnect_without_leader", sessions->disconnect_without_leader);
-    add_flag(object, "tls.client_certificates", config->service.clients.port.checks_others);
     add_disabled_commands(object, config->disabled_commands);
-    add_saved_settings(object, &sessions->first);
+    if (sessions->first.has_budgets)
+        add_text(object, "cache_databases", budgets_text(sessions->first.budgets, (char[BUDGETS_TEXT_MAX]){0}));
+    channels_spell_out(text_from(sessions->first.events), &news);
+    if (sessions->first.has_events)
+        add_text(object, "keyspace_events", news.events);
     snprintf(text, size, "%s", json_object_to_json_string_ext(object, JSON_C_TO_STRING_PLAIN));
     json_object_put(object);
 }
@@ -140,6 +135,8 @@ struct setup describe_setup(const struct config *config)
                   .requires_certificate = node->port.required},
         .clients = guard_of_clients(&config->service.clients),
         .unlocks_default_user = config->service.sessions.unlocks_default_user,
+        .written = node->members.count == 1 ? config->written : NULL,
+        .lone_names = config->lone_names,
     };
     if (config->service.sessions.dump != NULL)
         setup.dump_has_failed = &config->service.sessions.dump->has_failed;

@@ -9,6 +9,7 @@
 #include "base/random.h"
 #include "redis/configuring/config_commands.h"
 #include "redis/configuring/evictor.h"
+#include "redis/configuring/saved_settings.h"
 #include "redis/configuring/tidier.h"
 #include "redis/operating/client_commands.h"
 #include "redis/queue/idle.h"
@@ -125,7 +126,8 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     evictor_init(sessions);
     tidier_init(sessions);
     accounts_init(sessions);
-    config_set_first(sessions);
+    config_apply(sessions);
+    saved_settings_init(sessions);
     startup_begin(sessions);
     return sessions;
 }
@@ -364,7 +366,6 @@ static void take_status(struct sessions *sessions, const struct status *status)
         memory_set_capacity_max(store_figures(sessions->settings.store)->memory, evictor_capacity_max(sessions));
     }
     announcer_take_status(sessions);
-    config_take_status(sessions);
     finish_awaiting(sessions, NEEDS_STATUS);
     if (status->open)
         finish_awaiting(sessions, NEEDS_LEADER);
@@ -492,6 +493,7 @@ static void gathered(void *context)
         let_go_on(sessions);
     give_turns(&sessions->cache_writers, sessions->usage.cache, throttle_cache_share(sessions));
     evictor_check(sessions);
+    saved_settings_check(sessions);
     tidier_check(sessions);
     errands_send(sessions);
     local_reads_send(sessions);

@@ -63,6 +63,16 @@ static bool acl_guards_default(struct tool *tool, const struct json_object *surv
     return is_refused;
 }
 
+/* Returns false, too, if the tool's user may not ask. */
+static bool default_has_acl_password(struct tool *tool)
+{
+    struct answer users = contact_ask(tool, (const char *[]){"ACL", "LIST", NULL});
+    for (int64_t i = 0; users.type == '*' && i < users.number; i++)
+        if (text_begins(users.elements[i].text, "user default "))
+            return strstr(answer_string(users.elements[i]), " #") != NULL; /* the hash of a password */
+    return false;
+}
+
 /* ---- Printing ---- */
 
 /* Writes "Node 1", "Nodes 1, 2", or an empty text for the whole cluster. */
@@ -83,18 +93,27 @@ static void print_line(struct tool *tool, const char *result, const char *check,
     tool_say(tool, COLUMNS "%s%s%s", result, check, lead, lead[0] != '\0' && text[0] != '\0' ? ": " : "", text);
 }
 
-/* Prints what the check has added to the lists. Returns whether it has added nothing. */
+/* Prints what the check has added to the findings or the notes. Returns whether it has added nothing. */
+static bool print_findings(struct tool *tool, const struct checkup *checkup, struct json_object *list,
+                           const char *result)
+{
+    char nodes[16 * (MEMBERS_MAX + 2)];
+    bool is_empty = true;
+    JSON_FOR_EACH (entry, list) {
+        if (strcmp(text_at(entry, "check"), checkup->check) != 0)
+            continue;
+        print_line(tool, result, checkup->check, nodes_text(entry, nodes, sizeof nodes), text_at(entry, "finding"));
+        print_line(tool, "", "", "Cure", text_at(entry, "cure"));
+        is_empty = false;
+    }
+    return is_empty;
+}
+
+/* Prints why the check has not passed. Returns whether it has. */
 static bool print_check(struct tool *tool, const struct checkup *checkup)
 {
     char nodes[16 * (MEMBERS_MAX + 2)];
-    bool has_passed = true;
-    JSON_FOR_EACH (entry, checkup->findings) {
-        if (strcmp(text_at(entry, "check"), checkup->check) != 0)
-            continue;
-        print_line(tool, "PROBLEM", checkup->check, nodes_text(entry, nodes, sizeof nodes), text_at(entry, "finding"));
-        print_line(tool, "", "", "Cure", text_at(entry, "cure"));
-        has_passed = false;
-    }
+    bool has_passed = print_findings(tool, checkup, checkup->findings, "PROBLEM");
     JSON_FOR_EACH (entry, checkup->unseen) {
         if (strcmp(text_at(entry, "check"), checkup->check) != 0)
             continue;
@@ -163,10 +182,11 @@ static void run_checks(struct tool *tool, struct checkup *checkup)
             continue;
         }
         checkup_run(checkup, rule);
-        if (!print_check(tool, checkup))
-            continue;
-        tool_say(tool, COLUMNS "%s%s", "ok", rule->name, rule->passed, checkup->measured);
-        json_object_array_add(passed, json_object_new_string(rule->name));
+        if (print_check(tool, checkup)) {
+            tool_say(tool, COLUMNS "%s%s", "ok", rule->name, rule->passed, checkup->measured);
+            json_object_array_add(passed, json_object_new_string(rule->name));
+        }
+        print_findings(tool, checkup, checkup->notes, "note");
     }
 }
 
@@ -179,9 +199,11 @@ static int run_doctor(struct tool *tool)
     if (checkup.survey == NULL)
         return tool_failed(tool);
     checkup.acl_guards_default = acl_guards_default(tool, checkup.survey);
+    checkup.default_has_acl_password = field_at(checkup.survey, "leader") != NULL && default_has_acl_password(tool);
     checkup.round_trip_us = field_at(checkup.survey, "leader") != NULL ? measure_round_trip_us(tool) : -1;
     checkup.findings = add_list(tool->result, "findings");
     checkup.unseen = add_list(tool->result, "unseen");
+    checkup.notes = add_list(tool->result, "notes");
     run_checks(tool, &checkup);
     size_t problems = json_object_array_length(checkup.findings), unseen = json_object_array_length(checkup.unseen);
     if (problems > 0)

@@ -176,7 +176,7 @@ Test(init, a_node_grows_only_with_its_own_folder_and_password)
         "init \"${grow[@]}\" mailraft-data --dir c\n"
         "[[ $(sort -u c/*/password) == 'open sesame' ]]\n"
         "has c/node1 data_dir:$PWD/mailraft-data,; has c/node1 client:localhost:$port,\n"
-        "has c/node1 max_memory_bytes:5000000; has c/node1 unix:$PWD/socket,unix_mode:770,\n"
+        "has c/node1 max_memory_bytes:5000000; has c/node1 unix_mode:770,unix:$PWD/socket,\n"
         "\"$daemon\" --check c/node1/mailraft.json\n"
         "for id in 1 2; do has c/node$id birth:never; has c/node$id clients:false; done");
     process_signal(&node, SIGTERM);

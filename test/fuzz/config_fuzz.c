@@ -79,7 +79,7 @@ static void check_service(const struct service_settings *service, const struct n
     assert(sessions->request_bytes_max > 0 && sessions->request_bytes_max + ENTRY_HEAD_BYTES < node->entry_bytes_max);
     assert(sessions->flight_bytes_max >= sessions->request_bytes_max);
     assert(service->clients.input_bytes_max >= sessions->request_bytes_max);
-    assert(sessions->connections_max >= 1 && sessions->connections_max <= CONFIG_CLIENTS_MAX);
+    assert(sessions->connections_max >= 1 && sessions->connections_max <= 1000000);
 }
 
 static bool is_given(const struct config_secret *secret)

@@ -527,6 +527,9 @@ static void desk_open(void)
                                                        on_close, on_acknowledged, NULL,    on_note_write};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
+                                         .slow_us = SLOW_US_USUAL,
+                                         .slow_count_max = SLOW_COUNT_USUAL,
+                                         .denial_count_max = DENIAL_COUNT_USUAL,
                                          .cluster_name = "test",
                                          .client = {"127.0.0.1", 6401},
                                          .client_timeout_us = 5000000,

@@ -365,6 +365,9 @@ static void configure(struct service_settings *settings, const struct node_setti
 {
     *settings = (struct service_settings){
         .sessions = {.id = node->id,
+                     .slow_us = SLOW_US_USUAL,
+                     .slow_count_max = SLOW_COUNT_USUAL,
+                     .denial_count_max = DENIAL_COUNT_USUAL,
                      .members = node->members,
                      .present_as = the_sim->guides_clients ? PRESENT_CLUSTER : PRESENT_STANDALONE,
                      .refuse_without_leader = the_sim->guides_clients || the_sim->refuses_without_leader,

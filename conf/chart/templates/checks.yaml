@@ -59,6 +59,11 @@
 {{- if and .Values.settings.tls (not .Values.tls.secretName) }}
 {{- fail "settings.tls needs tls.secretName." }}
 {{- end }}
+{{- $settings := include "mailraft.settings" . | fromJson }}
+{{- if and $settings.redeliver_pops (lt (int ($settings.feature_level_max | default 9)) 9) }}
+{{- fail (print "queues and settings.redeliver_pops need a settings.feature_level_max of at least 9. To run with "
+    "unprotected jobs until then, set settings.redeliver_pops=\"\".") }}
+{{- end }}
 {{- if and .Values.backup.restore (not .Values.backup.claimName) }}
 {{- fail "backup.restore needs backup.claimName." }}
 {{- end }}

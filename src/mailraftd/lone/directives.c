@@ -3,11 +3,14 @@
 #include <string.h>
 #include <strings.h>
 
+#include "mailraftd/config.h"
+
 /* clang-format off */
-#define TRANSLATED(names, form, usual, key) {names, DIRECTIVE_TRANSLATED, VALUE_##form, usual, key, NULL}
-#define HARMLESS(form, names)               {names, DIRECTIVE_HARMLESS, VALUE_##form, NULL, NULL, NULL}
-#define WARNED(names, form, usual, reason)  {names, DIRECTIVE_WARNED, VALUE_##form, usual, NULL, reason}
-#define REFUSED(names, form, usual, reason) {names, DIRECTIVE_REFUSED, VALUE_##form, usual, NULL, reason}
+#define TRANSLATED(names, form, usual)      {names, DIRECTIVE_TRANSLATED, VALUE_##form, usual, NULL}
+#define LONE(names, form, usual)            {names, DIRECTIVE_LONE, VALUE_##form, usual, NULL}
+#define HARMLESS(form, names)               {names, DIRECTIVE_HARMLESS, VALUE_##form, NULL, NULL}
+#define WARNED(names, form, usual, reason)  {names, DIRECTIVE_WARNED, VALUE_##form, usual, reason}
+#define REFUSED(names, form, usual, reason) {names, DIRECTIVE_REFUSED, VALUE_##form, usual, reason}
 /* clang-format on */
 
 #define USERS_ARE_DATA "users are data here. Leave it out, and make each user once with ACL SETUSER"
@@ -15,23 +18,23 @@
 
 static const struct directive DIRECTIVES[] = {
     /* The addresses for clients, and their protection. */
-    TRANSLATED("bind", WORDS, NULL, NULL),
-    TRANSLATED("port", NUMBER, "6379", NULL),
-    TRANSLATED("unixsocket", TEXT, "", "listen.unix"),
-    TRANSLATED("unixsocketperm", TEXT, "0", "listen.unix_mode"),
-    TRANSLATED("protected-mode", YES_NO, "yes", NULL),
-    TRANSLATED("requirepass", SECRET, "", "requirepass"),
-    TRANSLATED("tls-port", NUMBER, "0", NULL),
-    TRANSLATED("tls-cert-file", TEXT, "", "tls.cert_file"),
-    TRANSLATED("tls-key-file", TEXT, "", "tls.key_file"),
-    TRANSLATED("tls-ca-cert-file", TEXT, "", "tls.ca_file"),
-    TRANSLATED("tls-auth-clients", TEXT, "yes", NULL),
-    TRANSLATED("tls-protocols", WORDS, "", NULL),
-    TRANSLATED("enable-debug-command", TEXT, "no", NULL),
+    TRANSLATED("bind", WORDS, NULL),
+    TRANSLATED("port", NUMBER, "6379"),
+    TRANSLATED("unixsocket", TEXT, ""),
+    TRANSLATED("unixsocketperm", TEXT, "0"),
+    LONE("protected-mode", YES_NO, "yes"),
+    TRANSLATED("requirepass", SECRET, ""),
+    TRANSLATED("tls-port", NUMBER, "0"),
+    TRANSLATED("tls-cert-file", TEXT, ""),
+    TRANSLATED("tls-key-file", TEXT, ""),
+    TRANSLATED("tls-ca-cert-file", TEXT, ""),
+    TRANSLATED("tls-auth-clients", TEXT, "yes"),
+    TRANSLATED("tls-protocols", WORDS, ""),
+    TRANSLATED("enable-debug-command", TEXT, "no"),
     REFUSED("user", WORDS, NULL, USERS_ARE_DATA),
     REFUSED("aclfile", TEXT, "", USERS_ARE_DATA),
-    {"rename-command", DIRECTIVE_REFUSED, VALUE_WORDS, NULL, "disabled_commands", /* lone.c takes the empty name */
-     "a command can only be forbidden: write its name and \"\". To keep it for some clients, use ACL SETUSER"},
+    REFUSED("rename-command", WORDS, NULL, /* lone.c takes the empty name */
+            "a command can only be forbidden: write its name and \"\". To keep it for some clients, use ACL SETUSER"),
     REFUSED("acl-pubsub-default", TEXT, "resetchannels", "a new user has no channels. Add allchannels to its rules"),
     REFUSED("tls-auth-clients-user", TEXT, "off", "a certificate logs no user in. Let clients use AUTH"),
     REFUSED("tls-ca-cert-dir", TEXT, "", "put the authorities into one file, and name it in tls-ca-cert-file"),
@@ -41,8 +44,6 @@ static const struct directive DIRECTIVES[] = {
     REFUSED("unixsocketgroup", TEXT, "", "give that group to the socket's folder, and set the folder's setgid bit"),
     REFUSED("socket-mark-id", NUMBER, "0", "sockets get no mark, so rules of a firewall would miss them"),
     REFUSED("rdma-port", NUMBER, "0", "there is no RDMA"),
-    TRANSLATED("timeout", TEXT, NULL, "timeout"),
-    TRANSLATED("acllog-max-len", TEXT, NULL, "acllog_max_len"),
     HARMLESS(SECRET, "tls-client-key-file-pass"),
     HARMLESS(WORDS, "rdma-bind"),
     HARMLESS(TEXT, "bind-source-addr enable-module-command enable-protected-configs mptcp "
@@ -52,16 +53,13 @@ static const struct directive DIRECTIVES[] = {
                    "tls-session-cache-size tls-session-cache-timeout tls-session-caching"),
 
     /* The process. */
-    TRANSLATED("include", TEXT, NULL, NULL),
-    TRANSLATED("daemonize", YES_NO, "no", NULL),
-    TRANSLATED("supervised", TEXT, "no", NULL),
-    TRANSLATED("pidfile", TEXT, "", NULL),
-    TRANSLATED("logfile", TEXT, "", NULL),
-    TRANSLATED("availability-zone", TEXT, "", "zone"),
-    TRANSLATED("loglevel", TEXT, "notice", NULL),
-    TRANSLATED("slowlog-log-slower-than commandlog-execution-slower-than", NUMBER, NULL, "slowlog.slower_than_us"),
-    TRANSLATED("slowlog-max-len commandlog-slow-execution-max-len", NUMBER, NULL, "slowlog.max_len"),
-    TRANSLATED("latency-monitor-threshold", NUMBER, NULL, "latency_threshold_ms"),
+    TRANSLATED("include", TEXT, NULL),
+    LONE("daemonize", YES_NO, "no"),
+    TRANSLATED("supervised", TEXT, "no"),
+    LONE("pidfile", TEXT, ""),
+    LONE("logfile", TEXT, ""),
+    TRANSLATED("availability-zone", TEXT, ""),
+    TRANSLATED("loglevel", TEXT, "notice"),
     REFUSED("loadmodule", WORDS, NULL, "modules need Redis's own C interface"),
     REFUSED("sentinel", WORDS, NULL, "a cluster elects its own leader, and each node answers Sentinel's clients"),
     WARNED("syslog-enabled", YES_NO, "no", "the log goes to standard output or to logfile"),
@@ -84,12 +82,12 @@ static const struct directive DIRECTIVES[] = {
                    "min-string-size-avoid-copy-reply-threaded rdb-key-save-delay use-exit-on-panic watchdog-period"),
 
     /* The disk. Each write is durable, whatever these say. */
-    TRANSLATED("dir", TEXT, NULL, "data_dir"),
-    TRANSLATED("dbfilename", TEXT, "dump.rdb", "take_over.dbfilename"),
-    TRANSLATED("appendfilename", TEXT, "appendonly.aof", "take_over.appendfilename"),
-    TRANSLATED("appenddirname", TEXT, "appendonlydir", "take_over.appenddirname"),
-    TRANSLATED("appendonly", YES_NO, "no", NULL),
-    TRANSLATED("save", NUMBERS, "3600 1", NULL),
+    TRANSLATED("dir", TEXT, NULL),
+    LONE("dbfilename", TEXT, "dump.rdb"),
+    TRANSLATED("appendfilename", TEXT, "appendonly.aof"),
+    TRANSLATED("appenddirname", TEXT, "appendonlydir"),
+    TRANSLATED("appendonly", YES_NO, "no"),
+    LONE("save", NUMBERS, "3600 1"),
     HARMLESS(TEXT, "aof-disable-auto-gc aof-load-corrupt-tail-max-size aof-load-truncated "
                    "aof-rewrite-incremental-fsync aof-timestamp-enabled aof-use-rdb-preamble appendfsync "
                    "auto-aof-rewrite-min-size auto-aof-rewrite-percentage no-appendfsync-on-rewrite rdb-del-sync-files "
@@ -97,17 +95,10 @@ static const struct directive DIRECTIVES[] = {
                    "stop-writes-on-bgsave-error"),
 
     /* The data, and limits. */
-    TRANSLATED("databases", NUMBER, "16", NULL),
-    TRANSLATED("maxclients", NUMBER, NULL, "max_clients"),
-    TRANSLATED("maxmemory", TEXT, "0", "max_memory_bytes"),
-    TRANSLATED("notify-keyspace-events", TEXT, NULL, "keyspace_events"),
-    TRANSLATED("maxmemory-policy", TEXT, NULL, "max_memory_policy"),
-    TRANSLATED("cache-databases", WORDS, NULL, "cache_databases"), /* mailraft's own */
-    TRANSLATED("redeliver-pops", WORDS, NULL, "redeliver_pops"),   /* likewise */
-    TRANSLATED("count-downtime", YES_NO, "yes", "count_downtime"), /* likewise */
+    TRANSLATED("databases", NUMBER, "16"),
+    TRANSLATED("maxmemory", TEXT, "0"),
     REFUSED("import-mode", YES_NO, "no", "keys always expire. mailraft-move --follow holds the dates by itself"),
-    TRANSLATED("busy-reply-threshold lua-time-limit", NUMBER, "5000", NULL),
-    TRANSLATED("tracking-table-max-keys", TEXT, NULL, "tracking_keys"),
+    TRANSLATED("busy-reply-threshold lua-time-limit", NUMBER, "5000"),
     WARNED("proto-max-bulk-len", TEXT, NULL,
            "a request may have 32 MiB, or 8 on a small node, unless a JSON config sets max_request_bytes"),
     WARNED("lua-enable-insecure-api lua-enable-deprecated-api", YES_NO, "no", "scripts run in a fixed sandbox"),
@@ -161,21 +152,47 @@ static const struct directive DIRECTIVES[] = {
                    "cluster-slot-migration-sync-buffer-drain-timeout slot-migration-max-failover-repl-bytes"),
 };
 
-static bool has_name(const struct directive *directive, const char *name)
+/* names: may be NULL. */
+static bool has_name(const char *names, const char *name, size_t size)
 {
-    for (const char *at = directive->names; *at != '\0'; at += strspn(at, " ")) {
+    for (const char *at = names; at != NULL && *at != '\0'; at += strspn(at, " ")) {
         size_t length = strcspn(at, " ");
-        if (strncasecmp(at, name, length) == 0 && name[length] == '\0')
+        if (length == size && strncasecmp(at, name, length) == 0)
             return true;
         at += length;
     }
     return false;
 }
 
+static enum value_form form_of(const struct config_key *key)
+{
+    if (key->kind == KEY_FLAG)
+        return VALUE_YES_NO;
+    if (key->kind == KEY_TEXT && key->restart == RESTART_IF_CHANGED) /* our own lists; Redis's letters are one word */
+        return VALUE_WORDS;
+    return (key->kind == KEY_WHOLE || key->kind == KEY_MILLISECONDS) && !key->is_lenient ? VALUE_NUMBER : VALUE_TEXT;
+}
+
 const struct directive *directive_find(const char *name)
 {
+    static struct directive copied[CONFIG_ROWS_MAX]; /* by row, so that each has one address */
     for (size_t i = 0; i < sizeof DIRECTIVES / sizeof *DIRECTIVES; i++)
-        if (has_name(&DIRECTIVES[i], name))
+        if (has_name(DIRECTIVES[i].names, name, strlen(name)))
             return &DIRECTIVES[i];
+    struct directive *directive = copied;
+    CONFIG_FOR_EACH (row, CONFIG_KEYS) {
+        *directive = (struct directive){.names = row->key->redis, DIRECTIVE_COPIED, form_of(row->key)};
+        if (has_name(row->key->redis, name, strlen(name)) || has_name(row->key->valkey, name, strlen(name)))
+            return directive;
+        directive++;
+    }
     return NULL;
+}
+
+struct config_row directive_setting(const struct directive *directive)
+{
+    CONFIG_FOR_EACH (row, CONFIG_KEYS)
+        if (has_name(row->key->redis, directive->names, strcspn(directive->names, " ")))
+            return *row;
+    return (struct config_row){.key = NULL};
 }

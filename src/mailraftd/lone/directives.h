@@ -1,13 +1,17 @@
 /* directives.h - all directives of Redis 7.0 to 8.8 and of Valkey 9, and what a lone node does about each.
  *
- * conf/manual/redis-server.md describes the table for users. */
+ * A setting whose row has a name of Redis is a directive, too (config_keys.h). The table here has such a name only if
+ * lone.c needs more than to copy its value. conf/manual/redis-server.md describes all of them for users.
+ * Threads:   one at a time. */
 #ifndef MAILRAFTD_DIRECTIVES_H
 #define MAILRAFTD_DIRECTIVES_H
 
-#include <stdbool.h>
+#include "config/config_keys.h"
 
 enum treatment {
-    DIRECTIVE_TRANSLATED, /* lone.c makes a setting of it */
+    DIRECTIVE_COPIED,     /* its value is that of a setting */
+    DIRECTIVE_TRANSLATED, /* lone.c has code of its own for it */
+    DIRECTIVE_LONE,       /* likewise, and a cluster cannot have it */
     DIRECTIVE_HARMLESS,   /* it tunes something that mailraft lacks or does by itself, and is ignored */
     DIRECTIVE_WARNED,     /* any value but the usual one is ignored with a warning, because a user may miss it */
     DIRECTIVE_REFUSED     /* any value but the usual one ends the start */
@@ -27,11 +31,13 @@ struct directive {
     enum treatment treatment;
     enum value_form form;
     const char *usual;  /* the value if none is given, with | between its lines; NULL: there is none */
-    const char *key;    /* the setting whose errors concern it, or NULL. A number goes there as it is */
     const char *reason; /* why it is warned of or refused, and what to do */
 };
 
 /* Returns the directive with this name, in any case, or NULL. */
 const struct directive *directive_find(const char *name);
+
+/* Returns the setting that has the directive's name. Its key is NULL if there is none. */
+struct config_row directive_setting(const struct directive *directive);
 
 #endif

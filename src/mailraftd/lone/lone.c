@@ -41,14 +41,7 @@ struct translation {
 /* Puts a value into the config, which takes it over. key: such as "tls.cert_file". */
 static void put(struct translation *work, const char *key, struct json_object *value)
 {
-    struct json_object *object = work->object, *inner;
-    for (const char *dot; (dot = strchr(key, '.')) != NULL; key = dot + 1, object = inner) {
-        char name[32];
-        snprintf(name, sizeof name, "%.*s", (int)(dot - key), key);
-        if (!json_object_object_get_ex(object, name, &inner))
-            json_object_object_add(object, name, inner = json_object_new_object());
-    }
-    json_object_object_add(object, key, value);
+    config_keys_put(work->object, key, value);
 }
 
 static const char *value_of(const struct translation *work, const char *name)
@@ -191,9 +184,9 @@ static void translate_files(struct translation *work)
 {
     put(work, "take_over.appendonly", json_object_new_boolean(is(work, "appendonly", "yes")));
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next) {
-        const char *key = given->directive->key;
-        if (key != NULL && strstr(key, "take_over.") == key && given->value[0] != '\0')
-            put(work, key, json_object_new_string(given->value));
+        struct config_row row = directive_setting(given->directive);
+        if (row.scope == SCOPE_LONE && row.key->kind == KEY_PATH && given->value[0] != '\0')
+            put(work, row.path, json_object_new_string(given->value));
     }
 }
 
@@ -442,14 +435,27 @@ static bool translate_addresses(struct translation *work)
 
 /* ---- The rest ---- */
 
-static bool translate_policy(struct translation *work)
+static bool copy_value(struct translation *work, const struct given_directive *given)
 {
-    if (value_of(work, "maxmemory-policy") == NULL)
-        return true;
-    int policy = choose(work, "maxmemory-policy", POLICY_NAMES);
-    if (policy >= 0)
-        put(work, "max_memory_policy", json_object_new_string(POLICY_NAMES[policy]));
-    return policy >= 0;
+    struct config_row row = directive_setting(given->directive);
+    const char *name = given->directive->names, *value = given->value;
+    int64_t number = row.key->kind == KEY_CHOICE ? choose(work, name, row.key->choices) : 0;
+    if (number < 0)
+        return false;
+    if (row.key->is_lenient && (!number_read(text_from(value), &number) || number < 0))
+        warn(work, name, "is no count, and is ignored");
+    else if (row.key->kind != KEY_FLAG || is(work, name, row.key->initial ? "no" : "yes"))
+        put(work, row.path,
+            config_key_from_redis(row.key, row.key->choices != NULL ? row.key->choices[number] : value));
+    return true;
+}
+
+static bool copy_values(struct translation *work)
+{
+    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
+        if (given->directive->treatment == DIRECTIVE_COPIED && !copy_value(work, given))
+            return false;
+    return true;
 }
 
 static bool translate_data(struct translation *work)
@@ -465,34 +471,13 @@ static bool translate_data(struct translation *work)
         return false;
     if (is(work, "enable-debug-command", "local") && may_serve_others(work))
         warn(work, "enable-debug-command", "DEBUG stays forbidden, because other machines may connect");
-    if (is(work, "enable-debug-command", "yes") ||
-        (is(work, "enable-debug-command", "local") && !may_serve_others(work)))
+    if (is(work, "enable-debug-command", "yes"))
         put(work, "debug_commands", json_object_new_boolean(true));
     if (memory[0] != '0' || strtoll(memory, NULL, 10) != 0)
         put(work, "max_memory_bytes", json_object_new_string(memory));
     else if (config_size_of(memory, strlen(memory)) != 0)
         warn(work, "maxmemory", "is no whole number with a unit, and counts as 0");
-    if (value_of(work, "cache-databases") != NULL)
-        put(work, "cache_databases", json_object_new_string(value_of(work, "cache-databases")));
-    if (value_of(work, "redeliver-pops") != NULL)
-        put(work, "redeliver_pops", json_object_new_string(value_of(work, "redeliver-pops")));
-    if (value_of(work, "notify-keyspace-events") != NULL)
-        put(work, "keyspace_events", json_object_new_string(value_of(work, "notify-keyspace-events")));
-    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
-        if (given->directive->form == VALUE_NUMBER && given->directive->key != NULL)
-            put(work, given->directive->key, json_object_new_int64(strtoll(given->value, NULL, 10)));
     return true;
-}
-
-/* Released versions ignore these directives, so a wrong value must not keep a node from starting. */
-static void translate_count(struct translation *work, const char *name)
-{
-    const struct given_directive *given = redis_conf_find(work->conf, name);
-    int64_t count;
-    if (given != NULL && number_read(text_from(given->value), &count) && count >= 0)
-        put(work, given->directive->key, json_object_new_int64(count));
-    else if (given != NULL)
-        warn(work, name, "is no count, and is ignored");
 }
 
 static void translate_script_limit(struct translation *work)
@@ -500,10 +485,10 @@ static void translate_script_limit(struct translation *work)
     int64_t limit_ms = strtoll(value_of(work, "lua-time-limit"), NULL, 10);
     if (limit_ms != LUA_LIMIT_MS_USUAL)
         put(work, "lua_time_limit_ms", json_object_new_int64(limit_ms > 0 ? limit_ms : 0));
-    _Static_assert(CONFIG_SCRIPT_MS_USUAL == 60000 && CONFIG_SCRIPT_MS_MAX == 300000, "the warnings tell the truth");
+    _Static_assert(CONFIG_SCRIPT_MS_USUAL == 60000 && SCRIPT_MS_MAX == 300000, "the warnings tell the truth");
     if (limit_ms <= 0)
         warn(work, "lua-time-limit", "a script is undone after a minute");
-    else if (limit_ms > CONFIG_SCRIPT_MS_MAX)
+    else if (limit_ms > SCRIPT_MS_MAX)
         warn(work, "lua-time-limit", "a script is undone after 5 minutes");
 }
 
@@ -533,11 +518,25 @@ static void put_cluster(struct translation *work)
 static bool blame(const struct redis_conf *conf, struct mailraft_error *err)
 {
     for (const struct given_directive *given = conf->first; given != NULL; given = given->next) {
-        const char *key = given->directive->key;
-        if (key != NULL && strncmp(err->message, key, strlen(key)) == 0 && err->message[strlen(key)] == ':')
+        struct config_row row = directive_setting(given->directive);
+        size_t length = strlen(row.path);
+        if (row.key != NULL && strncmp(err->message, row.path, length) == 0 && err->message[length] == ':')
             return error_prefix(err, "%s", given->place);
     }
     return false;
+}
+
+/* Follows config_take(). So mailraft init --grow does not allow DEBUG at a port that other machines can reach. */
+static void add_lone_settings(struct translation *work, struct config *config)
+{
+    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
+        if (given->directive->treatment == DIRECTIVE_LONE && !is_usual(given) && given->value[0] != '\0')
+            config_name_lone(config, given->directive->names);
+    if (is(work, "enable-debug-command", "local") && !may_serve_others(work)) {
+        put(work, "debug_commands", json_object_new_boolean(true));
+        config->service.sessions.debug_commands = true;
+        config_name_lone(config, "enable-debug-command local");
+    }
 }
 
 struct json_object *lone_configure(const struct redis_conf *conf, struct lone *lone, struct config *config,
@@ -546,17 +545,12 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
     put_cluster(&work);
     put(&work, "history_ms", json_object_new_int(24 * 3600 * 1000)); /* for mailraft undo */
-    if (is(&work, "count-downtime", "no"))
-        put(&work, "count_downtime", json_object_new_boolean(false));
     translate_files(&work);
     translate_forbidden(&work);
     translate_script_limit(&work);
-    translate_count(&work, "acllog-max-len");
-    translate_count(&work, "timeout");
-    translate_count(&work, "tracking-table-max-keys");
     bool good = check_refused(&work) && translate_dir(&work) && translate_process(&work) && translate_password(&work) &&
                 translate_protection(&work) && translate_tls(&work) && translate_addresses(&work) &&
-                translate_data(&work) && translate_policy(&work) &&
+                translate_data(&work) && copy_values(&work) &&
                 (config_take(work.object, NULL, 0, config, err) || blame(conf, err));
     if (good)
         credentials_draw(&config->cluster_secret);
@@ -568,6 +562,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     config->renews_dump = strpbrk(redis_conf_value(conf, "save"), "0123456789") != NULL;
     config->node.history_bytes = 1024 * CONFIG_MIB; /* modest, because the user has not asked for these files */
     config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
+    add_lone_settings(&work, config);
     print_warnings(conf);
     if (config->service.clients.denial != NULL)
         fputs("mailraftd: warning: there is no password, so other machines get only an error. " WORDS_CURE "\n",

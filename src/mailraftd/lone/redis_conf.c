@@ -229,6 +229,27 @@ static void warn_of_lost_budgets(const struct given_directive *earlier, const st
                 earlier->place, earlier->value);
 }
 
+static bool has_word(const char *words, struct text word)
+{
+    for (struct text rest = text_from(words); rest.size > 0;)
+        if (text_equals(text_take_until(&rest, ' '), word))
+            return true;
+    return word.size == 0;
+}
+
+/* A later list of patterns replaces an earlier one, too. */
+static void warn_of_lost_patterns(const struct given_directive *earlier, const struct given_directive *later)
+{
+    bool loses = false;
+    for (struct text rest = text_from(earlier != NULL ? earlier->value : ""); rest.size > 0;)
+        loses |= !has_word(later->value, text_take_until(&rest, ' '));
+    if (loses)
+        fprintf(stderr,
+                "mailraftd: warning: %s \"%.200s\" is ignored, because a later redeliver-pops replaces it. Write all "
+                "patterns in one list, such as \"queue:* celery\"\n",
+                earlier->place, earlier->value);
+}
+
 /* words: the directive's values. */
 static bool take(struct redis_conf *conf, const struct directive *directive, const char *place,
                  const struct text *words, size_t count, struct mailraft_error *err)
@@ -237,6 +258,8 @@ static bool take(struct redis_conf *conf, const struct directive *directive, con
     bool good = check_form(given, words, count, err);
     if (good && strcmp(directive->names, "cache-databases") == 0)
         warn_of_lost_budgets(redis_conf_find(conf, directive->names), given);
+    if (good && strcmp(directive->names, "redeliver-pops") == 0)
+        warn_of_lost_patterns(redis_conf_find(conf, directive->names), given);
     if (good && strcmp(directive->names, "include") == 0) {
         good = include(conf, given, err);
     } else if (good && strcmp(directive->names, "dir") == 0) {

@@ -70,6 +70,11 @@ static bool declares(const struct sessions *sessions, bool has_setting)
     return has_setting || is_alone(sessions);
 }
 
+bool evictor_is_declaring(struct sessions *sessions)
+{
+    return must_declare(sessions, &throttle_memory(sessions)->settings);
+}
+
 struct maxmemory evictor_settings(struct sessions *sessions, const struct maxmemory *leaders)
 {
     const struct first_settings *first = &sessions->settings.first;

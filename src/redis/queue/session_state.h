@@ -438,6 +438,7 @@ enum {
     ERRAND_LEASES,
     ERRAND_EVENTS,
     ERRAND_REDELIVERY,
+    ERRAND_SETTINGS,
     ERRAND_EVICTION,
     ERRAND_TIDYING,
     ERRAND_COUNT
@@ -455,6 +456,10 @@ struct sessions {
     struct complaints complaints;
     struct latency *latency;
     struct statistics *statistics;
+
+    /* The node has asked for the saved settings up to the first of these feature levels, and has logged those up to the
+     * second one (saved_settings.h). */
+    uint32_t settings_level, logged_level;
 
     struct session_list all; /* by id */
     size_t count;

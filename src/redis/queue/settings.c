@@ -5,6 +5,15 @@
 
 #include "base/bytes.h"
 
+#define IN_SESSIONS(field) offsetof(struct sessions_settings, field)
+
+#include "redis/queue/session_keys.def"
+
+const struct config_key SESSIONS_KEYS[] = {SESSION_KEYS, {.name = NULL}};
+
+const char *const PRESENTATION_NAMES[] = {
+    [PRESENT_STANDALONE] = "standalone", [PRESENT_REPLICAS] = "replicas", [PRESENT_CLUSTER] = "cluster", NULL};
+
 const struct address *client_address_of(const struct sessions_settings *settings, raft_id id)
 {
     int position = members_find(&settings->members, id);

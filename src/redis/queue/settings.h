@@ -7,14 +7,18 @@
 #include "base/footprint.h"
 #include "base/headroom.h"
 #include "base/secret.h"
+#include "config/node_config.h"
 #include "mailraft/buffer.h"
 #include "net/clients.h"
 #include "store/eviction/view.h"
+#include "store/feature.h"
 #include "store/store.h"
 #include "store/waiting/redelivery.h"
 
 /* How the cluster presents itself to clients (roles.h). */
 enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
+
+extern const char *const PRESENTATION_NAMES[];
 
 /* How a node starts. All but the first are for a lone node (startup.h). */
 enum start_kind { START_AS_MEMBER, START_EMPTY, START_WITH_DATA, START_BY_TAKEOVER };
@@ -27,19 +31,22 @@ enum start_kind { START_AS_MEMBER, START_EMPTY, START_WITH_DATA, START_BY_TAKEOV
 #define TRACKING_KEYS_USUAL 1000000
 #define LUA_LIMIT_MS_USUAL  5000
 
-/* The values at the start for settings that CONFIG SET can change. */
+#define CLIENT_MS_MAX    3600000
+#define SCRIPT_MS_MAX    300000 /* half the time for which the store keeps a blocked client's answer */
+#define EVENTS_BYTES_MAX 63
+#define CACHES_BYTES_MAX 600
+
+/* The config's values for the settings that the cluster saves (configuring/saved_settings.h). */
 struct first_settings {
-    bool is_set;                                   /* otherwise the usual values hold */
-    int64_t slow_us, slow_count_max, threshold_ms; /* as in struct latency */
-    int64_t denial_count_max;                      /* of ACL LOG */
-    bool has_events;                               /* otherwise the cluster keeps its notify-keyspace-events */
-    char events[64];
-    bool has_patterns; /* the config has redeliver_pops, and the node has yet to declare them */
+    bool has_events; /* otherwise the cluster keeps its notify-keyspace-events */
+    char events[EVENTS_BYTES_MAX + 1];
+    bool has_patterns;
     char patterns[REDELIVERY_BYTES_MAX + 1];
     bool has_policy;
     enum eviction_policy policy;
     bool has_budgets;
-    uint64_t budgets[DATABASE_COUNT]; /* of cache-databases (store/eviction/budgets.h) */
+    char caches[CACHES_BYTES_MAX + 1]; /* cache-databases as it was written ... */
+    uint64_t budgets[DATABASE_COUNT];  /* ... and what it means (store/eviction/budgets.h) */
     bool has_maxmemory;   /* the config names a limit, or 0. At a lone node, this replaces that of CONFIG SET */
     bool is_alone;        /* the config lists no other member, so even the lack of a policy is declared (maxmemory.h) */
     bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */
@@ -111,6 +118,9 @@ struct sessions_settings {
     uint64_t files_max;        /* that this process may open */
     bool unlocks_default_user; /* the stored rules of the default user do not count at this node */
     bool debug_commands;       /* whether DEBUG is allowed */
+    int64_t slow_us, slow_count_max; /* of the slow log */
+    int64_t threshold_ms;            /* of LATENCY */
+    size_t denial_count_max;         /* of ACL LOG */
     struct first_settings first;
     int32_t pid;
     const char *system;                                  /* the kernel and the processor; NULL: not known */
@@ -126,6 +136,11 @@ struct sessions_settings {
     struct secret *password;                             /* borrowed; NULL or not set: clients need none */
     const _Atomic int64_t *certificate_expiry_s;         /* only reported; NULL: there is no certificate */
 };
+
+extern const struct config_key SESSIONS_KEYS[]; /* the rows of session_keys.def, for a struct sessions_settings */
+
+/* Returns whether one of those rows is that of this field. */
+#define SETTING_IS(key, field) ((key)->offset == offsetof(struct sessions_settings, field))
 
 /* The calls by which a session uses its connection. In mailraftd, these are connection_send() and its
  * neighbours in net/clients.h. Tests bring their own. */

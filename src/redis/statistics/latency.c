@@ -19,8 +19,6 @@ const char *const LATENCY_EVENT_NAMES[LATENCY_EVENT_COUNT] = {"command", "queue"
 struct latency *latency_new(void)
 {
     struct latency *latency = memory_new(sizeof *latency);
-    latency->slow_us = SLOW_US_USUAL;
-    latency->slow_count_max = SLOW_COUNT_USUAL;
     TAILQ_INIT(&latency->slow_log);
     for (int cause = 0; cause < SLOW_CAUSE_COUNT; cause++)
         TAILQ_INIT(&latency->by_cause[cause]);

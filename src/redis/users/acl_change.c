@@ -57,6 +57,18 @@ static bool check_words(const struct session *session, const struct text *words,
     return false;
 }
 
+/* In Redis, these rules also remove the password of requirepass. Operators rely on that after a leak. */
+static void warn_of_requirepass(const struct session *session, const struct text *words, size_t count)
+{
+    bool resets = false;
+    for (size_t i = 3; i < count && sets(words) && touches(words, count, ACL_DEFAULT_NAME); i++)
+        resets |= text_is(words[i], "resetpass") || text_is(words[i], "reset");
+    if (resets && secret_is_set(session->sessions->settings.password))
+        log_warn(session->sessions->log,
+                 "requirepass still logs in as the default user, because ACL SETUSER does not remove it: change it in "
+                 "the config or the password file of each node");
+}
+
 /* ---- Records ---- */
 
 /* Returns the arguments of the operation, with hashes for passwords. The caller frees them. */
@@ -148,6 +160,7 @@ bool acl_change_put_op(const struct session *session, const struct text *words, 
     buffer_fini(&ignored);
     if (!is_valid)
         return false;
+    warn_of_requirepass(session, words, count);
     struct text_list *arguments = arguments_of(words, count, false);
     store_request_op(request, op_of(words), arguments->list, arguments->count);
     memory_free(arguments);
@@ -237,6 +250,7 @@ void run_acl_change(struct session *session, const struct text *arguments, size_
 {
     if (!check_words(session, arguments, count, session_reply(session)))
         return;
+    warn_of_requirepass(session, arguments, count);
     if (session->sessions->accounts->has_records) {
         change_record(session, arguments, count);
         return;

@@ -49,7 +49,6 @@ struct acl_log *acl_log_new(describe_function *describe)
     struct acl_log *log = memory_new(sizeof *log);
     TAILQ_INIT(&log->denials);
     log->describe = describe;
-    log->size_max = DENIAL_COUNT_USUAL;
     return log;
 }
 
@@ -57,11 +56,6 @@ void acl_log_free(struct acl_log *log)
 {
     trim(log, 0);
     memory_free(log);
-}
-
-size_t acl_log_limit(const struct acl_log *log)
-{
-    return log->size_max;
 }
 
 void acl_log_set_limit(struct acl_log *log, size_t size_max)

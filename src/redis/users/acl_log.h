@@ -13,8 +13,7 @@ typedef void describe_function(const struct session *session, struct mailraft_bu
 struct acl_log *acl_log_new(describe_function *describe);
 void acl_log_free(struct acl_log *log);
 
-size_t acl_log_limit(const struct acl_log *log); /* how many refusals it keeps */
-void acl_log_set_limit(struct acl_log *log, size_t size_max);
+void acl_log_set_limit(struct acl_log *log, size_t size_max); /* how many refusals it keeps; at first none */
 
 void acl_log_add(const struct session *session, struct acl_verdict verdict, struct text user);
 

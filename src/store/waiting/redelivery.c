@@ -50,6 +50,17 @@ const char *redelivery_check(struct text patterns)
     return NULL;
 }
 
+bool redelivery_has_comma(struct text patterns)
+{
+    bool is_in_brackets = false;
+    for (size_t i = 0; i < patterns.size; i += patterns.bytes[i] == '\\' ? 2 : 1) {
+        if (patterns.bytes[i] == ',' && !is_in_brackets)
+            return true;
+        is_in_brackets = patterns.bytes[i] == '[' || (is_in_brackets && patterns.bytes[i] != ']');
+    }
+    return false;
+}
+
 struct text redelivery_patterns(const struct databases *databases)
 {
     return load(databases).patterns;

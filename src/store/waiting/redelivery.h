@@ -18,6 +18,12 @@
 
 const char *redelivery_check(struct text patterns); /* returns NULL, or why they are invalid */
 
+/* Returns whether a pattern has a comma outside of brackets, and without a backslash. That is valid, but the user has
+ * probably meant two patterns. */
+bool redelivery_has_comma(struct text patterns);
+
+#define REDELIVERY_COMMA "redeliver-pops has a comma, which only matches a comma: write spaces between the patterns"
+
 struct text redelivery_patterns(const struct databases *databases); /* valid until the data change */
 bool redelivery_covers(const struct databases *databases, struct text key);
 

@@ -109,8 +109,11 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
 {
     struct tool *tool = advice->tool;
     raft_id id = lone->identity.node_id;
-    tool_say(tool, "\nNode %d keeps its data in %s, its limit of memory, and any Unix socket.", id, lone->data_dir);
-    tool_say(tool, "Add any other settings that it has to the configs. Stop it, and start it again as the same user:");
+    tool_say(tool, "\nAll nodes have the settings of node %d. It keeps its data in %s,", id, lone->data_dir);
+    tool_say(tool, "and it alone keeps its limit of memory, its zone, and any Unix socket.");
+    if (lone->left_out[0] != '\0')
+        tool_say(tool, "A cluster cannot have these settings, so they are LEFT OUT: %s.", lone->left_out);
+    tool_say(tool, "Stop the node, and start it again as the same user:");
     tool_advise(advice->tool, "mailraftd %s/" SETUP_NODE "/" SETUP_CONFIG " &", advice->quoted, id);
     advise_joins(advice, 1);
     tool_say(tool, "\nFrom its restart on, node %d has one port for clients: %u.", id,

@@ -238,8 +238,11 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
     }
     if (init->mode != MODE_FOUND)
         add_text(json_object_object_get(setup->config, "cluster"), "birth", "never");
-    return layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err) && check_data_dirs(init) &&
-           take_predecessor(init) && take_list(init, "priorities", set_priority) &&
+    if (!layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err))
+        return false;
+    if (init->mode == MODE_GROW)
+        lone_node_place(&init->lone, &setup->layout);
+    return check_data_dirs(init) && take_predecessor(init) && take_list(init, "priorities", set_priority) &&
            take_list(init, "zones", set_zone) && setup_write(setup, &tool->err);
 }
 
@@ -287,6 +290,7 @@ static int run_init(struct tool *tool)
         advice_print(tool, init->mode, &init->setup, &init->lone);
     }
     setup_fini(&init->setup);
+    json_object_put(init->lone.settings);
     memory_free(init);
     return good ? TOOL_DONE : tool_failed(tool);
 }

@@ -177,6 +177,17 @@ static struct json_object *list_members(const struct layout *layout)
     return list;
 }
 
+struct address layout_bound(const struct layout *layout, int position)
+{
+    const struct member *member = &layout->sites[position].member;
+    const char *host = member->peer.host;
+    struct address bound = member->client;
+    if (!address_is_loopback(&member->peer))
+        find_wildcard(&member->peer, &host);
+    snprintf(bound.host, sizeof bound.host, "%s", host);
+    return bound;
+}
+
 bool layout_configure(const struct layout *layout, int position, struct json_object *config)
 {
     const struct site *site = &layout->sites[position];

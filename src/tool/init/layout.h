@@ -37,4 +37,6 @@ bool layout_shares_machine(const struct layout *layout, int position); /* with a
  * Looks the host up, to choose between IPv4 and IPv6. Returns false, without an error, if the host is not known. */
 bool layout_configure(const struct layout *layout, int position, struct json_object *config);
 
+struct address layout_bound(const struct layout *layout, int position); /* the listen.client of that config */
+
 #endif

@@ -1,10 +1,13 @@
 #include "tool/init/lone_node.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "config/address.h"
 #include "tool/contact.h"
+#include "tool/examine.h"
 
 #define PAUSE_MS  20
 #define TRIES_MAX 500
@@ -32,11 +35,71 @@ static bool find_port(struct tool *tool, struct lone_node *node)
                         "the node also serves port %s; call it there with --node, as its clients do", text));
 }
 
+static void leave_out(struct lone_node *node, const char *kind, const char *name)
+{
+    size_t used = strlen(node->left_out);
+    snprintf(node->left_out + used, sizeof node->left_out - used, "%s%s%s", used > 0 ? ", " : "", kind, name);
+}
+
+/* Asks a node before 1.2 for one setting. Returns NULL if it has its default, or if the node does not show it.
+ * equal: the settings of SCOPE_EQUAL, from the node's survey. */
+static struct json_object *ask_older_node(struct tool *tool, const struct config_row *row, struct json_object *equal)
+{
+    const struct config_key *key = row->key;
+    char text[DISK_PATH_MAX] = "";
+    struct json_object *value = json_object_get(field_at(equal, row->path));
+    if (value == NULL && row->scope != SCOPE_EQUAL && ask_setting(tool, key->redis, text, sizeof text) &&
+        text[0] != '\0')
+        value = config_key_from_redis(key, text);
+    bool is_usual = json_object_is_type(value, json_type_string) ? json_object_get_string_len(value) == 0
+                                                                 : json_object_get_int64(value) == key->initial;
+    if (!is_usual && (key->kind != KEY_MODE || strcmp(text, "0") != 0))
+        return value;
+    json_object_put(value);
+    return NULL;
+}
+
+/* Returns NULL after an error. */
+static struct json_object *ask_older_settings(struct tool *tool, struct json_object *equal)
+{
+    if (!ask_setting(tool, "port", (char[8]){0}, 8)) /* CONFIG may be disabled */
+        return NULL;
+    struct json_object *settings = json_object_new_object(), *value;
+    CONFIG_FOR_EACH (row, CONFIG_KEYS)
+        if (row->key->redis != NULL && row->scope <= SCOPE_NODE && row->key->kind != KEY_SIZE &&
+            (value = ask_older_node(tool, row, equal)) != NULL)
+            config_keys_put(settings, row->path, value);
+    tool_warn(tool, "a node before 1.2 reports only the settings of redis.conf. If it has a JSON config, add the other "
+                    "settings to the new configs");
+    return settings;
+}
+
+static void take_survey(struct lone_node *node, struct json_object *member)
+{
+    struct json_object *figures = field_at(member, "figures");
+    leave_out(node, "", text_at(field_at(figures, "setup"), "lone_names"));
+    placement_set_zone(&node->placement, text_at(member, "zone"));
+    if (field_at(member, "priority") != NULL && number_at(member, "priority") != PRIORITY_USUAL)
+        placement_set_priority(&node->placement, number_at(member, "priority"));
+    /* Without a limit in the config, the saved policy rests as in Redis. In a cluster's config, it would evict. */
+    if (field_at(node->settings, "max_memory_bytes") == NULL)
+        json_object_object_del(node->settings, "max_memory_policy");
+    if (field_at(figures, "memory_bytes_max") != NULL)
+        add_text(node->settings, "max_memory_bytes", json_object_get_string(field_at(figures, "memory_bytes_max")));
+    add_text(node->settings, "data_dir", node->data_dir);
+}
+
 static bool ask_settings(struct tool *tool, struct lone_node *node)
 {
-    return ask_setting(tool, "maxmemory", node->max_memory, sizeof node->max_memory) &&
-           ask_setting(tool, "unixsocket", node->unix_path, sizeof node->unix_path) &&
-           ask_setting(tool, "unixsocketperm", node->unix_mode, sizeof node->unix_mode);
+    struct json_object *survey = examine(tool), *member = item_at(field_at(survey, "members"), 0);
+    struct json_object *setup = field_at(field_at(member, "figures"), "setup");
+    node->settings = json_object_get(field_at(setup, "written"));
+    if (survey != NULL && node->settings == NULL)
+        node->settings = ask_older_settings(tool, field_at(setup, "settings"));
+    if (node->settings != NULL)
+        take_survey(node, member);
+    json_object_put(survey);
+    return node->settings != NULL;
 }
 
 /* Returns whether a node runs on a data folder. A copy of the folder has the same identity, but is not locked. */
@@ -117,24 +180,15 @@ bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node
            error_raise(&tool->err, &CONFIG_ERROR, "the password has a line end, so no file can hold it");
 }
 
-static struct json_object *own_settings(const struct lone_node *node)
-{
-    struct json_object *config = json_object_new_object(), *listen = json_object_new_object();
-    add_text(config, "data_dir", node->data_dir);
-    add_text(config, "max_memory_bytes", node->max_memory);
-    json_object_object_add(config, "listen", listen);
-    if (node->unix_path[0] != '\0')
-        add_text(listen, "unix", node->unix_path);
-    if (node->unix_path[0] != '\0' && strcmp(node->unix_mode, "0") != 0)
-        add_text(listen, "unix_mode", node->unix_mode);
-    return config;
-}
-
-bool lone_node_found(struct tool *tool, const struct lone_node *node, struct setup *setup)
+bool lone_node_found(struct tool *tool, struct lone_node *node, struct setup *setup)
 {
     if (!setup_found(setup, node->identity.cluster_name, &tool->err))
         return false;
-    setup->first_config = own_settings(node);
+    setup->first_config = json_object_new_object();
+    for (const struct config_key *key = CONFIG_KEYS; key->name != NULL; key++)
+        if (field_at(node->settings, key->name) != NULL)
+            json_object_object_add(key->scope == SCOPE_NODE ? setup->first_config : setup->config, key->name,
+                                   json_object_get(field_at(node->settings, key->name)));
     if (!node->has_tls)
         add_flag(json_object_object_get(setup->config, "tls"), "clients", false);
     if (!node->has_password)
@@ -145,4 +199,36 @@ bool lone_node_found(struct tool *tool, const struct lone_node *node, struct set
     for (int i = 0; i < (passwords->count == passwords->lines ? passwords->lines : 1); i++)
         buffer_print(&setup->password, "%s\n", passwords->values[i]);
     return true;
+}
+
+/* Returns whether a further address for clients can be bound beside the first one. */
+static bool fits_beside(const struct address *also, const struct address *first)
+{
+    uint8_t bytes[sizeof(struct in6_addr)];
+    bool is_ipv4 = inet_pton(AF_INET, also->host, bytes) == 1, is_ipv6 = inet_pton(AF_INET6, also->host, bytes) == 1;
+    if (also->port != first->port || !(is_ipv4 || is_ipv6) || strcmp(first->host, "::") == 0)
+        return false;
+    return is_ipv6 != (strchr(first->host, ':') != NULL) ||
+           (address_is_one_machine(also) && address_is_one_machine(first) && !address_same(also, first));
+}
+
+void lone_node_place(struct lone_node *node, struct layout *layout)
+{
+    struct json_object *listen = field_at(node->settings, "listen"), *also = field_at(listen, "also");
+    struct address first = layout_bound(layout, 0), address;
+    layout->sites[0].member.placement = node->placement;
+    for (size_t i = 0; item_at(also, i) != NULL;) {
+        const char *text = json_object_get_string(item_at(also, i));
+        if (address_parse(text, &address) && fits_beside(&address, &first)) {
+            i++;
+            continue;
+        }
+        if (address.port != first.port || address_is_one_machine(&first)) /* otherwise the node still serves there */
+            leave_out(node, "the address ", text);
+        json_object_array_del_idx(also, i, 1);
+    }
+    if (listen != NULL && item_at(also, 0) == NULL) {
+        json_object_object_del(listen, "also");
+        json_object_object_del(listen, "ipv6_only");
+    }
 }

@@ -13,16 +13,22 @@
 struct lone_node {
     char data_dir[DISK_PATH_MAX]; /* absolute */
     struct identity identity;
-    uint16_t port;                                               /* for its clients */
-    bool has_password, has_tls, has_certificate;                 /* as we have called it */
-    char max_memory[24], unix_path[DISK_PATH_MAX], unix_mode[8]; /* as CONFIG GET has them */
+    uint16_t port;                               /* for its clients */
+    bool has_password, has_tls, has_certificate; /* as we have called it */
+    struct placement placement;
+    struct json_object *settings; /* as `written` in struct config; the caller frees it */
+    char left_out[1000];          /* lists the settings that the cluster does not get */
 };
 
 /* Calls the node, and checks that it is alone, and runs on this data folder. */
 bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node *node);
 
-/* Does what setup_found() does, but keeps what the node's clients rely on: its data, its memory, their password, and
- * their connections without TLS. */
-bool lone_node_found(struct tool *tool, const struct lone_node *node, struct setup *setup);
+/* Does what setup_found() does, but keeps what the node's clients rely on: its data, its settings, their password, and
+ * their connections without TLS. Only the node itself keeps the settings of SCOPE_NODE. */
+bool lone_node_found(struct tool *tool, struct lone_node *node, struct setup *setup);
+
+/* Follows layout_add(). Gives the first site the node's zone and priority. Takes those addresses out of listen.also
+ * that the node cannot bind beside its new ones. */
+void lone_node_place(struct lone_node *node, struct layout *layout);
 
 #endif

@@ -1,0 +1,246 @@
+"""configs.py TEST - what nodes and init --grow make of configs, for configs_test.c. It is run as lone.py is."""
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from lib.daemon import MAILRAFTD, SOURCE, client, error_of, main, port_of, run, start, stop
+from lib.tool import config, init, run_nodes, start_alone, tool
+from processes import WAIT_S, spawn, wait_for
+
+MANUAL = SOURCE / "conf/manual"
+NEW_DIRECTIVES = "client-timeout-ms", "list-all-clients"
+JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb", "lease", "replicas", "allkeys-lru",
+               "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
+REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
+                "KEA", "warning", "x y", "a\tb"]
+
+
+def last_release():
+    return str(SOURCE / os.environ["MAILRAFTD_f7ae1d43"])
+
+
+def log():
+    return Path("out").read_text()
+
+
+# ---- Beside the last release ----
+
+def outcome(program, *arguments):
+    """Returns what a program makes of a config, without the port for peers and the order of the known keys."""
+    done = subprocess.run([program, "--print-config", *arguments], capture_output=True, text=True, timeout=WAIT_S)
+    error = re.sub(r"(?<=the keys here are ).*", lambda keys: str(sorted(keys[0].split(", "))), done.stderr)
+    return done.returncode, json.loads(re.sub(r'"peer": "127.0.0.1:\d+"', '"peer": ""', done.stdout) or "0"), error
+
+
+def assert_alike(*arguments):
+    old, new = outcome(last_release(), *arguments), outcome(MAILRAFTD, *arguments)
+    assert old == new, (arguments, old, new)
+    return new[0] == 0
+
+
+def names_in(page, heading):
+    rows = re.findall(r"^\| (.*?) \|", (MANUAL / page).read_text().partition(heading)[2], re.MULTILINE)
+    return re.findall(r"`([\w.-]+)[` ]", " ".join(rows))
+
+
+def v1_1_makes_the_same_of_json_configs():
+    accepted = 0
+    for path in [*names_in("settings.md", "## Who belongs"), "unknown"]:
+        for value in JSON_VALUES:
+            settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
+            outer, _, inner = path.partition(".")
+            settings[outer] = settings.get(outer, {}) | {inner: value} if inner else value
+            Path("node.json").write_text(json.dumps(settings))
+            accepted += assert_alike("node.json")
+    assert accepted > 200, accepted
+
+
+def v1_1_makes_the_same_of_directives():
+    names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
+    accepted = 0
+    for name in set(names) - {*NEW_DIRECTIVES, "client-output-buffer-limit"}:  # 1.1 ignores the last one in silence
+        for value in REDIS_VALUES:
+            Path("redis.conf").write_text(f"{name} {value or repr('')}\n")
+            accepted += assert_alike("redis.conf")
+    assert accepted > 300, accepted
+
+
+def start_release(*arguments):
+    node = spawn(last_release(), *arguments, log="out")
+    wait_for("the first election", lambda: "The cluster is born" in log() and "Ready to accept" in log())
+    return node
+
+
+def v1_1_answers_config_alike():
+    def answers(node):
+        user = client()
+        result = [tool("doctor", status=None)["exit_status"]]
+        survey = json.loads(user.execute_command("RAFT", "SURVEY"))
+        result.append(survey["members"][0]["figures"]["setup"]["settings"])
+        for name in user.config_get("*"):
+            for value in REDIS_VALUES:
+                answer = error_of(user, "CONFIG", "SET", name, value)
+                result.append((name, value, answer, list(user.config_get("*").items())))
+            user.config_set("timeout", 0)
+        stop(node)
+        Path("mailraft-data").rename(f"data of {node.pid}")
+        return result
+
+    flags = "--maxmemory", "100mb", "--notify-keyspace-events", "KEA", "--cache-databases", "1=2mb", "--timeout", "300"
+    for old, new in zip(answers(start_release(*flags)), answers(start_alone(*flags)), strict=True):
+        assert old == new, (old, new)
+
+
+# ---- Growing ----
+
+CONF = """bind 127.0.0.1 127.0.0.9
+rename-command FLUSHALL ""
+timeout 300
+maxclients 500
+slowlog-max-len 7
+loglevel verbose
+count-downtime no
+maxmemory 900mb
+maxmemory-policy volatile-lru
+cache-databases 1=400mb
+redeliver-pops jobs:*
+availability-zone east
+unixsocket socket
+pidfile node.pid
+save 60 1
+"""
+SHARED = {"disabled_commands": "FLUSHALL", "timeout": 300, "max_clients": 500, "slowlog": {"max_len": 7},
+          "log": {"level": "debug"}, "count_downtime": False, "redeliver_pops": "jobs:*"}
+
+
+def grow(*options):
+    """Returns the result of init, and the new configs."""
+    hosts = "127.0.0.1", "127.0.0.2", "127.0.0.3"
+    made = tool("init", "--dir", "my cluster", "--grow", "mailraft-data", *options, *hosts)
+    return made, [json.loads(Path(config(id)[1]).read_text()) for id in (1, 2, 3)]
+
+
+def check_growth(configs):
+    for each in configs:
+        assert {name: each.get(name) for name in SHARED} == SHARED, each
+        assert each["cache_databases"] in ("1=400mb", f"1={400 << 20}") and "take_over" not in each, each
+        assert [member.get("zone") for member in each["cluster"]["members"]] == ["east", None, None], each
+    assert [each["listen"].get("unix") for each in configs] == [str(Path("socket").resolve()), None, None]
+    assert [each["data_dir"] for each in configs] == [str(Path("mailraft-data").resolve()), "data", "data"]
+    assert configs[0]["max_memory_bytes"] == str(900 << 20)
+
+
+def v1_1_grows_with_its_settings():
+    Path("redis.conf").write_text(CONF)
+    start_release("redis.conf")
+    made, configs = grow()
+    check_growth(configs)
+    assert "before 1.2" in str(made["warnings"])
+
+
+def a_lone_node_grows_with_its_settings():
+    Path("redis.conf").write_text(CONF + 'rename-command CONFIG ""\n')
+    SHARED["disabled_commands"] += " CONFIG"
+    node = start_alone("redis.conf")
+    made, configs = grow("--queues")
+    check_growth(configs)
+    assert "LEFT OUT: pidfile, save." in str(made["text"]), made
+    assert [each["listen"].get("also") for each in configs] == [["127.0.0.9:6379"], None, None]
+    assert all(each["max_memory_policy"] == "volatile-lru" for each in configs)
+    stop(node)
+    run_nodes(1, 2, 3)
+    wait_for("the nodes", lambda: all("Listening for clients" in Path(f"log{id}").read_text() for id in (1, 2, 3)))
+    for id in 2, 3:
+        tool("add", str(id), *config(1))
+    password = Path("my cluster/client/password").read_text().strip()
+    for host in "127.0.0.9", "127.0.0.2":
+        assert "unknown command" in error_of(client(host=host, password=password), "FLUSHALL")
+    assert "settings" in tool("doctor", *config(1), status=None)["passed"]
+
+
+def a_json_config_grows_with_its_settings():
+    settings = json.loads((SOURCE / "conf/all-settings.json").read_text())
+    member = {"id": 1, "peer": "127.0.0.1:7101", "client": "127.0.0.1:6379"}
+    own = {"data_dir": "mailraft-data", "cluster": {"name": "c", "members": [member]}, "priority": 70,
+           "listen": {"unix": "socket", "also": ["127.0.0.1:7000"]}, "unlock_default_user": True}
+    Path("node.json").write_text(json.dumps(settings | own | {"history_ms": 5, "take_over": {"dir": "."}}))
+    spawn(MAILRAFTD, "node.json", log="out")
+    wait_for("the first election", lambda: "The cluster is born" in log())
+    made, configs = grow()
+    assert "LEFT OUT: take_over, the address 127.0.0.1:7000." in str(made["text"]), made
+    missing = {name for name, value in (settings | {"history_ms": 5}).items() if configs[2].get(name, ...) != value}
+    assert missing == {*own, "id", "zone", "max_memory_bytes", "protected_mode", "trusted_network"}, missing
+    assert configs[0]["unlock_default_user"] and configs[0]["listen"]["unix"] == str(Path("socket").resolve())
+    assert configs[0]["cluster"]["members"][0]["priority"] == 70
+
+
+def growing_allows_nothing_new():
+    start_alone("--maxmemory-policy", "allkeys-lru", "--enable-debug-command", "local")
+    assert client().execute_command("DEBUG", "SLEEP", "0")
+    made, configs = grow()
+    assert "enable-debug-command local" in str(made["text"])
+    assert not {"debug_commands", "max_memory_policy"} & set(configs[0]), "without a limit, the policy evicts nothing"
+    assert init("--add", "127.0.0.4") == [4]
+
+
+# ---- Warnings ----
+
+def saved_values_after_start(count, *flags):
+    node = start(*flags)
+    wait_for("the saved values", lambda: log().count("A saved value") >= count)
+    stop(node)
+    return re.findall(r"A saved value (.*)", log())
+
+
+def each_start_logs_the_saved_values_that_the_config_lacks():
+    flags = "--redeliver-pops", "jobs", "--maxmemory-policy", "allkeys-lru"
+    node = start_alone(*flags)
+    wait_for("the patterns", lambda: client().config_get("redeliver-pops") == {"redeliver-pops": "jobs"})
+    client().execute_command("CONFIG", "SET", "maxmemory", "50mb", "redeliver-pops", "", "notify-keyspace-events", "Ex",
+                             "cache-databases", "1=2mb")
+    stop(node)
+    assert "A saved value" not in log()
+    assert saved_values_after_start(4, *flags) == [
+        'is in force name=maxmemory setting=max_memory_bytes value="52428800"',
+        'is in force name=cache-databases setting=cache_databases value="1=2097152"',
+        'is in force name=notify-keyspace-events setting=keyspace_events value="xE"',
+        'overrides the config name=redeliver-pops setting=redeliver_pops value="" config="jobs" level=warn']
+    changed = "--redeliver-pops", "other", "--maxmemory", "60mb", "--notify-keyspace-events", "KEAn"
+    assert saved_values_after_start(1, *changed) == [
+        'is in force name=cache-databases setting=cache_databases value="1=2097152"']
+
+
+def mistakes_in_the_patterns_are_warned_of():
+    def warnings(*lines):
+        Path("redis.conf").write_text("".join(f"redeliver-pops {line}\n" for line in lines))
+        done = run("--check", "redis.conf")
+        assert done.returncode == 0, done
+        return done.stderr
+
+    assert "has a comma" in warnings("queue:*,celery") and "has a comma" in warnings("[a] b, c")
+    assert 'redis.conf:1: redeliver-pops "a b" is ignored' in warnings("a b", "b c")
+    assert warnings("a[,]b c\\,d") == warnings("a", "b a") == warnings('""', "a") == ""
+    start("--redeliver-pops", "a,b")
+    assert log().count("has a comma") == 1
+    assert client().config_set("redeliver-pops", "c,d")
+    wait_for("the warning", lambda: log().count("has a comma") == 2)
+
+
+def a_password_that_acl_cannot_remove_is_warned_of():
+    def notes():
+        return tool("doctor", "--url", f"redis://:{old}@127.0.0.1:{port_of(6379)}", "--skip", "voters,history")["notes"]
+
+    old = "6f1d0c7be2a94853"
+    start_alone("--bind", "127.0.0.1", "--requirepass", old)
+    user = client(password=old)
+    user.execute_command("ACL", "SETUSER", "other", "reset")
+    assert notes() == []
+    user.execute_command("ACL", "SETUSER", "default", "resetpass", ">new")
+    user.pipeline().execute_command("ACL", "SETUSER", "default", "RESET", "on", ">newer", "+@all", "~*").execute()
+    wait_for("the warnings", lambda: log().count("requirepass still logs in") == 2)
+    assert "requirepass still logs in" in notes()[0]["finding"]
+
+
+main(globals())

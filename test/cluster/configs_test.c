@@ -1,0 +1,18 @@
+/* What nodes and mailraft init --grow make of configs. test/cluster/configs.py has a function for each test. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(configs, .timeout = 300);
+
+#define SCRIPTED(...) ISOLATED_TEST(configs, "test/cluster/configs.py", __VA_ARGS__)
+
+SCRIPTED(v1_1_makes_the_same_of_json_configs, NEEDS("the last release"))
+SCRIPTED(v1_1_makes_the_same_of_directives, NEEDS("the last release"))
+SCRIPTED(v1_1_answers_config_alike, NEEDS("the last release"))
+SCRIPTED(v1_1_grows_with_its_settings, NEEDS("the last release"))
+SCRIPTED(a_lone_node_grows_with_its_settings, IS_SLOW)
+SCRIPTED(a_json_config_grows_with_its_settings, IS_SLOW)
+SCRIPTED(growing_allows_nothing_new, IS_SLOW)
+SCRIPTED(each_start_logs_the_saved_values_that_the_config_lacks)
+SCRIPTED(mistakes_in_the_patterns_are_warned_of)
+SCRIPTED(a_password_that_acl_cannot_remove_is_warned_of)
