@@ -53,7 +53,7 @@ enum key_scope {
     SCOPE_CLUSTER, /* all members should have the same value */
     SCOPE_EQUAL,   /* they must, because otherwise the behaviour depends on who leads, or on whom a client asks */
     SCOPE_NODE,
-    SCOPE_ACCESS, /* it says who the members are, or who may connect. mailraft init sets all of these anew */
+    SCOPE_ACCESS, /* the members, the passwords and TLS. mailraft init sets all of these anew */
     SCOPE_LONE    /* only a cluster of one can have it */
 };
 
@@ -112,7 +112,7 @@ const struct config_row *config_keys_list(const struct config_key *table, struct
 int64_t config_key_get(const struct config_key *key, const void *fields);
 void config_key_set(const struct config_key *key, int64_t number, void *fields);
 
-/* Returns false if the key has a given_offset, and the file lacks the key. */
+/* Returns whether the file has the key. Always returns true for a key without a given_offset. */
 static inline bool config_key_is_given(const struct config_key *key, const void *fields)
 {
     return key->given_offset == 0 || ((const bool *)fields)[key->given_offset];

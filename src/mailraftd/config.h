@@ -48,9 +48,9 @@ struct config {
     struct config_paths paths; /* has the warning about paths */
     unsigned named_sizes;      /* those that the file names */
 
-    /* For mailraft init --grow. The first is a JSON object with the file's settings of the cluster and of the node. */
-    char written[24 * 1024];
-    char lone_names[200]; /* lists the given settings that a cluster cannot have */
+    /* These two are for mailraft init --grow. */
+    char written[24 * 1024]; /* a JSON object with the file's settings, up to SCOPE_NODE */
+    char lone_names[200];    /* lists the given settings that a cluster cannot have */
 
     /* sizing_fit() sets these. */
     struct memory_limit memory; /* of this process */

@@ -68,8 +68,8 @@ static void add_disabled_commands(struct json_object *object, const char *writte
     add_text(object, "disabled_commands", sorted + 1);
 }
 
-/* Adds the settings of SCOPE_EQUAL as the config has them. One that the cluster saves conflicts with no other config if
- * this one omits it. */
+/* Adds the settings of SCOPE_EQUAL. Leaves out a saved setting that the config omits, because the node then accepts any
+ * value. */
 static void add_rows(struct json_object *object, const struct config *config)
 {
     CONFIG_FOR_EACH (row, CONFIG_KEYS) {
@@ -87,7 +87,7 @@ static void add_rows(struct json_object *object, const struct config *config)
     }
 }
 
-/* Replaces the values that can be written in several ways, or that depend on more than their own key. */
+/* Writes the settings that must be the same on all members, in a form that lets equal meanings compare equal. */
 static void write_settings(const struct config *config, bool is_large, char *text, size_t size)
 {
     const struct sessions_settings *sessions = &config->service.sessions;

@@ -258,7 +258,7 @@ static void check_credentials(struct checkup *checkup, int64_t id, const struct 
     static const char COPY[] = "Give all nodes the same value: the manual's page on TLS and passwords shows how.";
     if (field_at(setup, "refused") == NULL && item_at(members_of(checkup), 1) != NULL)
         miss(checkup, id);
-    if (flag_at(setup, "has_password") && checkup->default_has_acl_password)
+    if (flag_at(setup, "has_password") && flag_at(setup, "has_acl_password"))
         note(checkup, checkup->notes, id, "The default user has a password from ACL, but requirepass still logs in.",
              "If requirepass was meant to be replaced, change it in the config or the password file of each node.");
     if (flag_at(setup, "has_two_values"))

@@ -8,7 +8,6 @@ struct checkup {
     struct json_object *survey;
     int64_t round_trip_us;   /* the usual one from the leader to its farthest voter; -1: not measured */
     bool acl_guards_default; /* ACL is known to have given the default user a password, or to have switched it off */
-    bool default_has_acl_password;
 
     /* A check adds to these lists. */
     struct json_object *findings; /* objects with "check", "nodes", "finding" and "cure" */

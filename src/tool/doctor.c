@@ -63,16 +63,6 @@ static bool acl_guards_default(struct tool *tool, const struct json_object *surv
     return is_refused;
 }
 
-/* Returns false, too, if the tool's user may not ask. */
-static bool default_has_acl_password(struct tool *tool)
-{
-    struct answer users = contact_ask(tool, (const char *[]){"ACL", "LIST", NULL});
-    for (int64_t i = 0; users.type == '*' && i < users.number; i++)
-        if (text_begins(users.elements[i].text, "user default "))
-            return strstr(answer_string(users.elements[i]), " #") != NULL; /* the hash of a password */
-    return false;
-}
-
 /* ---- Printing ---- */
 
 /* Writes "Node 1", "Nodes 1, 2", or an empty text for the whole cluster. */
@@ -199,7 +189,6 @@ static int run_doctor(struct tool *tool)
     if (checkup.survey == NULL)
         return tool_failed(tool);
     checkup.acl_guards_default = acl_guards_default(tool, checkup.survey);
-    checkup.default_has_acl_password = field_at(checkup.survey, "leader") != NULL && default_has_acl_password(tool);
     checkup.round_trip_us = field_at(checkup.survey, "leader") != NULL ? measure_round_trip_us(tool) : -1;
     checkup.findings = add_list(tool->result, "findings");
     checkup.unseen = add_list(tool->result, "unseen");

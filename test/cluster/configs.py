@@ -133,10 +133,11 @@ def check_growth(configs):
 
 
 def v1_1_grows_with_its_settings():
-    Path("redis.conf").write_text(CONF)
+    Path("redis.conf").write_text(CONF + "enable-debug-command local\n")
     start_release("redis.conf")
     made, configs = grow()
     check_growth(configs)
+    assert "debug_commands" not in configs[0]
     assert "before 1.2" in str(made["warnings"])
 
 
@@ -183,6 +184,19 @@ def growing_allows_nothing_new():
     assert "enable-debug-command local" in str(made["text"])
     assert not {"debug_commands", "max_memory_policy"} & set(configs[0]), "without a limit, the policy evicts nothing"
     assert init("--add", "127.0.0.4") == [4]
+
+
+def growing_leaves_room_for_caches_and_protects_queues():
+    start_alone("--maxmemory", "2gb", "--cache-databases", "1=900mb", "--redeliver-pops", "")
+    assert client().config_set("cache-databases", "1=20mb") and client().config_set("maxmemory", "100mb")
+    for each in grow("--queues")[1]:
+        assert each["max_memory_bytes"] >> 20 == 1200 and "celery" in each["redeliver_pops"], each
+
+
+def growing_needs_the_nodes_settings():
+    start_alone("--rename-command", "FLUSHALL", "")
+    client().execute_command("ACL", "SETUSER", "default", "-raft|survey")
+    assert "+raft|survey" in tool("init", "--grow", "mailraft-data", "localhost", "localhost", status=1)["error"]
 
 
 # ---- Warnings ----
@@ -241,6 +255,8 @@ def a_password_that_acl_cannot_remove_is_warned_of():
     user.pipeline().execute_command("ACL", "SETUSER", "default", "RESET", "on", ">newer", "+@all", "~*").execute()
     wait_for("the warnings", lambda: log().count("requirepass still logs in") == 2)
     assert "requirepass still logs in" in notes()[0]["finding"]
+    user.execute_command("ACL", "SETUSER", "default", "resetpass")
+    assert notes() == []
 
 
 main(globals())

@@ -435,6 +435,7 @@ static bool translate_addresses(struct translation *work)
 
 /* ---- The rest ---- */
 
+/* Gives a setting the value of its directive. A flag that has its default is left out, for --print-config. */
 static bool copy_value(struct translation *work, const struct given_directive *given)
 {
     struct config_row row = directive_setting(given->directive);
@@ -526,7 +527,8 @@ static bool blame(const struct redis_conf *conf, struct mailraft_error *err)
     return false;
 }
 
-/* Follows config_take(). So mailraft init --grow does not allow DEBUG at a port that other machines can reach. */
+/* Lists the directives that a cluster cannot have. Allows a local DEBUG only now that config->written is complete,
+ * because mailraft init --grow would otherwise allow it to other machines. */
 static void add_lone_settings(struct translation *work, struct config *config)
 {
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)

@@ -234,7 +234,7 @@ static bool matches_one(const struct parameter *parameter, const struct text *pa
     return false;
 }
 
-/* Returns whether only the store knows a setting's value. The node has a copy of those for memory. */
+/* Returns whether only the store knows a setting's value. The node has a copy of those of FEATURE_EVICTION. */
 static bool is_stored(const struct parameter *parameter, const struct sessions *sessions)
 {
     return is_saved(parameter) && parameter->key->level != FEATURE_EVICTION &&
@@ -303,6 +303,7 @@ static const char *refusal_of_number(const struct config_key *key, struct text v
         return "argument must be a memory value";
     if (key->kind != KEY_SIZE && !number_read(value, &number))
         return "argument couldn't be parsed into an integer";
+    /* Redis's bounds come first, so that a value that Redis refuses gets Redis's error. */
     if (key->redis_max != 0 && (number < key->redis_min || number > key->redis_max || key->restart == RESTART_NEEDED))
         min = key->redis_min, max = key->redis_max;
     snprintf(text, VALUE_BYTES_MAX, "argument must be between %" PRId64 " and %" PRId64 " inclusive", min, max);

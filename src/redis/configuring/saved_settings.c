@@ -110,9 +110,8 @@ static void end_question(struct sessions *sessions, struct text answer)
 {
     const struct first_settings *first = &sessions->settings.first;
     struct saved_settings saved = saved_settings_read(sessions, answer);
-    struct saved_settings own = {.memory.policy = first->policy,
-                                 .events = first->has_events ? saved.events : text_from(""), /* they were just set */
-                                 .patterns = text_from(first->patterns)};
+    struct saved_settings own = {.memory.policy = first->policy, .patterns = text_from(first->patterns)};
+    own.events = first->has_events ? saved.events : text_from(""); /* this start has overwritten the saved events */
     memcpy(own.memory.budgets, first->budgets, sizeof first->budgets);
     CONFIG_FOR_EACH (row, SESSIONS_KEYS) {
         if (row->key->level <= sessions->logged_level || row->key->level > sessions->settings_level)
@@ -128,7 +127,7 @@ static void end_question(struct sessions *sessions, struct text answer)
 
 /* ---- The errands ---- */
 
-/* The events are logged before the first command of a client, because that waits for the errand of the users. */
+/* keyspace_events reaches the store before any command of a client, because those wait for the errand of the users. */
 void saved_settings_init(struct sessions *sessions)
 {
     const struct first_settings *first = &sessions->settings.first;

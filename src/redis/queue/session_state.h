@@ -457,9 +457,8 @@ struct sessions {
     struct latency *latency;
     struct statistics *statistics;
 
-    /* The node has asked for the saved settings up to the first of these feature levels, and has logged those up to the
-     * second one (saved_settings.h). */
-    uint32_t settings_level, logged_level;
+    uint32_t settings_level; /* the node has asked for the saved settings up to this feature level (saved_settings.h) */
+    uint32_t logged_level;   /* it has logged those up to this level */
 
     struct session_list all; /* by id */
     size_t count;

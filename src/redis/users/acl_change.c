@@ -65,8 +65,8 @@ static void warn_of_requirepass(const struct session *session, const struct text
         resets |= text_is(words[i], "resetpass") || text_is(words[i], "reset");
     if (resets && secret_is_set(session->sessions->settings.password))
         log_warn(session->sessions->log,
-                 "requirepass still logs in as the default user, because ACL SETUSER does not remove it: change it in "
-                 "the config or the password file of each node");
+                 "requirepass still logs in while the default user is on, because ACL SETUSER does not remove it: "
+                 "change it in the config or the password file of each node");
 }
 
 /* ---- Records ---- */

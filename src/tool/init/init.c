@@ -228,7 +228,7 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
         add_text(setup->config, "present_as", "replicas"); /* as behind a real Sentinel */
     }
     if (tool_flag(tool, "queues")) {
-        if (!json_object_object_get_ex(setup->config, "redeliver_pops", NULL)) /* a lone node may bring its own */
+        if (text_at(setup->config, "redeliver_pops")[0] == '\0') /* a lone node's config may have patterns */
             add_text(setup->config, "redeliver_pops", QUEUE_PATTERNS);
         add_flag(setup->config, "disconnect_without_leader", true);
     }

@@ -67,10 +67,10 @@ static struct json_object *ask_older_settings(struct tool *tool, struct json_obj
     struct json_object *settings = json_object_new_object(), *value;
     CONFIG_FOR_EACH (row, CONFIG_KEYS)
         if (row->key->redis != NULL && row->scope <= SCOPE_NODE && row->key->kind != KEY_SIZE &&
+            strcmp(row->path, "debug_commands") != 0 && /* the node shows "local" as "yes" */
             (value = ask_older_node(tool, row, equal)) != NULL)
             config_keys_put(settings, row->path, value);
-    tool_warn(tool, "a node before 1.2 reports only the settings of redis.conf. If it has a JSON config, add the other "
-                    "settings to the new configs");
+    tool_warn(tool, "a node before 1.2 reports only some of its settings. Compare the new configs with its own");
     return settings;
 }
 
@@ -81,7 +81,7 @@ static void take_survey(struct lone_node *node, struct json_object *member)
     placement_set_zone(&node->placement, text_at(member, "zone"));
     if (field_at(member, "priority") != NULL && number_at(member, "priority") != PRIORITY_USUAL)
         placement_set_priority(&node->placement, number_at(member, "priority"));
-    /* Without a limit in the config, the saved policy rests as in Redis. In a cluster's config, it would evict. */
+    /* A lone node without a limit evicts nothing, whatever its policy is. A member with that policy would evict. */
     if (field_at(node->settings, "max_memory_bytes") == NULL)
         json_object_object_del(node->settings, "max_memory_policy");
     if (field_at(figures, "memory_bytes_max") != NULL)
@@ -94,7 +94,9 @@ static bool ask_settings(struct tool *tool, struct lone_node *node)
     struct json_object *survey = examine(tool), *member = item_at(field_at(survey, "members"), 0);
     struct json_object *setup = field_at(field_at(member, "figures"), "setup");
     node->settings = json_object_get(field_at(setup, "written"));
-    if (survey != NULL && node->settings == NULL)
+    if (survey != NULL && setup == NULL)
+        error_raise(&tool->err, &SERVER_ERROR, "the node does not report its settings; the user needs +raft|survey");
+    else if (survey != NULL && node->settings == NULL)
         node->settings = ask_older_settings(tool, field_at(setup, "settings"));
     if (node->settings != NULL)
         take_survey(node, member);
@@ -217,13 +219,17 @@ void lone_node_place(struct lone_node *node, struct layout *layout)
     struct json_object *listen = field_at(node->settings, "listen"), *also = field_at(listen, "also");
     struct address first = layout_bound(layout, 0), address;
     layout->sites[0].member.placement = node->placement;
+    if (field_at(listen, "sentinel") != NULL && !layout->has_sentinels)
+        leave_out(node, "", "listen.sentinel (see --sentinel)");
     for (size_t i = 0; item_at(also, i) != NULL;) {
         const char *text = json_object_get_string(item_at(also, i));
         if (address_parse(text, &address) && fits_beside(&address, &first)) {
             i++;
             continue;
         }
-        if (address.port != first.port || address_is_one_machine(&first)) /* otherwise the node still serves there */
+        bool is_served =
+            address_same(&address, &first) || (address.port == first.port && !address_is_one_machine(&first));
+        if (!is_served)
             leave_out(node, "the address ", text);
         json_object_array_del_idx(also, i, 1);
     }

@@ -193,15 +193,14 @@ static bool put_certificate(const struct setup *setup, struct staging *staging, 
     return good;
 }
 
-/* Returns max_memory_bytes for a node that shares its machine. A lone node may bring caches that need its own limit. */
-static const char *shared_memory(const struct setup *setup)
+/* Raises a config's max_memory_bytes until its caches fit. A lone node may have brought large ones. */
+static void fit_caches(struct json_object *config)
 {
-    uint64_t budgets[DATABASE_COUNT],
-        usual = (uint64_t)config_size_of(SETUP_SHARED_MEMORY, strlen(SETUP_SHARED_MEMORY));
-    bool is_too_small = budgets_read(text_from(text_at(setup->config, "cache_databases")), budgets) == NULL &&
-                        budgets_sum(budgets) > budgets_sum_max(usual);
-    return is_too_small && setup->first_config != NULL ? text_at(setup->first_config, "max_memory_bytes")
-                                                       : SETUP_SHARED_MEMORY;
+    uint64_t budgets[DATABASE_COUNT];
+    const char *limit = json_object_get_string(field_at(config, "max_memory_bytes"));
+    if (limit != NULL && budgets_read(text_from(text_at(config, "cache_databases")), budgets) == NULL &&
+        budgets_sum(budgets) > budgets_sum_max((uint64_t)config_size_of(limit, strlen(limit))))
+        add_number(config, "max_memory_bytes", (budgets_sum(budgets) / 3 + 1) * 4);
 }
 
 static void print_config(struct setup *setup, int position, struct mailraft_buffer *text)
@@ -214,7 +213,8 @@ static void print_config(struct setup *setup, int position, struct mailraft_buff
             json_object_object_add(config, lh_entry_k(each), json_object_get(lh_entry_v(each)));
     setup->is_unknown[position] = !layout_configure(&setup->layout, position, config);
     if (layout_shares_machine(&setup->layout, position) && json_object_object_get(config, "max_memory_bytes") == NULL)
-        add_text(config, "max_memory_bytes", shared_memory(setup));
+        add_text(config, "max_memory_bytes", SETUP_SHARED_MEMORY);
+    fit_caches(config);
     const char *json = json_object_to_json_string_ext(config, JSON_C_TO_STRING_PRETTY | JSON_C_TO_STRING_SPACED |
                                                                   JSON_C_TO_STRING_NOSLASHESCAPE);
     mailraft_buffer_put(text, json, strlen(json));
