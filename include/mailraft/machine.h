@@ -130,6 +130,8 @@ struct mailraft_entry {
     /* apply may append bytes for this node's own clients, such as published messages. The node hands them on in the
      * order of the log, and reports if a snapshot has skipped entries. NULL: nobody listens. */
     struct mailraft_buffer *news;
+
+    uint64_t term; /* of the leader that logged the entry. With the index, it names the entry on all nodes */
 };
 
 /* The report that apply makes about the state. */

@@ -255,3 +255,8 @@ void log_drain(struct log *log)
     while (log->used > 0 && clock_now_us() < deadline_us)
         nanosleep(&pause, NULL);
 }
+
+struct line_head log_peek_head(const struct log *log)
+{
+    return (struct line_head){clock_wall_us(), log->node_id, log->term, log->role, LOG_ERROR};
+}

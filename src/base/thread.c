@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/mman.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -22,6 +23,42 @@
 #define STACK_BYTES (256 * 1024)
 #endif
 
+#if defined(__x86_64__)
+#define INSTRUCTION_OF(Context) ((const ucontext_t *)(Context))->uc_mcontext.gregs[REG_RIP]
+#elif defined(__aarch64__)
+#define INSTRUCTION_OF(Context) ((const ucontext_t *)(Context))->uc_mcontext.pc
+#else
+#define INSTRUCTION_OF(Context) ((void)(Context), 0)
+#endif
+
+#define SIGNAL_STACK_BYTES (128 * 1024) /* takes no memory until a handler runs on it */
+
+/* ---- Signals ---- */
+
+const int THREAD_CRASH_SIGNALS[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT, 0};
+
+static bool uses_signal_stacks;
+
+/* Gives the calling thread a stack for signal handlers. Returns MAP_FAILED if it gets none. */
+static void *open_signal_stack(void)
+{
+    void *bytes =
+        mmap(NULL, SIGNAL_STACK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
+    if (bytes != MAP_FAILED)
+        sigaltstack(&(stack_t){.ss_sp = bytes, .ss_size = SIGNAL_STACK_BYTES}, NULL);
+    return bytes;
+}
+
+void thread_use_signal_stacks(void)
+{
+    uses_signal_stacks = open_signal_stack() != MAP_FAILED;
+}
+
+uintptr_t thread_interrupted_at(const void *context)
+{
+    return (uintptr_t)INSTRUCTION_OF(context);
+}
+
 /* ---- Threads ---- */
 
 struct thread_call { /* what a new thread runs */
@@ -35,7 +72,10 @@ static void *run_call(void *argument)
     struct thread_call call = *(struct thread_call *)argument;
     memory_free(argument);
     pthread_setname_np(pthread_self(), call.name); /* an error does not matter: only debuggers see the name */
+    void *signal_stack = uses_signal_stacks ? open_signal_stack() : MAP_FAILED;
     call.main(call.context);
+    if (signal_stack != MAP_FAILED && sigaltstack(&(stack_t){.ss_flags = SS_DISABLE}, NULL) == 0)
+        munmap(signal_stack, SIGNAL_STACK_BYTES);
     return NULL;
 }
 
@@ -43,10 +83,9 @@ static void *run_call(void *argument)
  * thread's own crash must not be blocked: the process would end without a report. */
 static void signals_to_block(sigset_t *set)
 {
-    static const int CRASHES[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT};
     sigfillset(set);
-    for (size_t i = 0; i < sizeof CRASHES / sizeof *CRASHES; i++)
-        sigdelset(set, CRASHES[i]);
+    for (const int *crash = THREAD_CRASH_SIGNALS; *crash != 0; crash++)
+        sigdelset(set, *crash);
 }
 
 /* Adds the size of a loaded object's thread-local variables to a sum. */

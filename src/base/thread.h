@@ -49,6 +49,14 @@ void thread_abandon(struct thread *thread); /* for a thread that is stuck in a s
 
 void thread_pass(void); /* lets other threads run that are ready */
 
+extern const int THREAD_CRASH_SIGNALS[]; /* those that no thread blocks, and a final 0 */
+
+/* Gives this thread, and each that is started later, a second stack. Only there can a handler run after an overflow. */
+void thread_use_signal_stacks(void);
+
+/* Returns the instruction that a signal has interrupted. context: the third argument of its handler. */
+uintptr_t thread_interrupted_at(const void *context);
+
 void mutex_init(struct mutex *mutex);
 void mutex_fini(struct mutex *mutex);
 void mutex_lock(struct mutex *mutex);

@@ -540,13 +540,17 @@ void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, u
     table_prefetch(&keyspace->keys, keys->hashes[keys->count++]);
 }
 
+void prefetch_finish_key(const struct prefetch *keys, size_t position)
+{
+    void **link = table_find(&keys->keyspaces[position]->keys, keys->hashes[position]);
+    if (link != NULL)
+        memory_prefetch(*link, KEY_PREFETCH_BYTES);
+}
+
 void prefetch_finish(const struct prefetch *keys)
 {
-    for (size_t i = 0; i < keys->count; i++) {
-        void **link = table_find(&keys->keyspaces[i]->keys, keys->hashes[i]);
-        if (link != NULL)
-            memory_prefetch(*link, KEY_PREFETCH_BYTES);
-    }
+    for (size_t i = 0; i < keys->count; i++)
+        prefetch_finish_key(keys, i);
 }
 
 void prefetch_names(const struct keyspace *keyspace, const struct text *names, size_t count)

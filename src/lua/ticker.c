@@ -6,6 +6,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/thread.h"
+
 #define TICK_NS 2000000
 
 /* The thread sanitizer calls a handler later, for example within malloc(), but shows it the earlier instruction. */
@@ -20,14 +22,6 @@
 #define SIGNALS_COME_LATE false
 #endif
 
-#if defined(__x86_64__)
-#define INSTRUCTION_OF(Context) ((const ucontext_t *)(Context))->uc_mcontext.gregs[REG_RIP]
-#elif defined(__aarch64__)
-#define INSTRUCTION_OF(Context) ((const ucontext_t *)(Context))->uc_mcontext.pc
-#else
-#define INSTRUCTION_OF(Context) ((void)(Context), 0)
-#endif
-
 /* The linker provides the bounds of the section in which the Makefile puts Lua's code. */
 extern const char lua_code[] __asm__("__start_lua_code"), lua_code_end[] __asm__("__stop_lua_code");
 
@@ -40,7 +34,7 @@ static _Thread_local struct {
 static void on_signal(int number, siginfo_t *info, void *interrupted)
 {
     (void)number, (void)info;
-    uintptr_t instruction = (uintptr_t)INSTRUCTION_OF(interrupted);
+    uintptr_t instruction = thread_interrupted_at(interrupted);
     if (ticker.tick != NULL)
         ticker.tick(ticker.context, instruction >= (uintptr_t)lua_code && instruction < (uintptr_t)lua_code_end);
 }

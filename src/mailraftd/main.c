@@ -22,6 +22,7 @@
 #include "base/footprint.h"
 #include "base/trash.h"
 #include "mailraftd/allocator.h"
+#include "mailraftd/crash.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
 #include "mailraftd/lone/dumper.h"
@@ -203,10 +204,10 @@ static bool run(struct config *config, struct takeover *takeover, struct mailraf
     struct log *log = log_open(STDOUT_FILENO, config->node.id, config->log_level, err);
     if (log == NULL)
         return false;
-    signals_drain_on_abort(log);
+    crash_set_log(log);
     bool stuck;
     bool good = run_service(config, takeover, log, &stuck, err);
-    sigaction(SIGABRT, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
+    crash_set_log(NULL);
     daemon_end();
     if (stuck) { /* exit handlers must not run while a thread that was left behind may go on */
         log_drain(log);
@@ -497,6 +498,7 @@ int main(int count, char **arguments)
     static struct address reach[MEMBERS_MAX];
     struct mailraft_error err = {0};
     wording_set(&MAILRAFTD_WORDING);
+    crash_install();
     sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL); /* before anything is printed */
     if (!fill_standard_descriptors(&err) || !options_parse(count, arguments, &options, &err))
         return die_of(&err);

@@ -20,7 +20,7 @@ const char OPTIONS_USAGE[] =
     "       mailraftd --verify PATH                  check a snapshot, or the data_dir of a stopped node\n"
     "       mailraftd --history DATA_DIR [--key NAME]\n"
     "                                                list the history's span, its flushes, and the changes of a key\n"
-    "       mailraftd --history DATA_DIR --before INDEX|TIME --backup FILE\n"
+    "       mailraftd --history DATA_DIR --before INDEX|TIME [--committed INDEX:TERM] --backup FILE\n"
     "                                                write the data of an earlier moment as a backup\n"
     "       mailraftd [--id N] --restore FILE CONFIG.json\n"
     "                                                make a new cluster from a backup, if data_dir has no data\n"
@@ -111,6 +111,7 @@ enum {
     OPTION_HISTORY,
     OPTION_KEY,
     OPTION_BEFORE,
+    OPTION_COMMITTED,
     OPTION_BACKUP,
     /* The rest needs --backup. */
     OPTION_NODE,
@@ -209,6 +210,9 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     case OPTION_BEFORE:
         options->history.before = optarg;
         return true;
+    case OPTION_COMMITTED:
+        options->history.committed = optarg;
+        return true;
     case OPTION_BACKUP:
         options->backup.target = optarg;
         return true;
@@ -240,18 +244,19 @@ static bool parse_option(int option, char **arguments, struct program_options *o
 static bool check_history(const struct program_options *options, bool has_more, struct mailraft_error *err)
 {
     const struct rewind_settings *history = &options->history;
-    bool lists = history->before == NULL && options->backup.target == NULL;
+    bool lists = history->before == NULL && history->committed == NULL && options->backup.target == NULL;
     bool writes = history->before != NULL && options->backup.target != NULL && history->key == NULL;
     return (history->data_dir != NULL && (lists || writes) && !has_more && options->backup_option == NULL) ||
-           error_raise(
-               err, &CONFIG_ERROR,
-               "write --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME --backup FILE");
+           error_raise(err, &CONFIG_ERROR,
+                       "write --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME [--committed "
+                       "INDEX:TERM] --backup FILE");
 }
 
 static const struct option LONG[] = {{"print-config", no_argument, NULL, OPTION_PRINT_CONFIG},
                                      {"id", required_argument, NULL, OPTION_ID},
                                      {"zone", required_argument, NULL, OPTION_ZONE},
                                      {"check", no_argument, NULL, OPTION_CHECK},
+                                     {"c", no_argument, NULL, OPTION_CHECK}, /* --committed would make it ambiguous */
                                      {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
                                      {"auto-rejoin", no_argument, NULL, OPTION_AUTO_REJOIN},
                                      {"reach", required_argument, NULL, OPTION_REACH},
@@ -265,6 +270,7 @@ static const struct option LONG[] = {{"print-config", no_argument, NULL, OPTION_
                                      {"history", required_argument, NULL, OPTION_HISTORY},
                                      {"key", required_argument, NULL, OPTION_KEY},
                                      {"before", required_argument, NULL, OPTION_BEFORE},
+                                     {"committed", required_argument, NULL, OPTION_COMMITTED},
                                      {"backup", required_argument, NULL, OPTION_BACKUP},
                                      {"node", required_argument, NULL, OPTION_NODE},
                                      {"user", required_argument, NULL, OPTION_USER},
@@ -363,7 +369,8 @@ static bool check_task(struct program_options *options, const struct leftovers *
 {
     const char *first = leftovers->flag_count > 0 ? *leftovers->flags[0] : leftovers->words[0];
     int tasks = options->check + (options->verify != NULL) + (options->restore != NULL) + options->force_new_cluster;
-    if (options->history.data_dir != NULL || options->history.key != NULL || options->history.before != NULL)
+    if (options->history.data_dir != NULL || options->history.key != NULL || options->history.before != NULL ||
+        options->history.committed != NULL)
         return check_history(options, tasks > 0 || options->print_config || first != NULL, err);
     if (options->print_config && tasks > 0)
         return error_raise(err, &CONFIG_ERROR, "--print-config excludes all other tasks");

@@ -12,21 +12,6 @@
 
 #define READY_POLL_US 5000 /* how often the start of a lone node is looked at */
 
-static struct log *aborting_log; /* for on_abort(); NULL: not open */
-
-/* Writes the log before a failed assert ends the process, because its last lines tell what led to it. */
-static void on_abort(int signal)
-{
-    if (aborting_log != NULL)
-        log_drain(aborting_log);
-    raise(signal); /* abort() would do this, but a watchdog sends the signal only once */
-}
-
-void signals_drain_on_abort(struct log *log)
-{
-    aborting_log = log;
-}
-
 struct signal_waiter {
     const struct config *config;
     struct node *node;
@@ -101,8 +86,6 @@ void signals_prepare(void)
     /* We start no processes. But if we are the first process of a container, others become our children when their
      * parents end. Then the kernel must not keep them as zombies after their end. */
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
-    /* SA_RESETHAND: the handler raises the signal again, and this must end the process. */
-    sigaction(SIGABRT, &(struct sigaction){.sa_handler = on_abort, .sa_flags = (int)SA_RESETHAND}, NULL);
 }
 
 bool signals_run_node(const struct config *config, struct node *node, struct log *log, struct mailraft_error *err)

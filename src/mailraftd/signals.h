@@ -12,9 +12,6 @@
  * inherit this. */
 void signals_prepare(void);
 
-/* Names the log that is written out before a failed assert ends the process. */
-void signals_drain_on_abort(struct log *log);
-
 /* Runs the node until it stops, and a thread that waits for signals. */
 bool signals_run_node(const struct config *config, struct node *node, struct log *log, struct mailraft_error *err);
 

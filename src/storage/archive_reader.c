@@ -156,28 +156,54 @@ static bool is_behind_gap(const struct reading *reading, const struct archive *a
     return head.first > next && head.commit_index >= next;
 }
 
-bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
-                  void *context, struct mailraft_error *err)
+/* The caller frees reading->pending. */
+static bool read_archive(const struct archive *archive, struct reading *reading, struct mailraft_error *err)
 {
-    struct reading reading = {.shown = base, .pending = batch_new(), .each = each, .context = context};
     size_t position = 0;
     bool good = true;
-    while (archive_is_passed(archive, position, base.index))
+    while (archive_is_passed(archive, position, reading->shown.index))
         position++;
-    for (; position < archive->segments.count && good && !reading.has_ended; position++) {
-        if (is_behind_gap(&reading, archive, position))
+    for (; position < archive->segments.count && good && !reading->has_ended; position++) {
+        if (is_behind_gap(reading, archive, position))
             break;
         char path[DISK_PATH_MAX];
         struct disk_file *file = archive_open(archive, archive->segments.list[position], path, err);
         good = file != NULL || err->os_errno == ENOENT;
         if (file != NULL)
-            read_segment(&reading, file);
+            read_segment(reading, file);
         disk_close(file);
     }
     if (good)
-        take_snapshots(&reading, &archive->snapshots);
-    if (good && is_known(&reading, archive->committed))
-        show_until(&reading, archive->committed.index);
+        take_snapshots(reading, &archive->snapshots);
+    if (good && is_known(reading, archive->committed))
+        show_until(reading, archive->committed.index);
+    return good;
+}
+
+bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
+                  void *context, struct mailraft_error *err)
+{
+    struct reading reading = {.shown = base, .pending = batch_new(), .each = each, .context = context};
+    bool good = read_archive(archive, &reading, err);
+    batch_free(reading.pending);
+    return good;
+}
+
+/* Ends the reading at another entry with the wanted index. */
+static bool look_for(void *wanted, struct entry *entry)
+{
+    const struct entry_id *id = wanted;
+    return entry->index != id->index || entry->term == id->term;
+}
+
+bool archive_find_committed(const struct archive *archive, struct entry_id base, raft_index *last_index,
+                            struct mailraft_error *err)
+{
+    struct entry_id wanted = archive->committed;
+    struct reading reading = {.shown = base, .pending = batch_new(), .each = look_for, .context = &wanted};
+    bool good = read_archive(archive, &reading, err);
+    bool is_found = reading.shown.index >= wanted.index && !reading.has_ended;
+    *last_index = is_found ? reading.shown.index + reading.pending->count : 0;
     batch_free(reading.pending);
     return good;
 }

@@ -19,6 +19,11 @@
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
                   void *context, struct mailraft_error *err);
 
+/* Looks for archive->committed behind `base`, and fails as archive_read() does. *last_index: of the log's last entry,
+ * committed or not; 0: the log lacks the wanted entry. */
+bool archive_find_committed(const struct archive *archive, struct entry_id base, raft_index *last_index,
+                            struct mailraft_error *err);
+
 /* Calls `each` for the valid frames of an open segment, in order, until it returns false. Head and entries are
  * borrowed.
  * Goes on behind a block that cannot be read, and fails at the end. */

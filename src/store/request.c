@@ -347,6 +347,19 @@ bool store_request_peek(const void *bytes, size_t size, size_t *database, struct
     return *database < DATABASE_COUNT;
 }
 
+unsigned store_request_find_ops(const void *bytes, size_t size, bool has_op[STORE_OP_LAST + 1])
+{
+    struct store_contents contents;
+    if (!store_contents_read(&contents, bytes, size, true) && !store_contents_read(&contents, bytes, size, false))
+        return 0;
+    struct cursor cursor = {contents.op_at, SIZE_MAX, false};
+    for (size_t i = 0; i < contents.ops; i++) {
+        has_op[get_u16(cursor.at)] = true;
+        check_op(&contents, &cursor);
+    }
+    return contents.flags;
+}
+
 /* ---- Taking what was checked ---- */
 
 struct text store_contents_take_watch(struct store_contents *contents, uint64_t *version)

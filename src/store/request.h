@@ -118,6 +118,10 @@ void store_contents_add_growth(const struct store_contents *contents, size_t *by
  * no such argument, and for a transaction. */
 bool store_request_peek(const void *bytes, size_t size, size_t *database, struct text *argument);
 
+/* Marks the operations of a request, settled or not, and returns its flags. Finds none in an invalid request. A signal
+ * handler may call this. */
+unsigned store_request_find_ops(const void *bytes, size_t size, bool has_op[STORE_OP_LAST + 1]);
+
 /* Appends the settled form of a valid request to `command`. */
 void store_request_settle(const void *bytes, size_t size, const struct store_settled *settled,
                           struct mailraft_buffer *command);

@@ -17,6 +17,7 @@
 #include "data/snapshot_codec.h"
 #include "data/tidy.h"
 #include "data/walk.h"
+#include "store/activity.h"
 #include "store/waiting/channels.h"
 #include "store/eviction/eviction.h"
 #include "store/eviction/uses.h"
@@ -37,6 +38,8 @@
 
 #define QUERY_BYTES_SHORT (1024 * 1024) /* a query may answer this much even if memory is short */
 #define DEFRAGMENT_STEPS  64
+
+_Thread_local volatile struct activity store_activity;
 
 /* ---- Running operations ---- */
 
@@ -317,6 +320,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
     if (!trial_join(&store->trial, &contents, &call))
         return MAILRAFT_POSTPONED;
+    activity_begin_request(ACTIVITY_TRIAL, command, size);
     call.wall_offset_us = store->trial.given.wall_offset_us;
     let_count(store, &call);
     call.scripts = store->scripts;
@@ -337,6 +341,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
         scripts_put_notes(store->scripts, answer);
     bool is_stale = stale_answer_take(&(struct text){answer->bytes, answer->size});
     trial_end_readings(&store->trial, mark, verdict == MAILRAFT_TRIED && !is_stale ? answer : NULL);
+    activity_end();
     bool may_run_again = store->trial.op_count == mark.op_count + store->trial.cache_op_count;
     return verdict == MAILRAFT_TRIED && may_run_again ? MAILRAFT_ONLY_READ : verdict;
 }
@@ -549,11 +554,13 @@ static bool assume_entry(void *context, const struct mailraft_entry *entry)
     struct mailraft_error err;
     if (databases_secret(store->databases) == NULL)
         return false;
+    activity_begin_request(ACTIVITY_TRIAL, entry->command, entry->size);
     trial_begin_entry(&store->trial, entry->index, (struct observer){see_key, store});
     leases_meet_entry(store->leases, store->databases, entry, store->last.feature_level);
     bool is_known = change_data(store, entry, &err);
     assert(is_known); /* this program has made the entry */
     trial_end_entry(&store->trial);
+    activity_end();
     return true;
 }
 
@@ -595,7 +602,9 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
     for (size_t i = 0; i < count; i++) {
         store->news.out = entries[i]->news;
         store->news.has_changes = atomic_load(&store->reports_changes);
+        activity_begin_entry(ACTIVITY_APPLY, entries[i]);
         bool is_known = apply_one(store, entries[i], err);
+        activity_end();
         store->news.out = NULL;
         if (!is_known)
             return false;
@@ -631,22 +640,34 @@ static void prefetch_request(const struct store *store, struct prefetch *keys, c
 static void prefetch_entries(void *context, const struct mailraft_entry *const *entries, size_t count)
 {
     struct prefetch keys = {.count = 0};
-    for (size_t i = 0; i < count; i++)
+    const struct mailraft_entry *entry_of_key[MAILRAFT_PREFETCH_MAX];
+    for (size_t i = 0; i < count; i++) {
+        activity_begin_entry(ACTIVITY_PREFETCH, entry_of_key[keys.count] = entries[i]);
         prefetch_request(context, &keys, entries[i]->command, entries[i]->size);
-    prefetch_finish(&keys);
+    }
+    for (size_t i = 0; i < keys.count; i++) {
+        activity_begin_entry(ACTIVITY_PREFETCH, entry_of_key[i]);
+        prefetch_finish_key(&keys, i);
+    }
+    activity_end();
 }
 
 static void prefetch_queries(void *context, const struct mailraft_buffer *const *queries, size_t count)
 {
     struct prefetch keys = {.count = 0};
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        activity_begin_request(ACTIVITY_READ, queries[i]->bytes, queries[i]->size);
         prefetch_request(context, &keys, queries[i]->bytes, queries[i]->size);
+    }
+    activity_end();
     prefetch_finish(&keys);
 }
 
 void store_prefetch(const struct store *store, unsigned database, const struct text *names, size_t count)
 {
+    activity_begin_request(ACTIVITY_READ, NULL, 0);
     prefetch_names(databases_at(store->databases, database), names, count);
+    activity_end();
 }
 
 /* ---- Reading ---- */
@@ -683,7 +704,9 @@ static void run_query(struct store *store, struct text query, int64_t time_us, b
     call.lacks_memory = contents.is_for_user && fit_answer(&call, free_bytes, QUERY_BYTES_SHORT);
     if (foresees && contents.is_for_user)
         databases_foresight(store->databases)->until_ms = time_us / 1000;
+    activity_begin_request(ACTIVITY_READ, query.bytes, query.size);
     run(store, &contents, &call);
+    activity_end();
 }
 
 static void read_one(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)

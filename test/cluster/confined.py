@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lib.daemon import MAILRAFTD, SOURCE, client, main, start_redis, stop, stop_redis
 from lib.tool import config, init, run_nodes, tool
-from processes import end, kill, nodes, spawn, wait_for
+from processes import end, nodes, spawn, wait_for
 
 CONFINE = str(SOURCE / "test/cluster/confine")
 
@@ -23,6 +23,11 @@ def await_line(node, log, words):
 def reload(node, log):
     node.send_signal(signal.SIGHUP)
     await_line(node, log, "Reloaded the credentials")
+
+
+def crash(node, log):
+    resource.prlimit(node.pid, resource.RLIMIT_CORE, (0, 0))
+    assert end(node, signal.SIGABRT) == -signal.SIGABRT and "Crashed at stack=" in Path(log).read_text()
 
 
 def use(user):
@@ -73,6 +78,8 @@ def a_lone_node_lives_under_the_filter_of_debians_redis():
         node = start_as_systemd_does(*flags)
         assert client().get("orders") == "3"
         stop(node)
+        node = start_as_systemd_does(*flags)
+        crash(node, "log")
         shutil.rmtree("mailraft-data")
         for name in "dump.rdb", "log":
             os.remove(name)
@@ -101,7 +108,7 @@ def a_cluster_lives_under_the_filter_of_our_unit():
     tool("transfer", *config(1))
     tool("doctor", *config(1), status=None)
 
-    kill(2)
+    crash(nodes[2], "log2")
     start(2)
     await_health()
     start(*init("--replace", "3", "127.0.0.4:7040"))

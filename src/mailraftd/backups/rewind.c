@@ -509,18 +509,58 @@ static bool write_backup(struct rewinding *work, const char *path)
     return true;
 }
 
+/* text: may be NULL. */
+static bool read_entry_id(const char *text, struct entry_id *id, struct mailraft_error *err)
+{
+    struct text rest = text_from(text != NULL ? text : "");
+    int64_t index = 0, term = 0;
+    bool is_read = number_read(text_take_until(&rest, ':'), &index) && number_read(rest, &term);
+    *id = (struct entry_id){(raft_index)index, (raft_term)term};
+    return text == NULL || (is_read && index > 0 && term > 0) ||
+           error_raise(
+               err, &CONFIG_ERROR,
+               "--committed \"%.80s\" is not right; write the index and entry_term of the crash, such as 4711:3", text);
+}
+
+/* Checks that the log has the entry of --committed. Applies nothing. *last_index: of that log. */
+static bool find_committed(struct rewinding *work, raft_index *last_index)
+{
+    const struct archive *archive = &work->archive;
+    struct entry_id base = {0}, wanted = archive->committed;
+    if (archive->snapshots.count > 0) {
+        struct archive_file newest = archive->snapshots.list[archive->snapshots.count - 1];
+        base = (struct entry_id){newest.number, newest.term};
+    }
+    if (base.index >= wanted.index)
+        return error_raise(work->err, &SERVER_ERROR,
+                           "The snapshot in %s holds entry %" PRIu64 ". So a node has applied that entry, and a backup "
+                           "from before it could lack acknowledged writes",
+                           archive->data_dir, wanted.index);
+    return archive_find_committed(archive, base, last_index, work->err) &&
+           (*last_index != 0 || error_raise(work->err, &SERVER_ERROR,
+                                            "The log in %s lacks entry %" PRIu64 " of term %" PRIu64
+                                            ". Use the data folder of another node, best of one that has reported it",
+                                            archive->data_dir, wanted.index, wanted.term));
+}
+
 bool rewind_write(const struct rewind_settings *settings, const char *path, struct mailraft_error *err)
 {
-    raft_index before_index;
+    raft_index before_index, last_index = 0;
     int64_t before_us;
-    if (!read_moment(settings->before, &before_index, &before_us, err))
+    struct entry_id committed;
+    if (!read_moment(settings->before, &before_index, &before_us, err) ||
+        !read_entry_id(settings->committed, &committed, err))
         return false;
     struct rewinding *work = rewind_open(settings->data_dir, err);
     if (work == NULL)
         return false;
     work->before_index = before_index;
     work->before_us = before_us;
-    bool good = write_backup(work, path);
+    work->archive.committed = committed;
+    bool good = (committed.index == 0 || find_committed(work, &last_index)) && write_backup(work, path);
+    if (good && committed.index > rewind_index(work))
+        printf("The backup lacks entry %" PRIu64 ", and the %" PRIu64 " entries that follow it in this log.\n",
+               committed.index, last_index - committed.index);
     rewind_close(work);
     return good;
 }

@@ -63,8 +63,9 @@ const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX]); /* 
 
 struct rewind_settings { /* from the command line; NULL: not given */
     const char *data_dir;
-    const char *key;    /* its changes are listed, too */
-    const char *before; /* the index of an entry, or a time */
+    const char *key;       /* its changes are listed, too */
+    const char *before;    /* the index of an entry, or a time */
+    const char *committed; /* INDEX:TERM of an entry that counts as committed, although no frame says so */
 };
 
 bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *err);

@@ -225,6 +225,7 @@ static void show(struct applier *applier, const struct entry *entry, struct mail
     if (entry->kind == ENTRY_CONFIG)
         applier->feature_level = configuration_level(entry);
     *shown = (struct mailraft_entry){.index = entry->index,
+                                     .term = entry->term,
                                      .time_us = entry->time_us,
                                      .wall_offset_us = applier->wall_offset_us,
                                      .feature_level = applier->feature_level,
@@ -464,6 +465,7 @@ static bool assume_entry(const struct applier *applier, const struct letter *let
     const struct entry *entry = letter->entries->list[0];
     assert(entry->index == applier->applied_index + 1);
     struct mailraft_entry shown = {.index = entry->index,
+                                   .term = entry->term,
                                    .time_us = entry->time_us,
                                    .wall_offset_us = applier->wall_offset_us,
                                    .feature_level = applier->feature_level};

@@ -64,6 +64,7 @@ bool rebuild_apply(struct rebuild *rebuild, struct entry *entry, struct mailraft
     const uint8_t *command = joined ? rebuild->effects.bytes : entry_command(entry, &size);
     buffer_clear(&rebuild->effects); /* the bytes stay until the next entry */
     const struct mailraft_entry *shown = &(struct mailraft_entry){.index = entry->index,
+                                                                  .term = entry->term,
                                                                   .time_us = entry->time_us,
                                                                   .wall_offset_us = head->wall_offset_us,
                                                                   .command = command,

@@ -16,8 +16,11 @@
  *     hang_space   a question about free space never returns
  *     hang_names   a name is resolved only when the file is gone
  *     old_names    every name has the address 127.0.0.2
+ *     crash        the process crashes when it hashes a key that begins with "fatal", as with a bug in the store. The
+ *                  keys fatal-assert, fatal-overflow and fatal-damage choose other ways than a null pointer
  *     no_cleanup   the exit status is 99 if the process has freed nearly all its memory before it exits
  *     short        reads and writes carry fewer bytes than they could, and calls that wait are interrupted */
+#include <assert.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -274,6 +277,39 @@ int getaddrinfo(const char *restrict host, const char *restrict port, const stru
     /* In the way of POSIX, because ISO C has no conversion from a data pointer to a function pointer. */
     *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
     return real(host, port, hints, found);
+}
+
+/* ---- A bug in the store ---- */
+
+int crypto_shorthash(unsigned char *hash, const unsigned char *key, unsigned long long size, const unsigned char *seed);
+
+static int recurse(const volatile char *caller)
+{
+    const volatile char frame[500] = {*caller};
+    return frame[0] != 0 ? 0 : recurse(frame) + frame[1];
+}
+
+/* The unwinder takes the caller's frame from here, and crashes on it. */
+__attribute__((noinline)) static void damage_stack(void)
+{
+    volatile uintptr_t *frame = __builtin_frame_address(0);
+    frame[0] = frame[1] = 8;
+    frame[2] = (uintptr_t)raise(SIGBUS);
+}
+
+int crypto_shorthash(unsigned char *hash, const unsigned char *key, unsigned long long size, const unsigned char *seed)
+{
+    static int (*real)(unsigned char *, const unsigned char *, unsigned long long, const unsigned char *);
+    static int *volatile nowhere;
+    if (size >= 5 && memcmp(key, "fatal", 5) == 0 && hit("crash")) {
+        assert(memmem(key, size, "assert", 6) == NULL);
+        if (memmem(key, size, "damage", 6) != NULL)
+            damage_stack();
+        *nowhere = memmem(key, size, "overflow", 8) != NULL ? recurse("") : 0;
+    }
+    if (real == NULL)
+        *(void **)&real = dlsym(RTLD_NEXT, "crypto_shorthash");
+    return real(hash, key, size, seed);
 }
 
 /* ---- The exit ---- */
