@@ -36,7 +36,7 @@ void log_close(struct log *log);
  * and allocates nothing, so a signal handler may call it. */
 void log_drain(struct log *log);
 
-/* Returns the head that a line would get now. It takes no lock either, so the role may not fit the term. */
+/* Returns the head that a line would get now, for a signal handler. Without the lock, the role may be out of date. */
 struct line_head log_peek_head(const struct log *log);
 
 /* Sets the term and the role for all lines from now on. Only the server's thread calls this. The log keeps the pointer

@@ -49,9 +49,9 @@ void thread_abandon(struct thread *thread); /* for a thread that is stuck in a s
 
 void thread_pass(void); /* lets other threads run that are ready */
 
-extern const int THREAD_CRASH_SIGNALS[]; /* those that no thread blocks, and a final 0 */
+extern const int THREAD_CRASH_SIGNALS[]; /* no thread blocks these signals; the list ends with 0 */
 
-/* Gives this thread, and each that is started later, a second stack. Only there can a handler run after an overflow. */
+/* Gives this thread and all later ones a second stack, so that a signal handler can run after a stack overflow. */
 void thread_use_signal_stacks(void);
 
 /* Returns the instruction that a signal has interrupted. context: the third argument of its handler. */

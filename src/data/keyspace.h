@@ -213,7 +213,7 @@ struct prefetch {
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name);
 void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, uint64_t hash);
 void prefetch_finish(const struct prefetch *keys);
-void prefetch_finish_key(const struct prefetch *keys, size_t position); /* does that for one of the keys */
+void prefetch_finish_key(const struct prefetch *keys, size_t position); /* finishes only one key */
 void prefetch_names(const struct keyspace *keyspace, const struct text *names, size_t count); /* as many as fit */
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */

@@ -30,6 +30,7 @@ static struct object {
 } objects[OBJECTS_MAX];
 
 static struct text build_id;
+static bool can_unwind; /* otherwise each backtrace() would try to load libgcc_s, which takes memory */
 static struct log *_Atomic state_log;
 static atomic_int fatal_signal; /* 0: no thread has crashed */
 
@@ -40,7 +41,7 @@ struct line {
     char bytes[LINE_MAX_BYTES];
 };
 
-/* Leaves room for the end of the line. */
+/* Appends as much of the text as leaves room for end_line(). */
 static void put(struct line *line, const char *text)
 {
     size_t size = MIN(strlen(text), sizeof line->bytes - sizeof "\" level=error\n" - line->size);
@@ -154,14 +155,14 @@ static void put_address(struct line *line, uintptr_t address)
 static void report_stack(struct line *line, const struct log *log, uintptr_t interrupted)
 {
     void *frames[FRAMES_MAX];
-    int count = backtrace(frames, FRAMES_MAX), i = 0;
+    int count = can_unwind ? backtrace(frames, FRAMES_MAX) : 0, i = 0;
     while (i < count && (uintptr_t)frames[i] != interrupted) /* skips the handler's own frames */
         i++;
     begin_line(line, log, "Crashed at stack=\"");
     put_address(line, interrupted);
     while (++i < count) {
         put(line, " ");
-        put_address(line, (uintptr_t)frames[i] - 1); /* within the call, because the next function may follow it */
+        put_address(line, (uintptr_t)frames[i] - 1); /* a return address may belong to the next function */
     }
     end_line(line, log, "\"");
 }
@@ -169,9 +170,10 @@ static void report_stack(struct line *line, const struct log *log, uintptr_t int
 /* ---- The handler ---- */
 
 /* Ends the process with the signal of the first crash. Also handles SIGALRM, when the time for the report is over. */
-static void die(int signal)
+static void die(int latest_signal)
 {
-    signal = fatal_signal;
+    (void)latest_signal;
+    int signal = fatal_signal;
     sigaction(signal, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
     raise(signal);
     _exit(128 + signal); /* the first process of a container cannot kill itself */
@@ -235,7 +237,7 @@ static int list_object(struct dl_phdr_info *loaded, size_t size, void *count)
 
 void crash_install(void)
 {
-    backtrace((void *[1]){NULL}, 1); /* the first call loads a library */
+    can_unwind = backtrace((void *[1]){NULL}, 1) > 0;
     dl_iterate_phdr(list_object, &(int){0});
     struct sigaction action = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
     sigaddset(&action.sa_mask, SIGVTALRM); /* the ticker of Lua would jump out of the handler */

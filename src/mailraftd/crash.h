@@ -4,7 +4,7 @@
  * users' data. The process then dies of its signal. It does so after half a second even if the report is unfinished.
  *
  * Safety:    the handler takes no lock and no memory, and has a stack of its own. So it calls neither printf() nor
- *            gmtime(). Only under glibc 2.34 does backtrace() take a lock, that of the dynamic loader.
+ *            gmtime(). The exception is backtrace() before glibc 2.35, which takes the dynamic loader's lock.
  * Sanitizers: they report crashes themselves. With one, only SIGABRT gets our report. */
 #ifndef MAILRAFTD_CRASH_H
 #define MAILRAFTD_CRASH_H
@@ -14,7 +14,8 @@
 /* Installs the handler. Must come before the first thread is started. */
 void crash_install(void);
 
-/* Lets the report follow the last lines of this log, on standard output. NULL: it goes to standard error. */
+/* Makes the handler wait for this log's last lines, and write in its format to standard output. Without a log, the
+ * report goes to standard error. */
 void crash_set_log(struct log *log);
 
 #endif

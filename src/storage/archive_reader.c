@@ -189,7 +189,7 @@ bool archive_read(const struct archive *archive, struct entry_id base, bool (*ea
     return good;
 }
 
-/* Ends the reading at another entry with the wanted index. */
+/* Ends the reading if the entry at the wanted index has another term. */
 static bool look_for(void *wanted, struct entry *entry)
 {
     const struct entry_id *id = wanted;

@@ -19,8 +19,8 @@
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
                   void *context, struct mailraft_error *err);
 
-/* Looks for archive->committed behind `base`, and fails as archive_read() does. *last_index: of the log's last entry,
- * committed or not; 0: the log lacks the wanted entry. */
+/* Looks for archive->committed among the entries after `base`. Sets *last_index to the index of the log's last entry,
+ * committed or not, or to 0 if the log lacks the wanted one. Fails as archive_read() does. */
 bool archive_find_committed(const struct archive *archive, struct entry_id base, raft_index *last_index,
                             struct mailraft_error *err);
 

@@ -642,7 +642,8 @@ static void prefetch_entries(void *context, const struct mailraft_entry *const *
     struct prefetch keys = {.count = 0};
     const struct mailraft_entry *entry_of_key[MAILRAFT_PREFETCH_MAX];
     for (size_t i = 0; i < count; i++) {
-        activity_begin_entry(ACTIVITY_PREFETCH, entry_of_key[keys.count] = entries[i]);
+        entry_of_key[keys.count] = entries[i];
+        activity_begin_entry(ACTIVITY_PREFETCH, entries[i]);
         prefetch_request(context, &keys, entries[i]->command, entries[i]->size);
     }
     for (size_t i = 0; i < keys.count; i++) {
@@ -659,8 +660,9 @@ static void prefetch_queries(void *context, const struct mailraft_buffer *const 
         activity_begin_request(ACTIVITY_READ, queries[i]->bytes, queries[i]->size);
         prefetch_request(context, &keys, queries[i]->bytes, queries[i]->size);
     }
-    activity_end();
+    activity_begin_request(ACTIVITY_READ, NULL, 0);
     prefetch_finish(&keys);
+    activity_end();
 }
 
 void store_prefetch(const struct store *store, unsigned database, const struct text *names, size_t count)

@@ -175,6 +175,8 @@ def a_lone_node_is_restored_with_every_acknowledged_write():
     again = run(*with_port(()), **BUG)
     assert again.returncode == -signal.SIGSEGV and ENTRY.search(again.stdout).groups() == entry, "no entry is skipped"
     assert back_up("mailraft-data", entry) > following, "the new leader has logged an entry"
+    earlier = run(*recipe("mailraft-data", *entry, before=int(entry[0]) - 5))
+    assert f"entry {int(entry[0]) - 5}, and the {back_up('mailraft-data', entry) + 5} " in earlier.stdout, earlier
     os.rename("mailraft-data", "old")
     subprocess.run([MAILRAFT, "restore", "before.snap", "--dir", "."], env=os.environ | BUG, check=True)
     start(**BUG)

@@ -509,7 +509,7 @@ static bool write_backup(struct rewinding *work, const char *path)
     return true;
 }
 
-/* text: may be NULL. */
+/* Reads the value of --committed. Without one, the id is zeros. */
 static bool read_entry_id(const char *text, struct entry_id *id, struct mailraft_error *err)
 {
     struct text rest = text_from(text != NULL ? text : "");
@@ -522,7 +522,7 @@ static bool read_entry_id(const char *text, struct entry_id *id, struct mailraft
                "--committed \"%.80s\" is not right; write the index and entry_term of the crash, such as 4711:3", text);
 }
 
-/* Checks that the log has the entry of --committed. Applies nothing. *last_index: of that log. */
+/* Checks that the log has the entry of --committed, and finds the log's last index. Applies nothing. */
 static bool find_committed(struct rewinding *work, raft_index *last_index)
 {
     const struct archive *archive = &work->archive;
@@ -558,9 +558,9 @@ bool rewind_write(const struct rewind_settings *settings, const char *path, stru
     work->before_us = before_us;
     work->archive.committed = committed;
     bool good = (committed.index == 0 || find_committed(work, &last_index)) && write_backup(work, path);
-    if (good && committed.index > rewind_index(work))
+    if (good && last_index > rewind_index(work))
         printf("The backup lacks entry %" PRIu64 ", and the %" PRIu64 " entries that follow it in this log.\n",
-               committed.index, last_index - committed.index);
+               rewind_index(work) + 1, last_index - rewind_index(work) - 1);
     rewind_close(work);
     return good;
 }
