@@ -77,6 +77,8 @@ def the_report_names_exactly_the_entry_and_no_data():
         index, term = ENTRY.search(report()).groups()
         assert f'while {step} a committed entry index={index} entry_term={term} command="append"' in report()
         assert "sesame" not in report() and "fatal" not in report()
+        replay = run(*with_port(()), **BUG)  # only a replay applies many entries in one call
+        assert ENTRY.search(replay.stdout).groups() == (index, term), replay
         assert run(*recipe("mailraft-data", index, term), **BUG).returncode == 0
         again = run(*recipe("mailraft-data", index, term, before=int(index) + 1), **BUG)
         assert again.returncode == -signal.SIGSEGV and ENTRY.search(again.stderr).groups() == (index, term), again
