@@ -85,6 +85,11 @@ struct databases {
     struct hints *hints; /* survivors.c; NULL: none */
 };
 
+static inline struct removal *databases_removal_at(const struct databases *databases, size_t number)
+{
+    return &databases->removals[number % REMOVALS_MAX];
+}
+
 /* ---- candidates.c ---- */
 
 bool key_is_pinned(const struct keyspace *keyspace, const struct key *key);

@@ -63,7 +63,7 @@ struct store_call {
     size_t count;                 /* how many arguments there are; this fits the arity */
     struct mailraft_buffer *out;  /* for the reply */
     bool awaited;                 /* somebody on this node waits for the reply. Otherwise it is thrown away */
-    size_t answer_bytes_max;      /* how large `out` may become. If it becomes larger, store.c replaces the reply by an
+    size_t answer_bytes_max;      /* how large `out` may become. If it becomes larger, the reply is replaced by an
                                    * error, so the operation may stop putting more */
     bool lacks_memory;            /* answer_bytes_max of this query is lower than usual, because memory is short */
     bool too_large;               /* the operation has left out a part of its reply for this reason */

@@ -12,7 +12,6 @@
 #include "base/error.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "data/journal.h"
 #include "data/defrag.h"
 #include "data/snapshot_codec.h"
 #include "data/tidy.h"
@@ -26,7 +25,6 @@
 #include "store/users/known_users.h"
 #include "store/waiting/leases.h"
 #include "store/waiting/lines.h"
-#include "store/operations.h"
 #include "store/reclaim.h"
 #include "store/request.h"
 #include "store/store_state.h"
@@ -41,65 +39,7 @@
 
 _Thread_local volatile struct activity store_activity;
 
-/* ---- Running operations ---- */
-
-/* The array exists even if it is empty, because operations compute its end. */
-static void reserve_arguments(struct store *store, size_t count)
-{
-    if (count < store->arguments_room)
-        return;
-    store->arguments_room = count + 1;
-    store->arguments = memory_resize(store->arguments, store->arguments_room * sizeof *store->arguments);
-}
-
-/* Runs the request's next operation. If nobody on this node waits for the answer, a read has nothing to do. call:
- * complete but for the database and the arguments. */
-static void run_next(struct store *store, struct store_contents *contents, struct store_call *call)
-{
-    enum store_op op = store_contents_take_op(contents, store->arguments, &call->count);
-    store->news.point.step += store->news.author != BY_STORE;
-    if (STORE_OPERATIONS[op].read && !call->awaited)
-        return;
-    size_t began = call->out->size;
-    call->keyspace = databases_at(store->databases, contents->database);
-    call->arguments = store->arguments;
-    if ((contents->flags & STORE_TRIED) != 0) /* the trial has allowed this work, so it must not be refused now */
-        call->worked = call->taken_bytes = 0;
-    if (contents->needs_trial)
-        scripts_run(store->scripts, op, contents->database, call);
-    else
-        store_run(op, call);
-    store_bound_answer(call, began);
-}
-
-static bool watched_are_unchanged(const struct store *store, struct store_contents *contents)
-{
-    bool unchanged = true;
-    for (size_t i = 0; i < contents->watches; i++) {
-        uint64_t version;
-        struct text key = store_contents_take_watch(contents, &version);
-        const struct keyspace *keyspace = databases_at(store->databases, contents->database);
-        unchanged &= (contents->flags & STORE_TRIED) != 0 ? keyspace_is_unchanged(keyspace, key, version)
-                                                          : keyspace_seems_unchanged(keyspace, key, version);
-    }
-    return unchanged;
-}
-
-static void run_all(struct store *store, struct store_contents *contents, struct store_call *call)
-{
-    uint64_t random = call->random;
-    if (!store_check_transaction(contents, call))
-        return;
-    reply_put_array(call->out, contents->ops);
-    for (size_t i = 0; i < contents->ops; i++) {
-        call->random = store_next_random(&random);
-        run_next(store, contents, call);
-        if (!call->awaited)
-            buffer_clear(call->out);
-        if (store_is_refused(call) || (call->is_overworked && (contents->flags & STORE_TRIED) == 0))
-            return;
-    }
-}
+/* ---- What follows from the change of a key ---- */
 
 /* Returns whether an event is a flush that the history should keep undoable. */
 static bool is_flush(const struct store *store, enum key_event event, size_t database, const struct key *key)
@@ -129,11 +69,6 @@ static void notify_expired(struct store *store, size_t database, const struct ke
     news_put_event(&store->news, EVENT_GENERIC, "del", database, key_name(key));
 }
 
-static struct line_index *lines_of(const struct store *store)
-{
-    return store->last.feature_level >= FEATURE_LINE_INDEX ? store->lines : NULL;
-}
-
 struct machine_pins *store_flushes(struct store *store)
 {
     return &store->flushes;
@@ -155,12 +90,12 @@ static void note_flush(struct store *store, size_t database)
     }
 }
 
-static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
+void store_see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct store *store = context;
     if (event == KEY_RESTORED) {
         if (database == KEYSPACE_WAITERS)
-            lines_reindex(lines_of(store), key);
+            lines_reindex(store_lines(store), key);
         return;
     }
     if (event == KEY_THINNED) {
@@ -187,113 +122,6 @@ static void see_key(void *context, enum key_event event, size_t database, const 
         news_put_event(&store->news, EVENT_EVICTED, "evicted", database, key_name(key));
 }
 
-/* Runs all operations. If a limit refuses a write, takes back their changes, their answers, their news, and what they
- * mean for waiters. */
-static void run_all_or_none(struct store *store, struct store_contents *contents, struct store_call *call)
-{
-    struct journal journal = {.observer = {see_key, store}, .version = call->index, .may_stay = true};
-    struct collection ready = collection_copy(&store->ready);
-    size_t began = call->out->size, news_size = store->news.out != NULL ? store->news.out->size : 0;
-    databases_open_journal(store->databases, &journal, call->time_us);
-    run_all(store, contents, call);
-    if (!call->is_overworked && !store_is_refused(call)) {
-        databases_accept_journal(store->databases);
-        collection_clear(&ready);
-        return;
-    }
-    databases_close_journal(store->databases);
-    collection_clear(&store->ready);
-    store->ready = ready;
-    if (store->news.out != NULL)
-        store->news.out->size = news_size;
-    channels_load_events(store->databases, &store->news);
-    call->out->size = began;
-    atomicity_put_error(contents, call);
-}
-
-static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
-{
-    buffer_clear(&store->refusal);
-    if (call->feature_level >= FEATURE_ATOMICITY && !call->is_repeated)
-        call->refusal = &store->refusal;
-    if (!watched_are_unchanged(store, contents))
-        reply_put_null_array(call->out, call->resp3);
-    else if (atomicity_needs_journal(contents, store->arguments, call))
-        run_all_or_none(store, contents, call);
-    else
-        run_all(store, contents, call);
-}
-
-/* Returns whether the user of a request has not changed since its node checked it. Otherwise puts the stale answer. A
- * trial always looks at the data, so that its effects watch the user. It passes on no record that it may still undo. */
-static bool check_user(const struct store *store, const struct store_contents *contents, struct store_call *call)
-{
-    if (!contents->is_for_user || call->feature_level < FEATURE_USERS || call->is_repeated)
-        return true;
-    if ((store->trial.databases == NULL && !known_users_overtake(store->users, contents->stamp)) ||
-        !stored_users_overtake(store->databases, contents->stamp))
-        return true;
-    stale_answer_begin(call->out);
-    if (stored_users_version(store->databases) == known_users_version(store->users))
-        stored_users_put_some(store->databases, &contents->stamp.name, 1, call->out);
-    return false;
-}
-
-static void run(struct store *store, struct store_contents *contents, struct store_call *call)
-{
-    if (!check_user(store, contents, call))
-        return;
-    reserve_arguments(store, contents->arguments_max);
-    if ((contents->flags & STORE_TRANSACTION) != 0)
-        run_transaction(store, contents, call);
-    else
-        run_next(store, contents, call);
-}
-
-/* Returns a call for a request's operations, with all that a query needs except random bits. */
-static struct store_call call_for(struct store *store, const struct store_contents *contents, int64_t time_us,
-                                  struct mailraft_buffer *out)
-{
-    const struct maxmemory *settings = &store->maxmemory;
-    bool has_settings = settings->policy != POLICY_NOEVICTION || settings->bytes != 0 || settings->budget_sum != 0;
-    return (struct store_call){
-        .databases = store->databases,
-        .out = out,
-        .news = &store->news,
-        .ready = !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
-        .lines = lines_of(store),
-        .awaited = out != &store->scratch,
-        .answer_bytes_max = store_answer_bytes_max(memory_capacity(&store->memory, store->memory_bytes_max)),
-        .work_max = store->work_max,
-        .resp3 = (contents->flags & STORE_RESP3) != 0,
-        .time_us = time_us,
-        .wall_offset_us = store->last.wall_offset_us,
-        .feature_level = store->last.feature_level,
-        .user = contents->stamp.name,
-        .limit = contents->settled.limit,
-        .maxmemory = has_settings ? settings : NULL,
-        .growth = contents->settled.growth,
-        .start_bytes = has_settings ? databases_bytes(store->databases) : 0,
-        .random = contents->settled.random};
-}
-
-/* Lowers the limit of an answer to the free memory, but not below `least`. Returns whether it has done so. */
-static bool fit_answer(struct store_call *call, uint64_t free_bytes, size_t least)
-{
-    size_t usual = call->answer_bytes_max;
-    call->answer_bytes_max = (size_t)MIN(usual, MAX(free_bytes, least));
-    return call->answer_bytes_max < usual;
-}
-
-/* Lets a call count hits, misses and uses. */
-static void let_count(struct store *store, struct store_call *call)
-{
-    call->figures = &store->figures;
-    call->uses = maxmemory_counts_uses(&store->maxmemory) ? store->uses : NULL;
-    if (call->uses != NULL)
-        use_tracker_follow(call->uses, atomic_load_explicit(&store->figures.is_follower, memory_order_relaxed));
-}
-
 /* ---- Trials: on the leader, for requests with scripts ---- */
 
 static bool needs_trial(void *context, const void *command, size_t size)
@@ -317,18 +145,18 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     struct store_contents contents;
     bool is_valid = store_contents_read(&contents, command, size, true);
     assert(is_valid); /* prepare() has made it */
-    struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
+    struct store_call call = store_call_for(store, &contents, store->trial.given.time_us, answer);
     if (!trial_join(&store->trial, &contents, &call))
         return MAILRAFT_POSTPONED;
     activity_begin_request(ACTIVITY_TRIAL, command, size);
     call.wall_offset_us = store->trial.given.wall_offset_us;
-    let_count(store, &call);
+    store_let_count(store, &call);
     call.scripts = store->scripts;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
     store->trial.notes_readings = (contents.flags & STORE_TRACKED) != 0;
     scripts_begin(store->scripts, &contents, call.feature_level);
-    run(store, &contents, &call);
+    store_execute(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
     if (verdict == MAILRAFT_TRIED && (store->trial.is_overworked || store_is_refused(&call))) {
         buffer_clear(answer);
@@ -367,13 +195,13 @@ static bool still_holds(const struct store *store, struct store_contents *conten
     if (time_us < tried->moment.time_us)
         time_us = tried->moment.time_us;
     databases_set_moment(store->databases, (struct moment){index, time_us});
-    return watched_are_unchanged(store, contents);
+    return store_watches_hold(store, contents);
 }
 
 /* Repeats the operations at the trial's time. They get no limit, because still_holds() has checked it for all. */
 static void repeat_trial(struct store *store, struct store_contents *contents, uint64_t index)
 {
-    struct store_call call = call_for(store, contents, contents->tried.moment.time_us, &store->scratch);
+    struct store_call call = store_call_for(store, contents, contents->tried.moment.time_us, &store->scratch);
     size_t bytes = databases_bytes(store->databases);
     databases_limit_waste(store->databases, bytes < call.limit ? call.limit - bytes : 0);
     databases_set_moment(store->databases, (struct moment){index, call.time_us});
@@ -385,7 +213,7 @@ static void repeat_trial(struct store *store, struct store_contents *contents, u
     store->growth_limit = contents->settled.growth.bytes;
     call.is_repeated = true;
     contents->watches = 0;
-    run(store, contents, &call);
+    store_execute(store, contents, &call);
 }
 
 /* ---- Applying ---- */
@@ -429,19 +257,20 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     if (!is_valid || contents.needs_trial || !take_secret(store, contents.settled.secret)) {
         store_put_read_error(out, &contents);
     } else if ((contents.flags & STORE_TRIED) == 0) {
-        struct store_call call = call_for(store, &contents, entry->time_us, out);
+        struct store_call call = store_call_for(store, &contents, entry->time_us, out);
         store->capacity = call.limit;
         store->growth_limit = call.growth.bytes;
-        fit_answer(&call, headroom_answer_bytes(store->headroom), store_answer_bytes_short(store->memory_bytes_max));
+        store_fit_answer(&call, headroom_answer_bytes(store->headroom),
+                         store_answer_bytes_short(store->memory_bytes_max));
         if (store->counts_logged)
-            let_count(store, &call);
+            store_let_count(store, &call);
         else
             call.followers_uses = store->uses;
         call.leases = store->trial.databases == NULL ? store->leases : NULL;
         call.index = entry->index;
         call.is_alone = (contents.flags & STORE_TRANSACTION) == 0;
         store->news.author = BY_COMMAND;
-        run(store, &contents, &call);
+        store_execute(store, &contents, &call);
     } else if (still_holds(store, &contents, entry->index)) {
         store->news.author = BY_TRIAL;
         repeat_trial(store, &contents, entry->index);
@@ -459,7 +288,7 @@ static void serve_waiters(struct store *store, const struct mailraft_entry *entr
     if (collection_is_empty(&store->ready))
         return;
     struct store_call call =
-        call_for(store, &(struct store_contents){.settled.limit = UINT64_MAX}, entry->time_us, &store->scratch);
+        store_call_for(store, &(struct store_contents){.settled.limit = UINT64_MAX}, entry->time_us, &store->scratch);
     call.index = entry->index;
     call.ready = &store->ready;
     waiters_serve(&call);
@@ -555,7 +384,7 @@ static bool assume_entry(void *context, const struct mailraft_entry *entry)
     if (databases_secret(store->databases) == NULL)
         return false;
     activity_begin_request(ACTIVITY_TRIAL, entry->command, entry->size);
-    trial_begin_entry(&store->trial, entry->index, (struct observer){see_key, store});
+    trial_begin_entry(&store->trial, entry->index, (struct observer){store_see_key, store});
     leases_meet_entry(store->leases, store->databases, entry, store->last.feature_level);
     bool is_known = change_data(store, entry, &err);
     assert(is_known); /* this program has made the entry */
@@ -696,18 +525,18 @@ static void run_query(struct store *store, struct text query, int64_t time_us, b
         store_put_level_error(reply, contents.feature_level, store->last.feature_level);
         return;
     }
-    struct store_call call = call_for(store, &contents, time_us, reply);
-    let_count(store, &call);
+    struct store_call call = store_call_for(store, &contents, time_us, reply);
+    store_let_count(store, &call);
     call.leases = store->leases;
     call.random = next_random(store);
     uint64_t free_bytes = headroom_answer_bytes(store->headroom);
     if (contents.answer_bytes_max != 0)
         free_bytes = MIN(free_bytes, contents.answer_bytes_max);
-    call.lacks_memory = contents.is_for_user && fit_answer(&call, free_bytes, QUERY_BYTES_SHORT);
+    call.lacks_memory = contents.is_for_user && store_fit_answer(&call, free_bytes, QUERY_BYTES_SHORT);
     if (foresees && contents.is_for_user)
         databases_foresight(store->databases)->until_ms = time_us / 1000;
     activity_begin_request(ACTIVITY_READ, query.bytes, query.size);
-    run(store, &contents, &call);
+    store_execute(store, &contents, &call);
     activity_end();
 }
 
@@ -759,7 +588,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     store->databases = databases;
     databases_set_compact(databases, store->last.feature_level >= FEATURE_COMPACT);
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
-    databases_set_observer(databases, (struct observer){see_key, store});
+    databases_set_observer(databases, (struct observer){store_see_key, store});
     databases_set_steps(databases, &store->steps);
     store->lines = store->last.feature_level >= FEATURE_LINE_INDEX ? lines_new_index(databases) : NULL;
     channels_load_events(databases, &store->news);

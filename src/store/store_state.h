@@ -1,8 +1,9 @@
-/* store_state.h - the state that store.c shares with prepare.c. No other file includes it. */
+/* store_state.h - the state that store.c shares with execution.c and prepare.c. No other file includes it. */
 #ifndef STORE_STORE_STATE_H
 #define STORE_STORE_STATE_H
 
 #include "data/snapshot_codec.h"
+#include "store/feature.h"
 #include "store/scripts/functions.h"
 #include "store/scripts/trial.h"
 
@@ -45,6 +46,32 @@ struct store {
     uint64_t last_capacity, last_growth_limit; /* of the last entry that has executed a request */
     struct use_tracker *uses;
 };
+
+static inline struct line_index *store_lines(const struct store *store)
+{
+    return store->last.feature_level >= FEATURE_LINE_INDEX ? store->lines : NULL;
+}
+
+/* ---- store.c ---- */
+
+void store_see_key(void *context, enum key_event event, size_t database, const struct key *key); /* the observer */
+
+/* ---- execution.c ---- */
+
+/* Returns a call for a request's operations, with all that a query needs except random bits. */
+struct store_call store_call_for(struct store *store, const struct store_contents *contents, int64_t time_us,
+                                 struct mailraft_buffer *out);
+
+/* Lowers the limit of an answer to the free memory, but not below `least`. Returns whether it has done so. */
+bool store_fit_answer(struct store_call *call, uint64_t free_bytes, size_t least);
+
+void store_let_count(struct store *store, struct store_call *call); /* lets a call count hits, misses and uses */
+
+/* Takes the request's watches, and returns whether their keys are unchanged. */
+bool store_watches_hold(const struct store *store, struct store_contents *contents);
+
+/* Checks the request's user and watches, and runs its operations. */
+void store_execute(struct store *store, struct store_contents *contents, struct store_call *call);
 
 /* ---- prepare.c: the leader checks a request before it logs it ---- */
 

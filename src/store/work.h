@@ -6,7 +6,7 @@
  *
  * Limit:     no further step begins after WORK_MAX items. A step that has begun is finished, so any key can be read or
  *            removed as a whole. A step that builds or thins out a collection must fit into the limit. An operation
- *            checks before it changes anything. store.c undoes the rest of a transaction.
+ *            checks before it changes anything. execution.c undoes the rest of a transaction.
  * Long:      a trial may ask an operation to be short (scripts.h). The operation then *gives way*: it fails at the
  *            first check that would take the request beyond WORK_LONG items.
  * Reads:     have a count of their own, because only the node that answers runs them. They never decide about a write.

@@ -127,7 +127,10 @@ struct session *session_find(const struct sessions *sessions, int64_t id); /* NU
 /* Closes the connection from outside of its session (queue_dismiss), and logs why. */
 void session_disconnect(struct session *session, const char *reason);
 
-/* ---- For outcomes.c and local_reads.c ---- */
+/* ---- For sending.c, outcomes.c and local_reads.c ---- */
+
+/* Moves session->queue.unsent on if it is this exchange, which is about to leave the state HELD. */
+void queue_release(const struct exchange *exchange);
 
 /* Removes a flight. Returns the exchange that waits for the reply, or NULL if none does. The caller then answers or
  * holds that exchange. */
