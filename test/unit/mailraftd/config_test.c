@@ -161,7 +161,7 @@ static size_t figure_in_manual(const char *words, int column)
     char line[1024];
     size_t figures[3];
     bool is_found = false;
-    FILE *page = fopen("conf/manual/production.md", "r");
+    FILE *page = fopen("conf/manual/memory.md", "r");
     cr_assert_not_null(page);
     while (!is_found && fgets(line, sizeof line, page) != NULL)
         is_found = strstr(line, words) != NULL &&
@@ -184,7 +184,7 @@ Test(config, the_table_of_sizes_in_the_manual_is_true)
                     {"under `ulimit -v`", config->node.unguarded_bytes_max},
                     {"reserve for workers", store_with_reserve(data) - data},
                     {"unread replies", config->service.clients.output_total_max},
-                    {"*tight*", resident_at(memory, WATERMARK_RECLAIM)},
+                    {"*tight*", resident_at(memory, WATERMARK_TIGHT)},
                     {"*short*", resident_at(memory, WATERMARK_GROWTH)},
                     {"*critical*", resident_at(memory, WATERMARK_CRITICAL)},
                     {"*exhausted*", resident_at(memory, WATERMARK_LAST)},
