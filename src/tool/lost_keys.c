@@ -13,7 +13,8 @@
 #include "store/news.h"
 #include "tool/merger.h"
 
-#define DATA_PER_WORD 256 /* bytes of data for each word of the filter; so few keys share a word */
+#define DATA_PER_WORD      256         /* bytes of data for each word of the filter; so few keys share a word */
+#define UNMARKED_BYTES_MAX (64 * 1024) /* such a set fits into one RESTORE, and so needs no temporary name */
 
 /* BullMQ numbers its jobs from 1 again after a flush. So an old id in a merged list would name a new job. */
 #define BULL_PREFIX "bull:"
@@ -24,6 +25,7 @@ struct lost_key {
     uint32_t merged;      /* elements that earlier runs have added */
     uint8_t fate;         /* an enum fate */
     uint8_t type;         /* the present one, with FATE_WRITTEN */
+    bool is_large;        /* above UNMARKED_BYTES_MAX, before the flush */
     bool is_judged;       /* false: the filter may have mistaken it for a key of the flush */
 };
 
@@ -78,7 +80,7 @@ static bool may_merge(const struct lost_keys *keys, const struct rdb_key *key)
 
 static bool needs_no_mark(const struct rdb_key *key, struct lost_key lost)
 {
-    return key->type != RDB_LIST && lost.fate == FATE_MISSING && lost.merged == 0;
+    return key->type != RDB_LIST && lost.fate == FATE_MISSING && lost.merged == 0 && !lost.is_large;
 }
 
 static struct lost_key get(const struct lost_keys *keys, uint64_t database, struct text name)
@@ -229,13 +231,14 @@ static bool judge_key(void *context, struct mailraft_error *err)
         lost.fate = (uint8_t)fate_in_merge(hashing, lost);
     else if (merges(keys) && keys->has_new_ids && text_begins(key->name, BULL_PREFIX))
         lost.fate = FATE_BULL;
+    lost.is_large = may_merge(keys, key) && hashing->bytes > UNMARKED_BYTES_MAX;
     keys->has_unmarked |= may_merge(keys, key) && needs_no_mark(key, lost);
     keys->mergeable |= may_merge(keys, key) && lost.fate != FATE_DOUBTFUL ? 1u << key->database : 0;
     keys->has_queues |= merger_takes(key->type);
     keys->counts[lost.fate]++;
     keys->bytes += lost.fate != FATE_PRESENT ? hashing->bytes : 0;
     lost.is_judged = true;
-    if (is_known || lost.fate >= FATE_DOUBTFUL)
+    if (is_known || lost.is_large || lost.fate >= FATE_DOUBTFUL)
         put(keys, key->database, key->name, lost);
     return true;
 }
@@ -346,7 +349,8 @@ static bool begin_sending(void *context, const struct rdb_key *key, struct mailr
     bool is_wanted = lost.fate == FATE_MISSING || lost.fate == FATE_MERGED ||
                      (delivery->replaces && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED));
     bool is_overtaken = names_have(&returning->overtaken, key->database, key->name);
-    bool is_merged = may_merge(returning->keys, key) && (!needs_no_mark(key, lost) || is_overtaken);
+    bool is_merged = may_merge(returning->keys, key) &&
+                     (!needs_no_mark(key, lost) || is_overtaken || returning->sender.lacks_restore);
     enum pass pass = !merger_takes(key->type)                        ? PASS_OTHERS
                      : may_merge(returning->keys, key) && !is_merged ? PASS_UNMARKED
                                                                      : PASS_QUEUES;

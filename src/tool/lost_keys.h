@@ -8,10 +8,11 @@
  *            5. lost_keys_send() with that state.
  * Functions: a library counts as a key of the database RDB_LIBRARIES, as it does for the mover.
  * Repeating: the writes of step 5 become history, too. So a second run finds these keys present, or deleted since.
- * Merging:   a missing set or sorted set is restored as a whole, without a mark in the hash of merger.h, because marks
- *            for all keys could fill the node. A plain undo before the merge leaves no marks either. Only the history
- *            shows that such keys are back. So a merge first writes a *record* into that hash: a field that is named
- *            like the hash, whose value is the index of the newest entry. A gap behind it may hide such keys.
+ * Merging:   a small missing set or sorted set is restored as a whole, without a mark in the hash of merger.h, because
+ *            marks for all keys could fill the node. A large one is merged, so that workers can drain it meanwhile. A
+ *            plain undo before the merge leaves no marks either. Only the history shows that unmarked keys are back. So
+ *            a merge first writes a *record* into that hash: a field that is named like the hash, whose value is the
+ *            index of the newest entry. A gap behind it may hide such keys.
  * Memory:    the names of the keys that were written since the flush. The names of all keys could take nearly as much
  *            as the data, so there is only a Bloom filter of them.
  * Errors:    those of the history and of the remote. */

@@ -430,6 +430,17 @@ static bool send_keys(struct undo *undo)
     return true;
 }
 
+/* A full node refuses the record. That is no failure if all keys are back already. */
+static bool write_record(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    if (ask_cluster(undo) && lost_keys_record(&undo->keys, &tool->contact->remote))
+        return true;
+    if (planned_count(undo) == 0)
+        tool_warn(tool, "nothing is left to merge, but that could not be recorded: %s", tool->err.message);
+    return planned_count(undo) == 0;
+}
+
 /* Keys that keep a newer value need attention, unless the user has chosen that: with --keep, or by reading the plan. */
 static int take_back(struct undo *undo)
 {
@@ -439,9 +450,7 @@ static int take_back(struct undo *undo)
     show_plan(undo);
     bool asks = planned_count(undo) > 0 && !tool_flag(tool, "yes");
     bool records = undo->keys.mergeable != 0 && (asks || tool_flag(tool, "yes"));
-    if ((asks && !confirm(tool)) ||
-        (records && !(ask_cluster(undo) && lost_keys_record(&undo->keys, &tool->contact->remote))) ||
-        (planned_count(undo) > 0 && !send_keys(undo)))
+    if ((asks && !confirm(tool)) || (records && !write_record(undo)) || (planned_count(undo) > 0 && !send_keys(undo)))
         return tool_failed(tool);
     uint64_t kept = undo->overtaken + (undo->replaces ? 0 : changed_count(undo));
     add_number(tool->result, "restored", undo->sent - undo->overtaken);

@@ -106,6 +106,15 @@ def save_says_whether_a_missing_dump_is_made():
         assert "immutable" in error_of(client(), "CONFIG", "SET", name, value)
 
 
+def the_former_dump_stays_whole_for_a_bind_mount():
+    node = start()
+    assert client().mset({n: os.urandom(MIB) for n in range(7)}) and client().save()
+    former, size = os.open(DUMP, os.O_PATH), DUMP.stat().st_size  # like a mount, this is no open file
+    assert client().set("new", 1) and client().save()
+    assert "dump.rdb (deleted)" not in subprocess.getoutput(f"ls -l /proc/{node.pid}/fd")
+    assert os.fstat(former).st_size == size
+
+
 def a_new_dump_has_the_readers_of_the_last_one_even_if_that_was_moved_away():
     def readers():
         return DUMP.stat().st_mode & 0o777, [os.getxattr(DUMP, name) for name in os.listxattr(DUMP) if "acl" in name]

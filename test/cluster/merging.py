@@ -94,16 +94,26 @@ def the_user_decides_if_the_history_may_hide_a_plain_undo():
     assert user.lrange("queue", 0, -1) == ["third", "first", "second"]
 
 
-def missing_sets_get_no_marks_and_come_back_once():
+def small_missing_sets_get_no_marks_and_come_back_once():
     user = start()
     assert all(user.sadd(f"set:{n}", "old") for n in range(50)) and user.zadd("large", dict.fromkeys(JOBS, 1))
     assert user.rpush("list", "old")
     undo = flush(user)
     assert undo("--merge")["restored"] == 52 and user.zcard("large") == len(JOBS)
     progress, = user.keys("mailraft-move:*")
-    assert set(user.hkeys(progress)) == {"list", progress}
+    assert set(user.hkeys(progress)) == {"list", "large", progress}
     assert user.spop("set:1") and user.zpopmin("large") and user.lpop("list")
     assert undo("--merge")["restored"] == 0 and not user.exists("set:1", "list")
+
+
+def a_merge_needs_only_the_rights_that_the_manual_names():
+    user = start()
+    Path("password").write_text("sesame")
+    for rule in "+restore", "-restore":
+        user.execute_command("ACL", "SETUSER", "app", "on", ">sesame", "~app:*", "~mailraft-move:undo:*", "+@all", rule)
+        assert user.sadd("app:set", "old") and user.zadd("app:large", dict.fromkeys(JOBS, 1))
+        assert flush(user)("--merge", "--match", "app:*", "--user", "app", "--password-file", "password")["kept"] == 0
+        assert user.delete("app:set") and user.zcard("app:large") == len(JOBS) and user.delete("app:large")
 
 
 def a_set_that_a_producer_makes_during_the_merge_is_merged():
@@ -142,6 +152,8 @@ def a_merge_with_nothing_to_add_still_leaves_its_record():
     user.rpush("queue", "job")
     undo = flush(user)
     assert undo()["restored"] == 1 and user.keys() == ["queue"]
+    assert user.config_set("maxmemory", 1) and "could not be recorded" in str(undo("--merge")["warnings"])
+    assert user.config_set("maxmemory", 0)
     assert undo("--merge")["restored"] == 0 and len(user.keys("mailraft-move:undo:*")) == 1
 
 

@@ -739,6 +739,15 @@ Test(connections, messages_beyond_the_total_limit_delay_no_large_read)
     cr_assert(connection_admit(come()->connection, KIB * KIB));
 }
 
+Test(connections, messages_beyond_the_total_limit_stop_no_pipeline)
+{
+    connections.settings.message_excess_max = connections.settings.output_excess_max = 100 * KIB * KIB;
+    for (int i = 0; i < 3; i++)
+        push_much(come(), 7 * KIB * KIB + 512 * KIB);
+    static const uint8_t replies[2 * KIB * KIB];
+    cr_assert(reply_with(come()->connection, replies, sizeof replies));
+}
+
 Test(connections, answers_do_not_count_as_messages_and_are_not_thrown_away_with_them)
 {
     come();
