@@ -100,7 +100,7 @@ struct config_row {
 
 /* Declares Row, and runs a statement for each key of a table and of its inner tables. */
 #define CONFIG_FOR_EACH(Row, Table)                                                                                    \
-    for (const struct config_row *(Row) = config_keys_list(Table, (struct config_row[CONFIG_ROWS_MAX]){{NULL}});       \
+    for (const struct config_row *(Row) = config_keys_list(Table, (struct config_row[CONFIG_ROWS_MAX]){{0}});          \
          (Row)->key != NULL; (Row)++)
 
 #define KEY_IN(type, field) .offset = offsetof(type, field), .size = sizeof((type *)NULL)->field

@@ -119,8 +119,9 @@ static void check_all_scripts(int large_bytes)
 {
     cr_assert_str_eq(caller_ask(caller, "EVAL \"" RESTORING_SCRIPT "\" 0"), "[0, 0, 0, 0]");
     for (int number = 0; number < STEP_COUNT * STEP_COUNT * STEP_COUNT; number++) {
-        const enum step steps[LENGTH] = {number % STEP_COUNT, number / STEP_COUNT % STEP_COUNT,
-                                         number / STEP_COUNT / STEP_COUNT};
+        const enum step steps[LENGTH] = {(enum step)(number % STEP_COUNT),
+                                         (enum step)(number / STEP_COUNT % STEP_COUNT),
+                                         (enum step)(number / STEP_COUNT / STEP_COUNT)};
         if (steps[0] != EXCEED && steps[1] != EXCEED && steps[2] != EXCEED)
             continue;
         check_script(steps, false, large_bytes);

@@ -429,7 +429,8 @@ static void open_stores(enum manner manner)
     any_fill();
     if (manner == MIXED_WITH_LOW_LIMITS) {
         size_t memory_bytes = twins.standing.memory_bytes + any_below(20000), work_items = 1 + any_below(1000);
-        set_limits(memory_bytes, work_items, any_one_in(2) ? POLICY_NOEVICTION : any_below(POLICY_COUNT));
+        set_limits(memory_bytes, work_items,
+                   any_one_in(2) ? POLICY_NOEVICTION : (enum eviction_policy)any_below(POLICY_COUNT));
     } else {
         set_limits(MEMORY_BYTES, WORK_ITEMS, any_one_in(2) ? POLICY_NOEVICTION : POLICY_ALLKEYS_LFU);
     }
