@@ -274,6 +274,23 @@ Test(rights, a_node_that_applies_nothing_obeys_a_revocation_at_once)
     }
 }
 
+Test(rights, a_node_that_applies_nothing_checks_each_command_of_a_transaction_again)
+{
+    struct sim *sim = open_with_bob(1);
+    raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+    struct caller *bob = log_in(sim, follower);
+    sim_disk_hang(sim, follower, true);
+    cr_assert_str_eq(caller_ask(bob, "MULTI"), "OK");
+    cr_assert_str_eq(caller_ask(bob, "SET a1 revoked"), "QUEUED");
+    cr_assert_str_eq(caller_ask(bob, "SET a2 allowed"), "QUEUED");
+    cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER bob resetkeys ~a2"), "OK");
+    const char *answer = caller_ask(bob, "EXEC");
+    cr_assert_not_null(strstr(answer, "NOPERM"), "a revoked command is executed: %s", answer);
+    cr_assert_str_eq(ask_once(sim, leader, "EXISTS a1 a2"), "0");
+    caller_close(bob);
+    sim_free(sim);
+}
+
 Test(rights, a_deleted_user_changes_no_member_when_a_leader_returns)
 {
     struct sim *sim = open_with_bob(1);
