@@ -71,6 +71,11 @@ fetch_stale() { # fetch_stale ID
     [[ ! -e kept/mailraft.prom ]]
 }
 
+# A new node saves its users up to half a second after it has learnt them. Without them, it serves no stale backup.
+await_users() { # await_users ID
+    await test -e "data$1/known-users"
+}
+
 pass_over() { # pass_over DEAD-ID
     cp "node$1.json" mailraft.json
     mailraft backup - --json 2>said | mailraftd --verify -

@@ -68,6 +68,7 @@ Test(backup, holds_what_a_follower_has_missed_and_old_data_only_on_request)
     fill(cluster, leader);
     restart(cluster, follower);
     cluster_shell(cluster, SCRIPT, "fetch_all %d", follower);
+    cluster_shell(cluster, SCRIPT, "await_users %d", follower);
     for (int id = 1; id <= 3; id++)
         cluster_kill(cluster, id);
     cluster_write_configs(cluster, STEADY ",\"client_timeout_ms\":500");
@@ -82,6 +83,7 @@ Test(backup, by_the_tool_passes_over_a_dead_node_and_takes_old_data_only_on_requ
     int leader = cluster_settle(cluster), dead = leader % 3 + 1, last = dead % 3 + 1;
     cluster_kill(cluster, dead);
     cluster_shell(cluster, SCRIPT, "pass_over %d", dead);
+    cluster_shell(cluster, SCRIPT, "await_users %d", last);
     assert_answer_of(cluster, last, "OK", "SAVE"); /* otherwise it may know of no commit after its restart */
     cluster_kill(cluster, leader);
     cluster_kill(cluster, last);
