@@ -57,7 +57,7 @@ enum key_scope {
     SCOPE_LONE    /* only a cluster of one can have it */
 };
 
-/* What a restart does to a value of CONFIG SET. From RESTART_OVERWRITES on, the cluster saves that value. */
+/* The effect of a restart on a value of CONFIG SET. From RESTART_OVERWRITES on, the cluster saves that value. */
 enum restart_rule {
     RESTART_NEEDED,     /* CONFIG SET cannot change the setting */
     RESTART_FORGETS,    /* the value holds at one node, until that node restarts */

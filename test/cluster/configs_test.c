@@ -1,4 +1,4 @@
-/* What nodes and mailraft init --grow make of configs. test/cluster/configs.py has a function for each test. */
+/* Tests how nodes and mailraft init --grow read configs. test/cluster/configs.py has a function for each test. */
 #include "check.h"
 #include "cluster/lib/isolated.h"
 

@@ -65,7 +65,7 @@ struct sim_thread {
     bool hung;              /* in that call, until the disk stops hanging */
 };
 
-/* What the checker has seen of the reads of a life, and of its rounds of heartbeats (check_reads.c). */
+/* The reads and rounds of heartbeats that the checker has seen in one life (check_reads.c). */
 struct read_record {
     uint64_t sent_round;                   /* the newest that has left */
     uint64_t answered_rounds[MEMBERS_MAX]; /* by machine: the newest whose answer has arrived */

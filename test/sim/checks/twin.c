@@ -419,7 +419,7 @@ static size_t count_words(struct text number)
     return (size_t)(number.bytes[0] - '0');
 }
 
-/* What the commands of a script have done so far. */
+/* The effects that the commands of a script have had so far. */
 struct script_run {
     bool has_changed; /* one has certainly changed data */
     bool is_refused;  /* a limit has refused one, and the script has not begun to make room since */
