@@ -265,14 +265,16 @@ void queue_note_effect(struct exchange *exchange)
         pipeline_place(exchange);
 }
 
-/* Lets an exchange in flight go on without the reply. Its request still counts, until the reply comes. */
+/* Lets an exchange in flight go on without the reply. Its request still counts until the reply comes, and so does the
+ * letter that holds it at the leader. Otherwise clients that send short requests and hang up could fill the leader. */
 static void abandon_flight(struct exchange *exchange)
 {
     if (exchange->state != EXCHANGE_IN_FLIGHT)
         return;
     struct sessions *sessions = exchange->session->sessions;
     struct flight *flight = slots_find(&sessions->flights, exchange->flight);
-    *flight = (struct flight){.bytes = exchange->bytes.size, .fills_cache = exchange->fills_cache};
+    *flight =
+        (struct flight){.bytes = sizeof(struct letter) + exchange->bytes.size, .fills_cache = exchange->fills_cache};
     usage_add_flight(sessions, flight);
     queue_note_effect(exchange);
     land(exchange);

@@ -827,6 +827,15 @@ Test(queue, requests_of_closed_clients_count_until_they_are_answered)
     cr_assert_eq(usage_total(desk_sessions()), 0);
 }
 
+Test(queue, a_short_request_of_a_closed_client_counts_with_the_letter_that_holds_it_at_the_leader)
+{
+    client_says(client, "INCR a\r\n");
+    client_close(client);
+    cr_assert_gt(usage_total(desk_sessions()), sizeof(struct letter));
+    desk_applies(0, ":1\r\n");
+    cr_assert_eq(usage_total(desk_sessions()), 0);
+}
+
 /* ---- Memory ---- */
 
 Test(queue, some_exchanges_are_kept_to_be_used_again)
