@@ -22,8 +22,8 @@
  *            the limit for those of them that have got such answers.
  * Messages:  cannot be put off. A client gets no more if it is more than output_bytes_max behind them. If all clients
  *            are more than output_total_max behind, the slowest is closed. Until memory is tight, that limit is higher
- *            by message_excess_max. With spares_subscribers, unread messages count as a stall only while memory is
- *            tight, or half of output_total_max is used.
+ *            by message_excess_max. This excess makes no other connection full. With spares_subscribers, unread
+ *            messages count as a stall only while memory is tight, or half of output_total_max is used.
  * Memory:    as the headroom runs out (base/headroom.h), these limits on all output fall, down to a quarter of the
  *            margin. Answers that are put off then get another chance each second, so that their sessions can give up.
  *            Any client that does not read may be closed for their sake. The answer to a write cannot be put off.

@@ -116,7 +116,8 @@ static void wait_for_reader(struct connection *connection)
 /* Returns how much waiting output makes a connection full: see Output in clients.h. */
 static size_t full_bytes(const struct connections *set)
 {
-    size_t excess = MIN(set->message_bytes, set->settings.message_excess_max); /* it takes no room from replies */
+    /* Messages beyond the usual limit take no room from replies. */
+    size_t excess = MIN(set->message_bytes, set->settings.message_excess_max);
     size_t full = set->settings.output_bytes_max / 2,
            total = fit(set, set->settings.output_total_max + excess, WATERMARK_RECLAIM);
     size_t left = set->output_bytes < total && TAILQ_EMPTY(&set->put_off) ? total - set->output_bytes : 0;

@@ -14,7 +14,7 @@
 #include "tool/merger.h"
 
 #define DATA_PER_WORD      256         /* bytes of data for each word of the filter; so few keys share a word */
-#define UNMARKED_BYTES_MAX (64 * 1024) /* such a set fits into one RESTORE, and so needs no temporary name */
+#define UNMARKED_BYTES_MAX (64 * 1024) /* a set up to this size fits into one RESTORE */
 
 /* BullMQ numbers its jobs from 1 again after a flush. So an old id in a merged list would name a new job. */
 #define BULL_PREFIX "bull:"

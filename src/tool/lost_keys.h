@@ -12,7 +12,7 @@
  *            marks for all keys could fill the node. A large one is merged, so that workers can drain it meanwhile. A
  *            plain undo before the merge leaves no marks either. Only the history shows that unmarked keys are back. So
  *            a merge first writes a *record* into that hash: a field that is named like the hash, whose value is the
- *            index of the newest entry. A gap behind it may hide such keys.
+ *            index of the newest entry. A later gap in the history may hide unmarked keys.
  * Memory:    the names of the keys that were written since the flush. The names of all keys could take nearly as much
  *            as the data, so there is only a Bloom filter of them.
  * Errors:    those of the history and of the remote. */

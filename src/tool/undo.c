@@ -430,7 +430,7 @@ static bool send_keys(struct undo *undo)
     return true;
 }
 
-/* A full node refuses the record. That is no failure if all keys are back already. */
+/* If all keys are back already, any failure gets only a warning, because a full node refuses the record. */
 static bool write_record(struct undo *undo)
 {
     struct tool *tool = undo->tool;

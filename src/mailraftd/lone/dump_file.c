@@ -291,7 +291,8 @@ bool dump_file_publish(struct dump_file *file, struct log *log, struct mailraft_
     if (!copy_rights(file, log, err) || !write_record(file, temporary, new_record, err) ||
         !dump_file_check(file, err) || !keep_users_dump(file, log, err))
         return false;
-    if (rename(temporary, file->path) != 0) /* the trash would shorten a dump that a backup job has bind-mounted */
+    /* disk_rename() would put the old dump into the trash, which truncates it even if a backup job has mounted it. */
+    if (rename(temporary, file->path) != 0)
         return error_raise_os(err, &STORAGE_ERROR, "Couldn't rename %s to %s", temporary, file->path);
     file->found[0] = '\0';
     return disk_sync_folder(file->dir, err) && disk_rename(new_record, record, err);
