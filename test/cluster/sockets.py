@@ -30,8 +30,9 @@ def issue(name, days=90, issuer=None, subject=None, *options):
 
 
 def make_chain(days=90):
-    issue("root", 999)
-    issue("middle", 999, "root")
+    usage = "-addext", "keyUsage=keyCertSign"  # Python requires that of an authority from 3.13 on
+    issue("root", 999, None, None, *usage)
+    issue("middle", 999, "root", None, *usage)
     issue("leaf", days, "middle", None, "-addext", "subjectAltName=IP:127.0.0.1", "-addext",
           "basicConstraints=CA:FALSE")
 
