@@ -123,7 +123,9 @@ def forking_rq():
     serve = manual.get("run_worker", lambda: Worker([queue], connection=queue.connection).work(with_scheduler=True))
     return serve, {
         "plain": lambda number: queue.enqueue("__main__.work", number),
-        "scheduled": lambda number: queue.enqueue_in(timedelta(seconds=DELAY_S), "__main__.work", number),
+        # RQ rounds the time down to seconds, and schedules a job before it saves it. Its scheduler drops a job that is
+        # due between these two commands, also with Redis.
+        "scheduled": lambda number: queue.enqueue_in(timedelta(seconds=1 + DELAY_S), "__main__.work", number),
         "retried": lambda number: queue.enqueue("__main__.retried_rq_job", number, retry=Retry(1, interval=1))}
 
 
