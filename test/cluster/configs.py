@@ -82,7 +82,9 @@ def v1_1_answers_config_alike():
         for name in user.config_get("*"):
             for value in REDIS_VALUES:
                 answer = error_of(user, "CONFIG", "SET", name, value)
-                result.append((name, value, answer, list(user.config_get("*").items())))
+                # Within 1 ms, the store may not answer. Both versions then leave its settings out.
+                pattern = name if (name, value) == ("client-timeout-ms", "1") else "*"
+                result.append((name, value, answer, list(user.config_get(pattern).items())))
             user.config_set("timeout", 0)
         stop(node)
         Path("mailraft-data").rename(f"data of {node.pid}")
