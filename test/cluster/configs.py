@@ -74,6 +74,9 @@ def start_release(*arguments):
 
 
 def v1_1_answers_config_alike():
+    # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
+    shortest = "client-timeout-ms", "1"
+
     def answers(node):
         user = client()
         result = [tool("doctor", status=None)["exit_status"]]
@@ -81,11 +84,11 @@ def v1_1_answers_config_alike():
         result.append(survey["members"][0]["figures"]["setup"]["settings"])
         for name in user.config_get("*"):
             for value in REDIS_VALUES:
-                answer = error_of(user, "CONFIG", "SET", name, value)
-                # Within 1 ms, the store may not answer. Both versions then leave its settings out.
-                pattern = name if (name, value) == ("client-timeout-ms", "1") else "*"
-                result.append((name, value, answer, list(user.config_get(pattern).items())))
+                if (name, value) != shortest:
+                    answer = error_of(user, "CONFIG", "SET", name, value)
+                    result.append((name, value, answer, list(user.config_get("*").items())))
             user.config_set("timeout", 0)
+        result.append((error_of(user, "CONFIG", "SET", *shortest), user.config_get(shortest[0])))
         stop(node)
         Path("mailraft-data").rename(f"data of {node.pid}")
         return result
