@@ -73,14 +73,28 @@ static bool merges(const struct lost_keys *keys)
     return keys->progress[0] != '\0';
 }
 
-static bool may_merge(const struct lost_keys *keys, const struct rdb_key *key)
+/* Returns whether a key gets the check for duplicates. That includes keys that --queue does not name, because a later
+ * run may name them. */
+static bool is_checked(const struct lost_keys *keys, const struct rdb_key *key)
 {
     return merges(keys) && merger_takes(key->type) && !text_begins(key->name, BULL_PREFIX);
 }
 
-static bool needs_no_mark(const struct rdb_key *key, struct lost_key lost)
+static bool is_queue(const struct lost_keys *keys, struct text name)
 {
-    return key->type != RDB_LIST && lost.fate == FATE_MISSING && lost.merged == 0 && !lost.is_large;
+    return keys->queues.count == 0 || patterns_match(&keys->queues, name);
+}
+
+static bool may_merge(const struct lost_keys *keys, const struct rdb_key *key)
+{
+    return is_checked(keys, key) && is_queue(keys, key->name);
+}
+
+/* Returns whether a checked key is restored whole. If an earlier run has merged a part of it, only the rest is sent. */
+static bool needs_no_mark(const struct lost_keys *keys, const struct rdb_key *key, struct lost_key lost)
+{
+    return lost.fate == FATE_MISSING && lost.merged == 0 &&
+           (!may_merge(keys, key) || (key->type != RDB_LIST && !lost.is_large));
 }
 
 static struct lost_key get(const struct lost_keys *keys, uint64_t database, struct text name)
@@ -205,6 +219,8 @@ static enum fate fate_in_merge(const struct hashing *old, struct lost_key lost)
         return FATE_RESTORED;
     if (lost.fate == FATE_WRITTEN && lost.type != old->key.type)
         return FATE_WRITTEN;
+    if (lost.fate != FATE_MISSING && !may_merge(keys, &old->key))
+        return (enum fate)lost.fate;
     uint32_t doubted = keys->lost_progress | keys->may_hide;
     bool may_lack_trace = (keys->gap_end != 0 && lost.fate != FATE_MISSING) || (doubted >> old->key.database & 1) != 0;
     if (may_lack_trace && lost.merged == 0 && !is_demanded(&keys->patterns, old->key.name))
@@ -227,13 +243,13 @@ static bool judge_key(void *context, struct mailraft_error *err)
         lost.fate = FATE_EXPIRED;
     else if (lost.fate == FATE_WRITTEN && lost.hash == hashing->value.sum)
         lost.fate = FATE_PRESENT;
-    else if (may_merge(keys, key))
+    else if (is_checked(keys, key))
         lost.fate = (uint8_t)fate_in_merge(hashing, lost);
     else if (merges(keys) && keys->has_new_ids && text_begins(key->name, BULL_PREFIX))
         lost.fate = FATE_BULL;
     lost.is_large = may_merge(keys, key) && hashing->bytes > UNMARKED_BYTES_MAX;
-    keys->has_unmarked |= may_merge(keys, key) && needs_no_mark(key, lost);
-    keys->mergeable |= may_merge(keys, key) && lost.fate != FATE_DOUBTFUL ? 1u << key->database : 0;
+    keys->has_unmarked |= is_checked(keys, key) && needs_no_mark(keys, key, lost);
+    keys->mergeable |= is_checked(keys, key) && lost.fate != FATE_DOUBTFUL ? 1u << key->database : 0;
     keys->has_queues |= merger_takes(key->type);
     keys->counts[lost.fate]++;
     keys->bytes += lost.fate != FATE_PRESENT ? hashing->bytes : 0;
@@ -272,7 +288,7 @@ static bool see_restored(void *context, struct mailraft_error *err)
     struct lost_key lost = get(hashing->keys, key->database, key->name);
     (void)err;
     lost.restored[lost.restored[0] != 0] = short_hash(hashing);
-    if (may_merge(hashing->keys, key) && may_be_lost(hashing->keys, key->database, key->name))
+    if (is_checked(hashing->keys, key) && may_be_lost(hashing->keys, key->database, key->name))
         put(hashing->keys, key->database, key->name, lost);
     return true;
 }
@@ -349,11 +365,12 @@ static bool begin_sending(void *context, const struct rdb_key *key, struct mailr
     bool is_wanted = lost.fate == FATE_MISSING || lost.fate == FATE_MERGED ||
                      (delivery->replaces && (lost.fate == FATE_WRITTEN || lost.fate == FATE_DELETED));
     bool is_overtaken = names_have(&returning->overtaken, key->database, key->name);
-    bool is_merged = may_merge(returning->keys, key) &&
-                     (!needs_no_mark(key, lost) || is_overtaken || returning->sender.lacks_restore);
-    enum pass pass = !merger_takes(key->type)                        ? PASS_OTHERS
-                     : may_merge(returning->keys, key) && !is_merged ? PASS_UNMARKED
-                                                                     : PASS_QUEUES;
+    bool is_merged =
+        is_checked(returning->keys, key) && (!needs_no_mark(returning->keys, key, lost) || is_overtaken ||
+                                             (returning->sender.lacks_restore && may_merge(returning->keys, key)));
+    enum pass pass = !merger_takes(key->type)                         ? PASS_OTHERS
+                     : is_checked(returning->keys, key) && !is_merged ? PASS_UNMARKED
+                                                                      : PASS_QUEUES;
     returning->is_chosen = is_wanted && pass == returning->pass && is_chosen(returning->keys, key);
     if (!returning->is_chosen)
         return true;
@@ -379,7 +396,7 @@ static bool end_sending(void *context, struct mailraft_error *err)
 static void see_existing(void *context, const struct rdb_key *key)
 {
     struct returning *returning = context;
-    if (returning->pass == PASS_UNMARKED)
+    if (returning->pass == PASS_UNMARKED && is_queue(returning->keys, key->name))
         names_put(&returning->overtaken, key->database, key->name, text_from(""));
     else
         returning->delivery->keep(returning->delivery->context, key);

@@ -10,9 +10,10 @@
  * Repeating: the writes of step 5 become history, too. So a second run finds these keys present, or deleted since.
  * Merging:   a small missing set or sorted set is restored as a whole, without a mark in the hash of merger.h, because
  *            marks for all keys could fill the node. A large one is merged, so that workers can drain it meanwhile. A
- *            plain undo before the merge leaves no marks either. Only the history shows that unmarked keys are back. So
- *            a merge first writes a *record* into that hash: a field that is named like the hash, whose value is the
- *            index of the newest entry. A later gap in the history may hide unmarked keys.
+ *            missing key that `queues` does not name gets no mark either, and neither does any key of a plain undo.
+ *            Only the history shows that unmarked keys are back. So a merge first writes a *record* into that hash: a
+ *            field that is named like the hash, whose value is the index of the newest entry. A later gap in the
+ *            history may hide unmarked keys.
  * Memory:    the names of the keys that were written since the flush. The names of all keys could take nearly as much
  *            as the data, so there is only a Bloom filter of them.
  * Errors:    those of the history and of the remote. */
@@ -42,9 +43,10 @@ enum fate {
     FATE_COUNT
 };
 
-/* The caller sets the first six fields, and leaves the rest zero. */
+/* The caller sets the first seven fields, and leaves the rest zero. */
 struct lost_keys {
     struct patterns patterns; /* only keys that match one of these count; none: all keys */
+    struct patterns queues;   /* only keys that match one of these may be merged; none: all keys */
     uint32_t databases;       /* a bit for each that counts. The caller may clear bits until step 3 */
     int64_t now_ms;           /* keys and fields that expire up to this date are gone */
     char progress[48];        /* the hash of merger.h; empty: nothing is merged */
@@ -56,7 +58,7 @@ struct lost_keys {
     /* Step 4 sets these. */
     bool has_queues;    /* a list, set or sorted set may come back */
     bool has_unmarked;  /* a merge restores a key without a mark */
-    uint32_t mergeable; /* a bit for each database with a key that may be merged, and is not doubtful */
+    uint32_t mergeable; /* a bit for each database with a list, set or sorted set that is not doubtful */
     uint64_t counts[FATE_COUNT];
     uint64_t bytes;        /* of the values that may come back */
     uint64_t buffer_bytes; /* the most that step 5 holds: one whole value, and a stream twice */

@@ -41,7 +41,7 @@ struct subcommand {
     const char *summary;               /* one line, in lower case */
     const char *details;               /* whole lines for its own --help; may be NULL */
     const struct tool_option *options; /* its own; may be NULL. One of them may replace a shared option */
-    const char *repeatable[2];         /* the options of which each value counts; NULL: no more */
+    const char *repeatable[3];         /* the options of which each value counts; NULL: no more */
     bool is_offline;                   /* it calls no node, and does not take the options of contact.h */
     int (*run)(struct tool *tool);     /* returns the exit status */
 };

@@ -359,9 +359,13 @@ static void show_plan(struct undo *undo)
     if (undo->keys.counts[FATE_BULL] > 0)
         tool_warn(tool, "the queues of BullMQ are not merged, because it uses its ids again. See history.md");
     add_flag(plan, "has_gap", undo->keys.gap_end != 0);
-    if (undo->keys.gap_end != 0)
-        tool_say(tool, "Warning: this node's history has a gap after the flush. Later deletions are unknown, so keys "
-                       "that were deleted in it come back, too.");
+    if (undo->keys.gap_end == 0)
+        return;
+    tool_say(tool, "Warning: this node's history has a gap after the flush. Later deletions are unknown, so keys "
+                   "that were deleted in it come back, too.");
+    if (tool_flag(tool, "merge") && (undo->keys.recorded == 0 || (undo->keys.mergeable & ~undo->keys.recorded) != 0))
+        tool_warn(tool, "an earlier undo without --merge cannot be detected, because the history has a gap. If you "
+                        "have already run one for this flush, the jobs that it restored will be added twice");
 }
 
 static uint64_t changed_count(const struct undo *undo)
@@ -472,7 +476,7 @@ _Static_assert(TOOL_OPTIONS_MAX <= PATTERNS_MAX, "every option may be a pattern"
 
 static bool read_arguments(struct undo *undo)
 {
-    static const char *const FOR_INDEX[] = {"yes", "keep", "replace", "merge", "db", "match"};
+    static const char *const FOR_INDEX[] = {"yes", "keep", "replace", "merge", "queue", "db", "match"};
     struct tool *tool = undo->tool;
     int64_t index = 0, database = -1;
     for (size_t i = 0; tool->count == 0 && i < sizeof FOR_INDEX / sizeof *FOR_INDEX; i++)
@@ -484,6 +488,8 @@ static bool read_arguments(struct undo *undo)
     for (const struct given_option *each = tool->given; each < tool->given + tool->given_count; each++) {
         if (strcmp(each->name, "match") == 0)
             undo->keys.patterns.list[undo->keys.patterns.count++] = text_from(each->value);
+        if (strcmp(each->name, "queue") == 0)
+            undo->keys.queues.list[undo->keys.queues.count++] = text_from(each->value);
         if (strcmp(each->name, "db") != 0)
             continue;
         if (!tool_number(tool, "--db", each->value, 0, DATABASE_COUNT - 1, &database))
@@ -498,6 +504,8 @@ static bool read_arguments(struct undo *undo)
     undo->keys.now_ms = clock_wall_us() / 1000;
     if (undo->replaces && tool_flag(tool, "merge"))
         return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --merge and --replace");
+    if (tool_flag(tool, "queue") && !tool_flag(tool, "merge"))
+        return error_raise(&tool->err, &CONFIG_ERROR, "--queue selects the keys to merge, so it needs --merge");
     if (tool_flag(tool, "merge"))
         snprintf(undo->keys.progress, sizeof undo->keys.progress, MERGER_PROGRESS "%" PRId64, index);
     return !(undo->replaces && tool_flag(tool, "keep")) ||
@@ -530,11 +538,12 @@ const struct subcommand UNDO_COMMAND = {
             {"keep", NULL, "accept that keys which have changed since the flush stay as they are"},
             {"replace", NULL, "give such keys their old values"},
             {"merge", NULL, "add the old elements to such lists, sets and sorted sets, as job queues need it"},
+            {"queue", "PATTERN", "with --merge: merge only the keys that match; can be repeated"},
             {"db", "NUMBER", "bring back only this database; can be repeated"},
             {"match", "PATTERN", "bring back only the keys that match, as with KEYS; can be repeated"},
             {"data-dir", "DIR", "the node's folder. Default: that of the config, or ./" REDIS_DIR_FOLDER},
             {.name = NULL},
         },
-    .repeatable = {"db", "match"},
+    .repeatable = {"db", "match", "queue"},
     .run = run_undo,
 };

@@ -118,30 +118,33 @@ def a_merge_needs_only_the_rights_that_the_manual_names():
 
 def a_set_that_a_producer_makes_during_the_merge_is_merged():
     user = start()
-    assert user.sadd("set", "old") and user.zadd("large", dict.fromkeys(JOBS, 1))
+    assert user.sadd("set", "old") and user.zadd("large", dict.fromkeys(JOBS, 1)) and user.sadd("unnamed", "old")
     user.flushall()
     index = str(tool("undo", "--config", "1.json")["flushes"][-1]["index"])
     terminal, its_end = os.openpty()
-    undo = spawn(MAILRAFT, "undo", index, "--merge", "--config", "1.json", stdin=its_end, log="out")
+    undo = spawn(MAILRAFT, "undo", index, "--merge", "--keep", "--queue", "set", "--queue", "large", "--config",
+                 "1.json", stdin=its_end, log="out")
     wait_for("the question", lambda: "[y/N]" in Path("out").read_text())
-    assert user.sadd("set", "new") and user.zadd("large", {"new": 2}) and os.write(terminal, b"y\n")
-    assert undo.wait(WAIT_S) == 0 and "restored=2 kept=0" in Path("out").read_text(), Path("out").read_text()
+    assert user.sadd("set", "new") and user.zadd("large", {"new": 2}) and user.sadd("unnamed", "new")
+    os.write(terminal, b"y\n")
+    assert undo.wait(WAIT_S) == 0 and "restored=2 kept=1" in Path("out").read_text(), Path("out").read_text()
     assert user.smembers("set") == {"old", "new"} and user.zcard("large") == len(JOBS) + 1
-    assert len(user.keys("mailraft-move:*")) == 1
+    assert user.smembers("unnamed") == {"new"} and len(user.keys("mailraft-move:*")) == 1
+
+
+def make_gap(user):
+    index = user.info("raft")["raft_commit_index"]
+    wait_for("a gap", lambda: all(user.set("hot", "v" * 100_000) for _ in range(100)) and
+             tool("undo", "--config", "1.json", status=None)["spans"][-1]["begins"]["index"] > index)
 
 
 def a_gap_behind_the_beginning_of_a_merge_makes_a_missing_set_doubtful():
-    def make_gap():
-        index = user.info("raft")["raft_commit_index"]
-        wait_for("a gap", lambda: all(user.set("hot", "v" * 100_000) for _ in range(100)) and
-                 tool("undo", "--config", "1.json", status=None)["spans"][-1]["begins"]["index"] > index)
-
     user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
     assert user.sadd("first", "job") and user.sadd("second", "job") and user.rpush("list", "job")
     undo = flush(user)
-    make_gap()
+    make_gap(user)
     assert undo("--merge", "--match", "f*")["restored"] == 1 and user.spop("first")
-    make_gap()
+    make_gap(user)
     result = undo("--merge", status=3)
     assert (result["plan"]["doubtful"], result["restored"]) == (3, 0) and not user.exists("first", "second"), result
     assert undo("--merge", "--match", "second")["restored"] == 1
@@ -170,12 +173,60 @@ def the_manuals_recipe_merges_only_queues():
     user.sadd("untouched", "old")
     undo = flush(user)
     fill("new")
-    plain, merge = recipe_for_queues()
-    for words in plain, merge, merge:
-        undo(*words)
+    assert "needs --merge" in undo("--queue", "celery", status=2)["error"]
+    for _ in range(2):
+        undo(*recipe_for_queues())
     assert all(user.lrange(name, 0, -1) == ["new", "old"] for name in lists)
     assert all(user.zcard(name) == 2 for name in sorted_sets)
     assert user.llen("semaphore") == user.zcard("scores") == user.scard("untouched") == 1
+
+
+def a_second_run_that_names_a_forgotten_queue_adds_nothing_twice():
+    user = start()
+    Path("password").write_text("sesame")
+    for rule in "+restore", "-restore":
+        user.execute_command("ACL", "SETUSER", "app", "on", ">sesame", "~*", "+@all", rule)
+        merge = "--merge", "--keep", "--user", "app", "--password-file", "password"
+        assert user.rpush("quiet", "old") and user.rpush("large", *JOBS) and user.rpush("busy", "old")
+        undo = flush(user)
+        user.rpush("busy", "new")
+        assert undo(*merge, "--queue", "other")["restored"] == 2 and user.lrange("busy", 0, -1) == ["new"]
+        progress, = user.keys("mailraft-move:*")
+        assert user.hkeys(progress) == [progress], "marks for all lists could fill the node"
+        assert user.lpop("quiet") and user.lpop("large")
+        assert undo(*merge, "--queue", "quiet", "--queue", "large", "--queue", "busy")["restored"] == 1
+        assert [user.llen(name) for name in ("quiet", "large", "busy")] == [0, len(JOBS) - 1, 2]
+        user.delete(*user.keys())
+
+
+def after_a_gap_no_queue_comes_back_twice_whether_it_is_named_or_not():
+    user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
+    other = member(1, db=1)
+    assert user.rpush("named", "job") and user.rpush("unnamed", "job") and other.rpush("elsewhere", "job")
+    undo = flush(user)
+    make_gap(user)
+    result = undo("--merge", "--queue", "named")
+    assert result["restored"] == 3 and "will be added twice" in str(result["warnings"]), result
+    assert user.lpop("named") and user.lpop("unnamed") and other.lpop("elsewhere")
+    make_gap(user)
+    for queue in "named", "unnamed", "elsewhere", "*":
+        result = undo("--merge", "--queue", queue, status=3)
+        assert (result["plan"]["doubtful"], result["restored"]) == (2, 0) and "added twice" not in str(result), result
+
+
+def a_half_merged_queue_is_not_restored_whole_by_a_run_that_does_not_name_it():
+    user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
+    user.rpush("queue", *JOBS)
+    undo = flush(user)
+    user.config_set("maxmemory", user.info()["used_memory"] + 200_000)
+    assert "OOM" in undo("--merge", "--queue", "queue", status=1)["error"]
+    assert user.config_set("maxmemory", 0) and undo("--merge", "--keep", "--queue", "other")["restored"] == 0
+    make_gap(user)
+    taken = user.lpop("queue", 9000)
+    assert 0 < len(taken) < len(JOBS)
+    make_gap(user)  # it hides the pop, so the queue now counts as missing
+    undo("--merge", "--queue", "other")
+    assert taken + user.lpop("queue", 9000) == JOBS
 
 
 def a_job_is_back_before_its_id():

@@ -181,9 +181,8 @@ def flush():
     undo(*shlex.split(re.search(r"mailraft undo 4711 (--replace[^`]*)", page)[1]))
     bull.workers = [bull.start("worker", i) for i in range(WORKERS)]
     applications.make_busy()
-    plain, merge = recipe_for_queues()
-    for options in plain, merge, merge:
-        undo(*options)
+    for _ in range(2):
+        undo(*recipe_for_queues())
     applications.make_busy()
     applications.make_idle()
     applications.await_all("must run each waiting job", lambda each: each.lost() <= held[each])

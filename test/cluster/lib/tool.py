@@ -18,9 +18,10 @@ def tool(*words, status=0):
 
 
 def recipe_for_queues():
-    """Returns the options of the manual's two commands that undo a flush of job queues."""
+    """Returns the options of the manual's command that undoes a flush of job queues."""
     page = (SOURCE / "conf/manual/history.md").read_text().partition("# Job queues")[2].replace("\\\n", " ")
-    return [shlex.split(options) for options in re.findall(r"^ +mailraft undo 4711(.*)", page, re.MULTILINE)]
+    options, = re.findall(r"^ *mailraft undo 4711(.*)", page, re.MULTILINE)
+    return shlex.split(options)
 
 
 def start_alone(*words):
