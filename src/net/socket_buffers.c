@@ -76,11 +76,13 @@ static bool is_distant(const struct connection *connection)
 }
 
 /* Lets the kernel tune the buffer. Buffers grow afterwards, so this happens only below half of upload_bytes_max(). A
- * client nearby needs it less, and gets it below a quarter. A distant one may take the place of an idle one. */
+ * client nearby needs it less, and gets it below a quarter. It never gets it while memory is tight, because the buffer
+ * would soon have to shrink again. A distant client may take the place of an idle one. */
 static bool enlarge(struct connection *connection)
 {
     struct connections *set = connection->set;
-    if (set->upload_bytes > upload_bytes_max(set) / 4 && !is_distant(connection))
+    bool is_tight = headroom_is_below(set->settings.headroom, WATERMARK_TIGHT);
+    if ((is_tight || set->upload_bytes > upload_bytes_max(set) / 4) && !is_distant(connection))
         return false;
     while (set->upload_bytes > upload_bytes_max(set) / 2) {
         struct connection *oldest = TAILQ_FIRST(&set->uploaders);

@@ -194,19 +194,22 @@ def upload(connection, size):
     return max(windows)
 
 
-def an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows():
-    def connect():
-        return socket.create_connection(("127.0.0.1", 7001), WAIT_S)
+def connect():
+    return socket.create_connection(("127.0.0.1", 7001), WAIT_S)
 
-    def buffer_bytes():
-        listing = subprocess.check_output(["ss", "-tmnHO", "sport = :7001"], text=True)
-        return sum(map(int, re.findall(r",rb(\d+)", listing)))
 
-    def resize(mib):
-        for name in "memory.max", "memory/memory.limit_in_bytes":
-            Path("new").write_text(str(mib * MIB))
-            Path("new").rename(f"group/{name}")
+def buffer_bytes(sockets="sport = :7001"):
+    listing = subprocess.check_output(["ss", "-tmnHO", sockets], text=True)
+    return sum(map(int, re.findall(r",rb(\d+)", listing)))
 
+
+def resize(mib):
+    for name in "memory.max", "memory/memory.limit_in_bytes":
+        Path("new").write_text(str(mib * MIB))
+        Path("new").rename(f"group/{name}")
+
+
+def start_with_idle_clients():
     os.makedirs("group/memory")
     resize(256)
     configure(1, max_memory_bytes=None)
@@ -215,6 +218,11 @@ def an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows()
     wait_for("the node", lambda: user.dbsize() == 0)
     idle = [connect() for _ in range(130)]
     wait_for("the idle clients", lambda: user.info()["connected_clients"] > 130)
+    return user, idle
+
+
+def an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows():
+    user, idle = start_with_idle_clients()
     usual = buffer_bytes()
     assert upload(idle[-1], 4 * MIB) > 256 << 10
     for each in idle:
@@ -222,6 +230,23 @@ def an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows()
     assert 8 * MIB < buffer_bytes() - usual < 150 * MIB
     resize(32)
     wait_for("small buffers", lambda: user.ping() and buffer_bytes() - usual < 8 * MIB)
+
+
+def a_nearby_client_gets_no_larger_buffer_while_memory_is_tight():
+    """The buffer would soon shrink below the window that it has offered, and the kernel would then drop packets."""
+    def gets_larger_buffer():
+        with connect() as connection:
+            assert connection.send(b"PING\r\n") and connection.recv(9) == b"+PONG\r\n"
+            own = f"sport = :7001 and dport = :{connection.getsockname()[1]}"
+            before = buffer_bytes(own)
+            upload(connection, MIB // 4)
+            return buffer_bytes(own) > before
+
+    _, idle = start_with_idle_clients()
+    assert gets_larger_buffer()
+    resize(32)
+    wait_for("a buffer that stays small", lambda: not gets_larger_buffer())
+    assert idle and not any(gets_larger_buffer() for _ in range(10))
 
 
 if __name__ == "__main__":

@@ -19,6 +19,7 @@ SCRIPTED(deletions_make_room_only_for_values_that_fill_their_gaps)
 
 SOCKETS(messages_may_use_free_memory_unless_the_config_limits_them)
 SOCKETS(an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows)
+SOCKETS(a_nearby_client_gets_no_larger_buffer_while_memory_is_tight)
 
 #define UNDOING(...) ISOLATED_TEST(memory_limits, "test/cluster/undo_sizes.py", __VA_ARGS__)
 
