@@ -22,10 +22,11 @@ enum refusal_verdict refusals_judge(struct refusals *refusals, uint64_t incarnat
         caller->connected_incarnation = connected->incarnation;
         caller->first_us = now_us;
     }
+    bool has_sent_since = connected->heard_urgent_us > caller->last_us;
     caller->last_us = now_us;
     if (connected->heard_urgent_us >= caller->first_us + REFUSALS_CLONE_US) {
         caller->is_clone = true;
-        return REFUSAL_ALARM;
+        return has_sent_since ? REFUSAL_ALARM : REFUSAL_WAIT;
     }
     if (caller->is_clone || now_us < connected->heard_us + REFUSALS_SILENCE_US)
         return REFUSAL_WAIT;

@@ -5,6 +5,7 @@
  *
  * Clone:     the connected process still sends after the caller has been refused for REFUSALS_CLONE_US. Then both are
  *            alive. Only the urgent channel counts, because a slow link may carry a dead node's entries for longer.
+ *            The alarm is repeated only if the connected process has sent more since the caller's previous call.
  * Successor: the connected process has sent nothing on any channel for REFUSALS_SILENCE_US. Then it counts as dead, and
  *            the caller replaces it. Even an idle process sends a probe every second (raft/repair/links.h).
  * Exception: silence does not admit a known clone. Its original may only be paused, and the clone lacks acknowledged

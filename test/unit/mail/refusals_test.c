@@ -67,13 +67,21 @@ Test(refusals, late_entries_of_a_dead_process_delay_its_successor_and_raise_no_a
     cr_assert_eq(call(SUCCESSOR), REFUSAL_REPLACE);
 }
 
+Test(refusals, the_alarm_lasts_only_while_the_connected_process_sends)
+{
+    find_clone(CLONE);
+    for (int silent_s = 0; silent_s < 30; silent_s++) {
+        now_us += SECOND;
+        call_in_vain(CLONE, silent_s, false);
+        hear(ORIGINAL);
+        cr_assert_eq(call(CLONE), REFUSAL_ALARM);
+    }
+}
+
 Test(refusals, silence_never_admits_a_known_clone)
 {
     find_clone(CLONE);
-    for (int i = 0; i < 60; i++) {
-        now_us += SECOND;
-        cr_assert_eq(call(CLONE), REFUSAL_ALARM);
-    }
+    call_in_vain(CLONE, 60, false);
     now_us += 3600 * SECOND; /* the clone is paused, too */
     call_in_vain(CLONE, 60, false);
 }
@@ -82,7 +90,7 @@ Test(refusals, a_successor_gets_in_beside_a_known_clone_which_stays_out)
 {
     find_clone(CLONE);
     for (int i = 0; i < 20; i++) {
-        cr_assert_eq(call(CLONE), REFUSAL_ALARM);
+        cr_assert_eq(call(CLONE), REFUSAL_WAIT);
         call_in_vain(SUCCESSOR, 1, false);
     }
     cr_assert_eq(call(SUCCESSOR), REFUSAL_REPLACE);
@@ -114,6 +122,7 @@ Test(refusals, a_clone_that_keeps_calling_is_remembered_through_any_number_of_ot
     find_clone(CLONE);
     for (uint64_t other = 100; other < 100 + 3 * REFUSALS_MAX; other++) {
         now_us += SECOND / 10;
+        hear(ORIGINAL);
         cr_assert_eq(call(other), REFUSAL_WAIT);
         cr_assert_eq(call(CLONE), REFUSAL_ALARM);
     }
