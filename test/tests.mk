@@ -274,10 +274,10 @@ $(B)/raft-alone: $(B)/libmailraft.a
 	$(call step,LD)echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
-# The wrapper of the clock is in test/unit/lib/fake_clock.c, and that of fstatfs in test/unit/base/trash_test.c.
+# The wrapper of the clock is in test/unit/lib/fake_clock.c, and that of statfs in test/unit/base/trash_test.c.
 $(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
              $(filter-out %/stage.c %/counting.c,$(wildcard test/unit/lib/*.c))) $(LIBRARY) $(CHECK_O)
-	$(call step,LD)$(CC) $(LDFLAGS) -Wl,--wrap=clock_now_us,--wrap=fstatfs -o $@ $^ $(LIBS) $(CHECK_L)
+	$(call step,LD)$(CC) $(LDFLAGS) -Wl,--wrap=clock_now_us,--wrap=statfs -o $@ $^ $(LIBS) $(CHECK_L)
 
 $(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/lib/stage.c test/unit/lib/counting.c test/counter.c) \
                $(SIM_O) $(LIBRARY) $(CHECK_O)

@@ -56,11 +56,12 @@ static int64_t held_bytes(dev_t device)
     return bytes;
 }
 
-/* Returns the free space of a file's disk, or 0 if files are not shortened there. */
-static int64_t free_bytes_of(int fd)
+/* Returns the free space in a directory, or 0 if files are not shortened there. XFS reports a project quota only for
+ * a directory, and not for the files in it. */
+static int64_t free_bytes_of(const char *folder)
 {
     struct statfs disk;
-    if (fstatfs(fd, &disk) != 0 || (disk.f_type != EXT4_SUPER_MAGIC && disk.f_type != XFS_SUPER_MAGIC))
+    if (statfs(folder, &disk) != 0 || (disk.f_type != EXT4_SUPER_MAGIC && disk.f_type != XFS_SUPER_MAGIC))
         return 0;
     return (int64_t)disk.f_bavail * disk.f_bsize;
 }
@@ -75,7 +76,7 @@ static bool is_tight(int64_t free_bytes, int64_t held)
 /* Notes a file's new size, and waits. Returns false if the file must go at once. */
 static bool rest_until(struct held_file *file, int64_t bytes_left, int64_t until_us)
 {
-    int64_t free_bytes = free_bytes_of(file->fd);
+    int64_t free_bytes = free_bytes_of(file->folder);
     mutex_lock(&trash.mutex);
     file->bytes = bytes_left;
     bool may_stay = !is_tight(free_bytes, held_bytes(file->device));
@@ -104,7 +105,7 @@ static void shorten(struct held_file *file)
     if (!rest_until(file, left, file->put_us + SETTLE_US) || !claim(file))
         return;
     while (fcntl(file->fd, F_GETLEASE) == F_WRLCK) {
-        int64_t began_us = clock_now_us(), lost_bytes = file->free_bytes - free_bytes_of(file->fd);
+        int64_t began_us = clock_now_us(), lost_bytes = file->free_bytes - free_bytes_of(file->folder);
         left = (left - MAX(lost_bytes, 1)) / STEP_BYTES * STEP_BYTES;
         if (left <= 0 || ftruncate(file->fd, left) != 0 || fdatasync(file->fd) != 0)
             return;
@@ -169,7 +170,7 @@ static bool hold(int fd, const char *path)
     snprintf(copy, sizeof copy, "%s", path);
     const char *folder = dirname(copy);
     struct held_file *file = memory_new(sizeof *file + strlen(folder) + 1);
-    *file = (struct held_file){fd, status.st_dev, status.st_size, free_bytes_of(fd), clock_now_us()};
+    *file = (struct held_file){fd, status.st_dev, status.st_size, free_bytes_of(folder), clock_now_us()};
     strcpy(file->folder, folder);
     mutex_lock(&trash.mutex);
     bool is_held = trash.count < trash.count_max && !trash.must_empty &&

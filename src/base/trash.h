@@ -25,8 +25,8 @@ void trash_put(int fd, const char *path);
 
 uint64_t trash_bytes(const char *path); /* returns how much is held on the file system of this path */
 
-/* Frees all that is held, if errno says that a call has lacked space or a descriptor. A quota shows in no other way.
- * Returns whether the caller should try once more. Keeps errno. */
+/* Frees all that is held, if errno says that a call has lacked space or a descriptor. A user's or group's quota shows
+ * in no other way. Returns whether the caller should try once more. Keeps errno. */
 bool trash_give_way(void);
 
 #endif

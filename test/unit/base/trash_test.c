@@ -26,12 +26,12 @@ static int64_t large_bytes; /* such a file is held for many seconds */
 /* The trash makes up for the space that its disk loses. Other tests write to that disk, so its free space is faked. */
 static _Atomic int64_t free_blocks; /* 0: the real number */
 
-int real_fstatfs(int fd, struct statfs *disk) __asm__("__real_fstatfs");
-int wrapped_fstatfs(int fd, struct statfs *disk) __asm__("__wrap_fstatfs");
+int real_statfs(const char *path, struct statfs *disk) __asm__("__real_statfs");
+int wrapped_statfs(const char *path, struct statfs *disk) __asm__("__wrap_statfs");
 
-int wrapped_fstatfs(int fd, struct statfs *disk)
+int wrapped_statfs(const char *path, struct statfs *disk)
 {
-    int result = real_fstatfs(fd, disk);
+    int result = real_statfs(path, disk);
     if (free_blocks != 0)
         disk->f_bavail = (fsblkcnt_t)free_blocks;
     return result;
@@ -149,6 +149,15 @@ Test(trash, nothing_is_held_that_would_make_the_disk_tight)
     cr_assert(disk_unlink("file", &err));
     cr_assert_eq(trash_bytes("."), 0u);
     cr_assert_eq(size_of(fd), 4 * large_bytes);
+}
+
+Test(trash, nothing_is_held_in_a_directory_whose_project_quota_is_nearly_used_up)
+{
+    int fd = make_file("file", large_bytes);
+    free_blocks = 1000; /* as on XFS, fstatfs() of the file still reports the whole disk */
+    cr_assert(disk_unlink("file", &err));
+    cr_assert_eq(trash_bytes("."), 0u);
+    cr_assert_eq(size_of(fd), large_bytes);
 }
 
 Test(trash, what_is_held_counts_as_free_and_goes_when_a_call_fails_for_its_sake)
