@@ -1,4 +1,4 @@
-"""pages.py TEST - runs the lines of README.md and of conf/manual/outbox-and-timers.md. lone.py says how to run it."""
+"""pages.py TEST - runs the lines of README.md and of the manual. lone.py says how to run it."""
 import contextlib
 import itertools
 import os
@@ -6,6 +6,7 @@ import re
 import shlex
 import shutil
 import signal
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,7 +14,8 @@ from pathlib import Path
 import redis
 from lib.daemon import MAILRAFTD, SOURCE, client, main
 from lib.nodes import configure, error_of, leader, member, run_nodes
-from processes import WAIT_S, kill, nodes, spawn, wait_for
+from lib.tool import tool
+from processes import WAIT_S, kill, launch, nodes, spawn, wait_for
 
 README = (SOURCE / "README.md").read_text()
 OUTBOX = (SOURCE / "conf/manual/outbox-and-timers.md").read_text()
@@ -126,6 +128,36 @@ def a_timer_fires_once_after_an_outage_and_in_a_full_memory():
     with ThreadPoolExecutor() as pool:
         assert sorted(pool.map(lambda id: send(id, "EVAL")[0], nodes)) == [50, 100, 100]
     assert sorted(handle_all_events(2)) == sorted(timers) and member(3).zrange("timers", 0, -1) == ["tomorrow"]
+
+
+def an_erased_record_is_in_no_file_of_the_restored_cluster():
+    def files_with_record():
+        return [path for path in Path().glob("data*/**/*") if path.is_file() and record.encode() in path.read_bytes()]
+
+    def back_up_and_search():
+        tool("backup", "clean.snap", "--config", "1.json")
+        return int(subprocess.run(search, capture_output=True, timeout=WAIT_S).stdout)
+
+    page = (SOURCE / "conf/manual/backup-and-restore.md").read_text()
+    search = shlex.split(re.search(r"grep .* clean\.snap", page)[0])
+    record = search[-2]
+    configure(3, history_ms=86400000, segment_bytes="1mb", max_entry_bytes="256kb")
+    run_nodes(1, 2, 3)
+    user = member(1)
+    assert user.set("kept", "value") and user.set("customer:17", record * 1000) and user.hset("copy", "mail", record)
+    assert user.getdel("customer:17") and back_up_and_search() > 0, "the search must find the copy"
+    assert user.eval("return {redis.call('HGET', 'copy', 'mail'), redis.call('DEL', 'copy')}", 0) == [record, 1]
+    user.connection_pool.disconnect()
+    assert back_up_and_search() == 0 and files_with_record()
+    kill(1, 2, 3)
+    for id in 1, 2, 3:
+        shutil.rmtree(f"data{id}")
+    tool("restore", "clean.snap", "--config", "1.json")
+    run_nodes(1)
+    for id in 2, 3:
+        launch(id, MAILRAFTD, f"{id}.json")
+        wait_for(f"node {id}", lambda id=id: tool("add", str(id), "--config", "1.json", status=None)["exit_status"] == 0)
+    assert member(3).keys() == ["kept"] and not files_with_record()
 
 
 if __name__ == "__main__":
