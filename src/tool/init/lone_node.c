@@ -84,6 +84,9 @@ static void take_survey(struct lone_node *node, struct json_object *member)
     /* A lone node without a limit evicts nothing, whatever its policy is. A member with that policy would evict. */
     if (field_at(node->settings, "max_memory_bytes") == NULL)
         json_object_object_del(node->settings, "max_memory_policy");
+    /* Redis's stock config has this empty value. In a cluster, every startup of any node would undo CONFIG SET. */
+    if (text_at(node->settings, "keyspace_events")[0] == '\0')
+        json_object_object_del(node->settings, "keyspace_events");
     if (field_at(figures, "memory_bytes_max") != NULL)
         add_text(node->settings, "max_memory_bytes", json_object_get_string(field_at(figures, "memory_bytes_max")));
     add_text(node->settings, "data_dir", node->data_dir);
