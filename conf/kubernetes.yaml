@@ -22,8 +22,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.2.0
-    helm.sh/chart: mailraft-1.2.0
+    app.kubernetes.io/version: 1.3.0
+    helm.sh/chart: mailraft-1.3.0
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: mailraft}}
@@ -38,8 +38,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.2.0
-    helm.sh/chart: mailraft-1.2.0
+    app.kubernetes.io/version: 1.3.0
+    helm.sh/chart: mailraft-1.3.0
 data:
   # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
   option: "--"
@@ -96,8 +96,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.2.0
-    helm.sh/chart: mailraft-1.2.0
+    app.kubernetes.io/version: 1.3.0
+    helm.sh/chart: mailraft-1.3.0
 spec:
   type: ClusterIP
   selector: {app: mailraft}
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.2.0
-    helm.sh/chart: mailraft-1.2.0
+    app.kubernetes.io/version: 1.3.0
+    helm.sh/chart: mailraft-1.3.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # the nodes must find each other before any of them is ready
@@ -137,8 +137,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.2.0
-    helm.sh/chart: mailraft-1.2.0
+    app.kubernetes.io/version: 1.3.0
+    helm.sh/chart: mailraft-1.3.0
   annotations:
     checksum/pod: ab359faa53d6ac99
 spec:

@@ -7,10 +7,9 @@ from pathlib import Path
 
 from lib.daemon import MAILRAFTD, SOURCE, client, error_of, main, port_of, run, start, stop
 from lib.tool import config, init, run_nodes, start_alone, tool
-from processes import WAIT_S, spawn, wait_for
+from processes import WAIT_S, kill, spawn, wait_for
 
 MANUAL = SOURCE / "conf/manual"
-NEW_DIRECTIVES = "client-timeout-ms", "list-all-clients"
 JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb", "lease", "replicas", "allkeys-lru",
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
 REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
@@ -18,7 +17,7 @@ REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes"
 
 
 def last_release():
-    return str(SOURCE / os.environ["MAILRAFTD_f7ae1d43"])
+    return str(SOURCE / os.environ["MAILRAFTD_41c6272d"])
 
 
 def log():
@@ -45,7 +44,7 @@ def names_in(page, heading):
     return re.findall(r"`([\w.-]+)[` ]", " ".join(rows))
 
 
-def v1_1_makes_the_same_of_json_configs():
+def v1_2_makes_the_same_of_json_configs():
     accepted = 0
     for path in [*names_in("settings.md", "## Who belongs"), "unknown"]:
         for value in JSON_VALUES:
@@ -57,23 +56,23 @@ def v1_1_makes_the_same_of_json_configs():
     assert accepted > 200, accepted
 
 
-def v1_1_makes_the_same_of_directives():
+def v1_2_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     accepted = 0
-    for name in set(names) - {*NEW_DIRECTIVES, "client-output-buffer-limit"}:  # 1.1 ignores the last one in silence
+    for name in set(names):
         for value in REDIS_VALUES:
             Path("redis.conf").write_text(f"{name} {value or repr('')}\n")
             accepted += assert_alike("redis.conf")
     assert accepted > 300, accepted
 
 
-def start_release(*arguments):
-    node = spawn(last_release(), *arguments, log="out")
+def start_release(*arguments, program=None):
+    node = spawn(program or last_release(), *arguments, log="out")
     wait_for("the first election", lambda: "The cluster is born" in log() and "Ready to accept" in log())
     return node
 
 
-def v1_1_answers_config_alike():
+def v1_2_answers_config_alike():
     # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
     shortest = "client-timeout-ms", "1"
 
@@ -139,7 +138,7 @@ def check_growth(configs):
 
 def v1_1_grows_with_its_settings():
     Path("redis.conf").write_text(CONF + "enable-debug-command local\n")
-    start_release("redis.conf")
+    start_release("redis.conf", program=SOURCE / os.environ["MAILRAFTD_f7ae1d43"])
     made, configs = grow()
     check_growth(configs)
     assert "debug_commands" not in configs[0]
@@ -164,6 +163,29 @@ def a_lone_node_grows_with_its_settings():
     for host in "127.0.0.9", "127.0.0.2":
         assert "unknown command" in error_of(client(host=host, password=password), "FLUSHALL")
     assert "settings" in tool("doctor", *config(1), status=None)["passed"]
+
+
+def a_restart_in_a_grown_cluster_keeps_the_values_of_config_set():
+    def admin(id):
+        return client(host=f"127.0.0.{id}", password=Path("my cluster/client/password").read_text().strip())
+
+    Path("redis.conf").write_text(CONF + 'notify-keyspace-events ""\n')
+    node = start_alone("redis.conf")
+    grow()
+    stop(node)
+    run_nodes(1, 2)
+    wait_for("the nodes", lambda: all("Listening for clients" in Path(f"log{id}").read_text() for id in (1, 2)))
+    tool("add", "2", *config(1))
+    saved = {"notify-keyspace-events": "xE", "maxmemory": str(450 << 20), "maxmemory-policy": "allkeys-lfu",
+             "cache-databases": f"2={1 << 20}", "redeliver-pops": "other"}
+    assert all(admin(1).config_set(name, value) for name, value in saved.items())
+    for _ in "first startup", "restart":
+        run_nodes(3)
+        wait_for("node 3", lambda: "Listening for clients" in Path("log3").read_text())
+        tool("add", "3", *config(1))
+        wait_for("a write on node 3", lambda: admin(3).set("key", "value"))
+        assert admin(1).config_get(*saved) == saved
+        kill(3)
 
 
 def a_json_config_grows_with_its_settings():

@@ -176,6 +176,10 @@ def v1_1_has_built_a_program_that_runs_with_this_library():
     upgrade_the_counter(library_of("f7ae1d43"))
 
 
+def v1_2_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("41c6272d"))
+
+
 def go_back_and_restore(released, **settings):
     build_with(released, released / "examples/kv.c", "kv")
     configure(**settings)
@@ -209,6 +213,10 @@ def v1_0_comes_back_while_its_format_is_held_and_its_backup_is_restored():
 
 def v1_1_comes_back_without_any_setting_and_its_backup_is_restored():
     go_back_and_restore(library_of("f7ae1d43"))
+
+
+def v1_2_comes_back_without_any_setting_and_its_backup_is_restored():
+    go_back_and_restore(library_of("41c6272d"))
 
 
 if __name__ == "__main__":

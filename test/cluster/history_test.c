@@ -60,3 +60,8 @@ Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_1, NEE
 {
     repack_and_read("MAILRAFTD_f7ae1d43", 9);
 }
+
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_2, NEEDS("a release"))
+{
+    repack_and_read("MAILRAFTD_41c6272d", 9);
+}

@@ -35,6 +35,7 @@ static const struct release V0_3 = {"MAILRAFTD_9e989cb7", FEATURE_QUIET, true};
 static const struct release V0_4 = {"MAILRAFTD_9fef401d", FEATURE_EVICTION, true};
 static const struct release V1_0 = {"MAILRAFTD_5f9a9dd1", FEATURE_LONG_SCRIPTS, true};
 static const struct release V1_1 = {"MAILRAFTD_f7ae1d43", FEATURE_ATOMICITY, true};
+static const struct release V1_2 = {"MAILRAFTD_41c6272d", FEATURE_ATOMICITY, true};
 
 static const struct release *old; /* the one that this test has started */
 
@@ -296,6 +297,11 @@ Test(release, v1_1_is_upgraded_and_comes_back_node_by_node_although_no_node_hold
     replace_all_twice(start_old_cluster(&V1_1));
 }
 
+Test(release, v1_2_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
+{
+    replace_all_twice(start_old_cluster(&V1_2));
+}
+
 /* A node sends only a few files at once, so each backup must free its place. */
 static void make_backups_in_a_row(const struct release *release)
 {
@@ -333,6 +339,11 @@ Test(release, v1_0_makes_backups_in_a_row_from_a_node_of_today)
 Test(release, v1_1_makes_backups_in_a_row_from_a_node_of_today)
 {
     make_backups_in_a_row(&V1_1);
+}
+
+Test(release, v1_2_makes_backups_in_a_row_from_a_node_of_today)
+{
+    make_backups_in_a_row(&V1_2);
 }
 
 /* ---- Folders that the programs have laid out ---- */
@@ -375,6 +386,11 @@ Test(release, v1_1_has_left_the_folder_of_a_lone_node_that_opens_whole)
     carry_over(&V1_1, "open_a_lone_node");
 }
 
+Test(release, v1_2_has_left_the_folder_of_a_lone_node_that_opens_whole)
+{
+    carry_over(&V1_2, "open_a_lone_node");
+}
+
 Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
 {
     carry_over(&V0_3, "run_and_grow_the_folders_of_init");
@@ -395,24 +411,29 @@ Test(release, v1_1_has_made_folders_with_init_that_run_and_grow)
     carry_over(&V1_1, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_1_opens_the_folder_of_a_lone_node_of_today)
+Test(release, v1_2_has_made_folders_with_init_that_run_and_grow)
 {
-    carry_between(&TODAY, &V1_1, "open_a_lone_node");
+    carry_over(&V1_2, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_1_runs_and_grows_the_folders_of_todays_init)
+Test(release, v1_2_opens_the_folder_of_a_lone_node_of_today)
 {
-    carry_between(&TODAY, &V1_1, "run_and_grow_the_folders_of_init");
+    carry_between(&TODAY, &V1_2, "open_a_lone_node");
 }
 
-Test(release, v1_1_knows_each_setting_that_todays_init_writes)
+Test(release, v1_2_runs_and_grows_the_folders_of_todays_init)
 {
-    carry_between(&TODAY, &V1_1, "check_the_configs_of_init");
+    carry_between(&TODAY, &V1_2, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_1_restores_a_backup_of_today)
+Test(release, v1_2_knows_each_setting_that_todays_init_writes)
 {
-    carry_between(&TODAY, &V1_1, "restore_a_backup");
+    carry_between(&TODAY, &V1_2, "check_the_configs_of_init");
+}
+
+Test(release, v1_2_restores_a_backup_of_today)
+{
+    carry_between(&TODAY, &V1_2, "restore_a_backup");
 }
 
 /* ---- Formats ---- */
@@ -692,6 +713,11 @@ Test(release, v1_0_has_stored_users_that_survive_the_upgrade_the_way_back_and_th
 Test(release, v1_1_has_stored_users_that_survive_the_upgrade_and_the_way_back)
 {
     carry_users(&V1_1);
+}
+
+Test(release, v1_2_has_stored_users_that_survive_the_upgrade_and_the_way_back)
+{
+    carry_users(&V1_2);
 }
 
 Test(release, v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk)
