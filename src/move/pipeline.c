@@ -76,6 +76,7 @@ static void flush(struct pipeline *pipeline)
 static void note_question(struct pipeline *pipeline, struct text name, int64_t expiry_ms, enum meaning meaning)
 {
     const struct question question = {pipeline->database, expiry_ms, name.size, meaning};
+    pipeline->command_count++;
     mailraft_buffer_put(&pipeline->gathered, &question, sizeof question);
     mailraft_buffer_put(&pipeline->gathered, name.bytes, name.size);
     if (pipeline->remote->out.size >= FLUSH_BYTES || pipeline->gathered.size >= FLUSH_BYTES / 4)

@@ -25,7 +25,8 @@ struct pipeline {
     struct evictable *evictable; /* excuses some errors; may be NULL */
 
     uint64_t existing_count;
-    uint32_t databases; /* a bit for each that has got a command */
+    uint64_t command_count; /* without the one that pipeline_extend() builds */
+    uint32_t databases;     /* a bit for each that has got a command */
 
     bool has_selected;
     uint64_t database;
@@ -46,6 +47,12 @@ void pipeline_put(struct pipeline *pipeline, const struct rdb_key *key, enum mea
  * first: NULL, or the word that follows the command's name. */
 void pipeline_extend(struct pipeline *pipeline, const struct rdb_key *key, const char *command,
                      const struct text *first, const struct text *words, size_t count);
+
+/* Returns how many commands the pipeline has been given so far. */
+static inline uint64_t pipeline_commands(const struct pipeline *pipeline)
+{
+    return pipeline->command_count + (pipeline->command != NULL);
+}
 
 bool pipeline_finish(
     struct pipeline *pipeline); /* waits for all answers, and frees the memory. Returns false after an error */

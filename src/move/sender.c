@@ -30,13 +30,24 @@ static struct text begin_large(struct sender *sender)
         buffer_print(&sender->temporary, PART_PREFIX "%016" PRIx64, bytes_checksum(name.bytes, name.size));
     sender->is_large = sender->has_built = true;
     put(sender, MEANS_NOTHING, (struct text[]){WORD("DEL"), text_from_buffer(&sender->temporary)}, 2);
+    sender->commands_before = pipeline_commands(sender->pipeline);
     return text_from_buffer(&sender->temporary);
+}
+
+/* Waits for the replies to a key's parts, and returns whether the server has accepted them. A full server rejects parts
+ * but accepts the rename, and a second run that keeps existing keys would then keep the truncated one. */
+static bool await_parts(struct sender *sender)
+{
+    bool has_parts = pipeline_commands(sender->pipeline) > sender->commands_before + 1;
+    return !sender->keeps || !has_parts || sender->pipeline->only_records || pipeline_finish(sender->pipeline);
 }
 
 static void end_large(struct sender *sender)
 {
     char digits[RDB_DIGITS_MAX];
     struct text temporary = text_from_buffer(&sender->temporary), date = rdb_digits(digits, sender->key.expiry_ms);
+    if (!sender->builds_in_place && !await_parts(sender))
+        return;
     if (sender->key.expiry_ms != RDB_STAYS)
         put(sender, MEANS_NOTHING, (struct text[]){WORD("PEXPIREAT"), temporary, date}, 3);
     if (sender->builds_in_place)

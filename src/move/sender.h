@@ -23,6 +23,7 @@ struct sender {
     bool is_large, is_disputed, has_payload;
     bool has_built;                   /* any key was large */
     struct mailraft_buffer temporary; /* the name */
+    uint64_t commands_before;         /* pipeline_commands() before the first part of the key */
 };
 
 void sender_learn_rights(struct sender *sender);    /* call it first; it changes no key */

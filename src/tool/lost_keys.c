@@ -433,6 +433,7 @@ bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, cons
         if ((pass != PASS_UNMARKED || keys->has_unmarked) && !show(before, sink, keys->now_ms))
             delivery->remote->failed = true;
     }
+    sender_clean_up(&returning.sender);
     names_fini(&returning.overtaken);
     merger_fini(&returning.merger);
     sender_fini(&returning.sender);

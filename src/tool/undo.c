@@ -466,10 +466,13 @@ static int take_back(struct undo *undo)
                          "has restored them. Try another node. If none has, give their exact names with --match");
     if ((asks ? undo->overtaken : kept) == 0 || tool_flag(tool, "keep"))
         return TOOL_DONE;
+    const char *for_queues = tool_flag(tool, "queue")   ? ". To merge a queue among them, add it with --queue"
+                             : tool_flag(tool, "merge") ? ""
+                                                        : ". For job queues, use --merge";
     return tool_fail(tool, TOOL_ATTENTION,
                      "%" PRIu64 " of the keys have changed since the flush, and were left as they are. --keep accepts "
                      "that, and --replace gives them their old values%s",
-                     kept, tool_flag(tool, "merge") ? "" : ". For job queues, use --merge");
+                     kept, for_queues);
 }
 
 _Static_assert(TOOL_OPTIONS_MAX <= PATTERNS_MAX, "every option may be a pattern");

@@ -229,6 +229,19 @@ def a_half_merged_queue_is_not_restored_whole_by_a_run_that_does_not_name_it():
     assert taken + user.lpop("queue", 9000) == JOBS
 
 
+def a_full_node_leaves_no_truncated_key_that_a_second_run_would_keep():
+    user = start()
+    for fill, size in ((lambda: user.rpush("large", *JOBS), user.llen), (lambda: user.sadd("large", *JOBS), user.scard),
+                       (lambda: user.set("large", "".join(JOBS)), user.strlen)):
+        assert fill()
+        whole, undo = size("large"), flush(user)
+        user.config_set("maxmemory", user.info()["used_memory"] + 200_000)
+        assert "OOM" in undo("--merge", "--queue", "other", status=1)["error"]
+        assert not user.exists("large") and not user.keys("mailraft-move:part:*")
+        assert user.config_set("maxmemory", 0) and undo("--merge", "--queue", "large")["restored"] == 1
+        assert size("large") == whole and user.delete(*user.keys())
+
+
 def a_job_is_back_before_its_id():
     user = start()
     for n in range(50):
