@@ -206,11 +206,16 @@ static void describe(const struct arrival *arrival, const struct arrival *other,
         address_format(&arrival->said, text, ADDRESS_TEXT_MAX);
 }
 
-/* Returns whether a reader has not taken all bytes, or has to wait for the server. The mutex is held. */
+/* Returns whether a reader has to wait for the server. The mutex is held. */
+static bool is_blocked(const struct arrival *arrival)
+{
+    return credit_is_used_up(arrival->shared->credits[arrival->position][arrival->link.channel]);
+}
+
+/* Returns whether a reader has not taken all bytes, or is blocked. The mutex is held. */
 static bool is_behind(const struct arrival *arrival)
 {
-    return stream_has_unread(arrival->stream) ||
-           credit_is_used_up(arrival->shared->credits[arrival->position][arrival->link.channel]);
+    return stream_has_unread(arrival->stream) || is_blocked(arrival);
 }
 
 /* Finds the process that has open connections at a position. Returns one of them, or NULL. The mutex is held. */
@@ -226,8 +231,10 @@ static const struct arrival *find_connected(const struct arrivals *arrivals, int
         found = arrival;
         bool may_be_silent = arrival->sends_probes && !is_behind(arrival);
         int64_t read_us = stream_read_us(arrival->stream); /* now it includes the bytes that is_behind() has missed */
-        if (channel == CHANNEL_URGENT)
+        if (channel == CHANNEL_URGENT) {
             process->heard_urgent_us = read_us;
+            process->is_blocked = is_blocked(arrival);
+        }
         process->incarnation = arrival->link.incarnation;
         process->heard_us = MAX(process->heard_us, may_be_silent ? read_us : now_us);
     }

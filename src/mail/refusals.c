@@ -18,7 +18,8 @@ enum refusal_verdict refusals_judge(struct refusals *refusals, uint64_t incarnat
                                     const struct connected_process *connected, int64_t now_us)
 {
     struct refused_process *caller = find(refusals, incarnation, now_us);
-    if (caller->connected_incarnation != connected->incarnation || now_us > caller->last_us + REFUSALS_CLONE_US) {
+    if (caller->connected_incarnation != connected->incarnation || connected->is_blocked ||
+        now_us > caller->last_us + REFUSALS_CLONE_US) {
         caller->connected_incarnation = connected->incarnation;
         caller->first_us = now_us;
     }

@@ -6,6 +6,7 @@
  * Clone:     the connected process still sends after the caller has been refused for REFUSALS_CLONE_US. Then both are
  *            alive. Only the urgent channel counts, because a slow link may carry a dead node's entries for longer.
  *            The alarm is repeated only if the connected process has sent more since the caller's previous call.
+ *            No time counts while our own reader is blocked, because bytes get their time when they are read.
  * Successor: the connected process has sent nothing on any channel for REFUSALS_SILENCE_US. Then it counts as dead, and
  *            the caller replaces it. Even an idle process sends a probe every second (raft/repair/links.h).
  * Exception: silence does not admit a known clone. Its original may only be paused, and the clone lacks acknowledged
@@ -28,6 +29,7 @@ struct connected_process {
     uint64_t incarnation;
     int64_t heard_us;        /* when its last byte arrived, on any channel */
     int64_t heard_urgent_us; /* likewise, on the urgent channel; 0: it has no connection there */
+    bool is_blocked;         /* the urgent channel's reader waits for the server, so it will read old bytes later */
 };
 
 /* The processes with one id that were refused. All zeros: none. */

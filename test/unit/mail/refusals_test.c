@@ -13,7 +13,7 @@ static int64_t now_us;
 
 static void hear(uint64_t incarnation)
 {
-    connected = (struct connected_process){incarnation, now_us, now_us};
+    connected = (struct connected_process){incarnation, now_us, now_us, .is_blocked = false};
 }
 
 static void begin(void)
@@ -115,6 +115,21 @@ Test(refusals, a_pause_of_this_node_raises_no_alarm)
     hear(ORIGINAL); /* its last bytes have waited for this machine */
     call_in_vain(SUCCESSOR, 20, false);
     cr_assert_eq(call(SUCCESSOR), REFUSAL_REPLACE);
+}
+
+Test(refusals, old_bytes_that_a_blocked_reader_takes_late_make_no_clone)
+{
+    for (int blocked_s = 1; blocked_s < 30; blocked_s++) {
+        begin();
+        connected.is_blocked = true;
+        for (int i = 0; i < blocked_s; i++) {
+            connected.heard_us = now_us; /* a reader that is behind does not count as silent */
+            call_in_vain(SUCCESSOR, 1, false);
+        }
+        hear(ORIGINAL);
+        call_in_vain(SUCCESSOR, 20, false);
+        cr_assert_eq(call(SUCCESSOR), REFUSAL_REPLACE);
+    }
 }
 
 Test(refusals, a_clone_that_keeps_calling_is_remembered_through_any_number_of_other_processes)
