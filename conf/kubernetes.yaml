@@ -72,6 +72,10 @@ data:
         }
       },
       "data_dir": "/var/lib/mailraft",
+      "election_timeout_ms": {
+        "max": 1200,
+        "min": 600
+      },
       "history_ms": 86400000,
       "listen": {
         "admin": "0.0.0.0:8101",
@@ -140,7 +144,7 @@ metadata:
     app.kubernetes.io/version: 1.3.0
     helm.sh/chart: mailraft-1.3.0
   annotations:
-    checksum/pod: ab359faa53d6ac99
+    checksum/pod: c464ced641e14b8d
 spec:
   replicas: 3 # another number also needs another config, and RAFT ADD or RAFT REMOVE
   ordinals: {start: 1}
@@ -150,7 +154,7 @@ spec:
   template:
     metadata:
       labels: {"app":"mailraft","app.kubernetes.io/instance":"mailraft","app.kubernetes.io/name":"mailraft"}
-      annotations: {"checksum/settings":"fbba84122a1d7f43"}
+      annotations: {"checksum/settings":"965b3d93fd4211bb"}
     spec:
       automountServiceAccountToken: false
       securityContext: {"fsGroup":999,"runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}

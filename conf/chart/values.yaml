@@ -15,6 +15,7 @@ storage: {size: 2Gi, className: ""} # for each pod. Kubernetes refuses a later c
 settings:
   history_ms: 86400000
   refuse_without_leader: true
+  # election_timeout_ms is {min: 600, max: 1200}, unless you set it, heartbeat_ms or `reads: lease` here.
   # cache_databases: "1=128mb" # makes database 1 a cache of that size: conf/manual/caches.md
 queues: false # the settings of `mailraft init --queues`: conf/manual/job-queues.md
 

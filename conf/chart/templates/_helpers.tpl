@@ -20,6 +20,13 @@ missing, and has its default in the templates, too. */}}
 {{- $_ = set $config $key $value }}
 {{- end }}
 {{- end }}
+{{- /* A CPU quota can hold a pod up for longer than the default timeouts. The heartbeat stays at its default, because
+       pods with the old timeouts would otherwise start elections during an upgrade. */}}
+{{- $given := .Values.settings | default dict }}
+{{- if not (or (hasKey $given "election_timeout_ms") (hasKey $given "heartbeat_ms")
+               (eq (toString $given.reads) "lease")) }}
+{{- $_ = set $config "election_timeout_ms" (dict "min" 600 "max" 1200) }}
+{{- end }}
 {{- if .Values.tls.secretName }}
 {{- $_ = set $config "tls" (dict "cert_file" "tls.crt" "key_file" "tls.key" "ca_file" "ca.crt") }}
 {{- end }}
