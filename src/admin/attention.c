@@ -354,6 +354,16 @@ static void tell_refused_clients(const struct review *review, struct json_object
             number_at(member, "id"), count, count == 1 ? "" : "s");
 }
 
+/* Explains the silence of a former leader. It cannot be asked, because it sends nothing until it has saved the term. */
+static void tell_stalled_disk(const struct review *review, struct json_object *member)
+{
+    if (!flag_at(member, "answers") && flag_at(field_at(member, "view"), "disk_seems_stalled"))
+        say(field_at(field_at(review->survey, "summary"), "lines"),
+            "Node %" PRId64 " gave up leadership because its disk stalled. It is still connected, so it is probably "
+            "still waiting for that disk.",
+            number_at(member, "id"));
+}
+
 /* ---- The summary ---- */
 
 struct tally {
@@ -484,7 +494,9 @@ void attention_add(struct json_object *survey)
     }
     if (review.leader == NULL || (field_at(survey, "failure_tolerance") != NULL && tally.up >= tally.majority))
         tell_tolerance(&review, tally.voters);
-    JSON_FOR_EACH (member, review.members)
+    JSON_FOR_EACH (member, review.members) {
+        tell_stalled_disk(&review, member);
         tell_refused_clients(&review, member);
+    }
     json_object_put(review.troubles);
 }

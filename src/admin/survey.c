@@ -66,6 +66,8 @@ static void add_views(struct json_object *figures, const struct status *status)
         struct json_object *view = add_item(list);
         add_number(view, "id", (uint64_t)each->id);
         add_text(view, "state", each->state);
+        if (each->seems_stalled)
+            add_flag(view, "disk_seems_stalled", true);
         if (!each->has_answered || !each->connected)
             continue;
         add_number(view, "lag", each->id == status->leader_id ? 0 : status->last_index - each->match_index);

@@ -49,6 +49,7 @@ struct member_status {
     enum mailraft_room room; /* of its disk; ENOUGH for other nodes if we do not lead */
     bool learner;            /* it has no vote */
     const char *state;       /* in a word, such as "ok" or "down"; a constant */
+    bool seems_stalled;      /* it gave up leadership for a stalled disk, and has been connected but silent since */
     bool has_answered;       /* we lead, and it has answered a heartbeat ... */
     int64_t round_trip_us;   /* ... this fast ... */
     int64_t silent_us;       /* ... and this long ago */

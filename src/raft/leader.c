@@ -20,6 +20,7 @@ static void begin(struct server *server)
     server->leader_id = server->settings.id;
     server->hint.leader_silent = false;
     server->hint.span_us = 0;
+    server->disk_stall = (struct disk_stall){0};
     lease_drop(server);
     heartbeat_begin(server);
     growth_begin(server);
@@ -27,9 +28,12 @@ static void begin(struct server *server)
     replication_begin(server);
 }
 
-/* Queries are refused, because they have done nothing. Proposals keep waiting: the next leader's log decides them. */
+/* Queries are refused, because they have done nothing. Proposals keep waiting: the next leader's log decides them.
+ * Impatient proposers are usually released at the next candidacy, but a node whose disk hangs starts none. */
 static void end(struct server *server)
 {
+    if (server_disk_hangs(server) && server->commit_index < raft_log_last_index(&server->raft_log))
+        proposals_release_impatient(server);
     reads_abandon(server);
     applier_end_queries(server->applier);
     replicas_end(server);
@@ -66,6 +70,7 @@ static void handle_answer(struct server *server)
     joining_answered(server);
     departure_answered(server);
     succession_answered(server);
+    disk_stall_answered(server);
 }
 
 static void handle_snapshot_answer(struct server *server)
@@ -103,14 +108,6 @@ static void handle_message(struct server *server)
 
 /* ---- Deadlines ---- */
 
-/* The only voter goes on leading with a slow disk, because nobody could take its place. So does a leader that drains,
- * because it could not follow a successor without saving the new term (departure.h). */
-static bool waits_for_disk(const struct server *server)
-{
-    bool drains = server->departure.stops && server->stop_phase == RUNNING;
-    return server->room.own == MAILRAFT_ROOM_ENOUGH && (quorum_voters(server) == 1 || drains);
-}
-
 /* Steps down if no majority has answered for the maximum election timeout, because others may have elected a leader. */
 static bool check_quorum(struct server *server)
 {
@@ -122,23 +119,6 @@ static bool check_quorum(struct server *server)
         server_transition(server, FOLLOWER, "fewer members than a majority have the folder that the cluster knows");
     else
         server_transition(server, FOLLOWER, "no majority answered for %.1f ms", (double)silent_us / 1000);
-    return false;
-}
-
-/* Steps down if our disk hangs, because others can make progress without it. */
-static bool check_disk(struct server *server)
-{
-    if (!server_disk_hangs(server))
-        return true;
-    if (waits_for_disk(server)) {
-        if (server_may_warn(server, &server->warnings.disk_us))
-            log_warn(server->log, "Writes wait, because the disk does not answer waited_ms=%" PRId64,
-                     (server->now_us - server->unsaved_since_us) / 1000);
-        return true;
-    }
-    server_transition(server, FOLLOWER, "the disk has not answered for %" PRId64 " ms",
-                      (server->now_us - server->unsaved_since_us) / 1000);
-    proposals_release_impatient(server);
     return false;
 }
 
@@ -183,8 +163,7 @@ static void append_time(struct server *server)
 static int64_t next_deadline_us(const struct server *server)
 {
     int64_t due_us = heartbeat_quorum_us(server) + server->settings.election_timeout_max_us;
-    if (server->unsaved_since_us != CLOCK_NEVER && !waits_for_disk(server))
-        due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
+    due_us = clock_earlier(due_us, disk_stall_next_us(server));
     due_us = clock_earlier(due_us, replication_next_us(server));
     due_us = clock_earlier(due_us, trials_next_us(server));
     due_us = clock_earlier(due_us, reads_next_us(server));
@@ -196,7 +175,7 @@ static int64_t next_deadline_us(const struct server *server)
  * seems to be missing. */
 static void meet_deadlines(struct server *server)
 {
-    if (!check_quorum(server) || !check_disk(server) || !check_machine(server) || !succession_check(server))
+    if (!check_quorum(server) || !disk_stall_check(server) || !check_machine(server) || !succession_check(server))
         return;
     append_time(server);
     replicas_check(server);

@@ -38,6 +38,7 @@ struct peer {
     int64_t spoke_us;                            /* when its last message arrived ... */
     raft_term spoke_term; /* ... and evidence.term then, if it or we led that term; otherwise 0 */
     int64_t closed_us;    /* when its urgent connection last closed right after a message; 0: never */
+    int64_t stalled_us;   /* when it last named a stalled disk as its reason to give up leadership; 0: never */
 
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;

@@ -44,6 +44,7 @@
 #include "mail/mailbox.h"
 #include "raft/commit.h"
 #include "raft/departure.h"
+#include "raft/disk_stall.h"
 #include "raft/heartbeat.h"
 #include "raft/machine/applier.h"
 #include "raft/machine/compaction.h"
@@ -126,7 +127,7 @@ struct warnings {
     int64_t stranger_us; /* mail of a node that is no member */
     int64_t leap_us;     /* a term that is out of reach */
     int64_t nonsense_us; /* what no correct member says */
-    int64_t disk_us;     /* the only voter waits for its disk */
+    int64_t disk_us;     /* a leader waits for its disk */
 };
 
 /* How far this node has come in stopping. The phase only moves down this list. */
@@ -202,6 +203,7 @@ struct server {
     int64_t term_begin_us;           /* the time of that entry */
     struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
     struct handover handover;        /* transfer.h */
+    struct disk_stall disk_stall;    /* disk_stall.h */
 
     /* ---- The node around the server ---- */
 

@@ -35,7 +35,7 @@ struct node_settings {
     int64_t election_timeout_min_us;
     int64_t election_timeout_max_us; /* each timeout is drawn from [min, max) */
     int64_t heartbeat_us;
-    int64_t disk_stall_us;      /* a leader steps down if its disk has not answered for this long */
+    int64_t disk_stall_us;      /* a disk that has not answered for this long has stalled (disk_stall.h) */
     bool fast_failover;         /* stand before the timeout if the leader's connection closes */
     bool counts_downtime;       /* the cluster's time goes on through an outage (requests/downtime.h) */
     int64_t preference_wait_us; /* how long a voter with a higher priority must be fit before it leads (succession.h) */

@@ -97,10 +97,19 @@ bool succession_is_ready(const struct server *server, int position)
     return rank_of(server, position) >= RANK_READY;
 }
 
+raft_id succession_best_with(const struct server *server, raft_index index)
+{
+    int best = -1;
+    for (int i = 0; i < server->peer_count; i++)
+        if (succession_is_ready(server, i) && server->peers[i].progress.match_index >= index &&
+            (best < 0 || is_better(server, i, best)))
+            best = i;
+    return best >= 0 ? server->peers[best].id : 0;
+}
+
 raft_id succession_best(const struct server *server)
 {
-    int best = choose(server, succession_is_ready);
-    return best >= 0 ? server->peers[best].id : 0;
+    return succession_best_with(server, 0);
 }
 
 /* ---- The back-off ---- */
@@ -408,7 +417,7 @@ static bool await_proof(struct server *server, int position)
 void succession_prefer(struct server *server)
 {
     int next = server->succession.chosen_term != server->current_term ? choose_superior(server) : -1;
-    if (next < 0 || !links_can_be_proven(server) || !joining_may_change(server) ||
+    if (next < 0 || server_disk_hangs(server) || !links_can_be_proven(server) || !joining_may_change(server) ||
         server->configuration.joining_id != 0 || server->configuration.leaving_id != 0) {
         server->probing.asked_id = 0;
     } else if (await_proof(server, next) && server->now_us >= due_us(server, next)) {

@@ -7,6 +7,7 @@
  *     reason                             the successor                           the leader waits for
  *     we stop, or our data is wrong      answers                                 it to have our log
  *     our disk is short of room          has more room                           it to have our log
+ *     our disk has stalled               is ready, and has the probe             a probe (disk_stall.h)
  *     stuck links cost us the majority   is left to an election                  our back-off, unless commits fail
  *     lossy links stall our commits      has good links, and can win without us  our back-off
  *     several of our links are stuck     is ready                                nothing, but tries this only once
@@ -22,7 +23,8 @@
  *            replay beside a voter that does not decline. A replay applies entries that were committed long ago.
  *            A voter also lets a higher priority stand first (timer.h). But each voter stands in the end, even with
  *            priority 0, because it may be the only one that can win.
- * Priority:  it moves nothing while the members change, or in a term whose leader an operator has chosen.
+ * Priority:  it moves nothing while the members change, while our disk is stalled, or in a term whose leader an
+ *            operator has chosen.
  * Threads:   the server's thread. */
 #ifndef RAFT_SUCCESSION_H
 #define RAFT_SUCCESSION_H
@@ -74,6 +76,7 @@ const char *succession_obstacle(const struct server *server, bool is_told);
 
 bool succession_is_ready(const struct server *server, int position);
 raft_id succession_best(const struct server *server); /* of the voters that are ready; 0: there is none */
+raft_id succession_best_with(const struct server *server, raft_index index); /* likewise, of those with this entry */
 
 bool succession_stop(struct server *server);     /* starts HANDING_OVER; false: no follower could take over now */
 void succession_answered(struct server *server); /* a log has grown, so a successor may have all of ours */

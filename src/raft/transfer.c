@@ -13,6 +13,7 @@ void transfer_tell_to_stand(struct server *server, raft_id id)
     struct message request = {.type_of_message = TIMEOUT_NOW, .curr_term = server->current_term};
     request.is_chosen = id == server->handover.successor_id && server->handover.reason == RESIGNATION_TRANSFER;
     evidence_resign(server, true);
+    evidence_announce(server, id);
     evidence_tell(server, &request);
     server_send(server, id, &request);
 }
@@ -32,5 +33,8 @@ void transfer_go_on(struct server *server)
     if (next->progress.match_index < last || server->commit_index < last || !next->connected[CHANNEL_URGENT])
         return;
     transfer_tell_to_stand(server, next->id);
-    server_transition(server, FOLLOWER, "planned hand-over to %d", next->id);
+    if (server->handover.reason == RESIGNATION_DISK)
+        disk_stall_step_down(server, server->disk_stall.waited_us);
+    else
+        server_transition(server, FOLLOWER, "planned hand-over to %d", next->id);
 }

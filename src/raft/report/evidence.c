@@ -18,8 +18,9 @@ static const struct note *find(const struct server *server, enum note_kind kind,
 static enum change_cause cause_seen_here(const struct server *server)
 {
     raft_id old_id = server->evidence.leader_id;
+    const struct note *resigned = find(server, NOTE_RESIGNED, old_id);
     if (find(server, NOTE_HANDOVER, 0) != NULL)
-        return CHANGE_HANDOVER;
+        return resigned != NULL && resigned->resignation == RESIGNATION_DISK ? CHANGE_STEPPED_DOWN : CHANGE_HANDOVER;
     if (old_id == server->settings.id)
         return CHANGE_STEPPED_DOWN;
     return find(server, NOTE_CLOSED, old_id) != NULL ? CHANGE_CLOSED : CHANGE_SILENCE;
@@ -205,6 +206,8 @@ void evidence_message(struct server *server)
         server->evidence.heartbeat_time_us = message->time_us;
     if (message->resignation != RESIGNATION_NONE)
         note_resignation(server, message->server_id, message->prev_term, message->resignation);
+    if (message->resignation == RESIGNATION_DISK)
+        peer->stalled_us = server->now_us;
     if ((message->transfer || message->type_of_message == TIMEOUT_NOW) && find(server, NOTE_HANDOVER, 0) == NULL)
         diary_add(&server->diary, server_note(server, NOTE_HANDOVER, 0, 0), "hears of a hand-over from node %d",
                   message->server_id);
@@ -229,6 +232,14 @@ void evidence_restarted(struct server *server, struct peer *peer)
     if (note.term != 0)
         diary_add(&server->diary, note, "finds that node %d was started again", peer->id);
     peer->spoke_term = 0;
+    peer->stalled_us = 0;
+}
+
+bool evidence_seems_stalled(const struct server *server, const struct peer *peer)
+{
+    int64_t silent_from_us = peer->stalled_us + server->settings.election_timeout_max_us;
+    return peer->stalled_us != 0 && peer->connected[CHANNEL_URGENT] && peer->spoke_us < silent_from_us &&
+           peer->probed_us < silent_from_us;
 }
 
 /* ---- Giving up the lead ---- */
@@ -335,4 +346,13 @@ void evidence_tell(const struct server *server, struct message *message)
     if (find(server, NOTE_GAVE_WAY, server->settings.id) != NULL)
         message->resignation = RESIGNATION_PRIORITY;
     message->prev_term = note->term;
+}
+
+void evidence_announce(struct server *server, raft_id successor_id)
+{
+    struct message answer = {.type_of_message = RESPONSE_PRE_VOTE, .curr_term = server->current_term};
+    evidence_tell(server, &answer);
+    for (int i = 0; i < server->peer_count && answer.resignation == RESIGNATION_DISK; i++)
+        if (server_has_follower(server, i) && server->peers[i].id != successor_id)
+            server_send(server, server->peers[i].id, &answer);
 }

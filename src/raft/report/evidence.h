@@ -37,10 +37,18 @@ void evidence_message(struct server *server); /* the present message is acceptab
 void evidence_closed(struct server *server, struct peer *peer);    /* its urgent connection has closed */
 void evidence_restarted(struct server *server, struct peer *peer); /* a new process of it has connected */
 
+/* Returns whether a peer has given up leadership for a stalled disk, and has been connected but silent since. */
+bool evidence_seems_stalled(const struct server *server, const struct peer *peer);
+
 /* Notes why we give up the lead. Only the first call in a term counts. */
 void evidence_resign(struct server *server, bool hands_over);
 
 /* Adds that reason to a message, unless we have heard of a successor. */
 void evidence_tell(const struct server *server, struct message *message);
+
+/* Tells the followers other than the successor if a stalled disk is the reason for a transfer. They would otherwise
+ * count it as planned. The message is a refused pre-vote of no round, from which every version takes only the
+ * reason. */
+void evidence_announce(struct server *server, raft_id successor_id);
 
 #endif

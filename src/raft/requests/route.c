@@ -97,6 +97,7 @@ static void describe_member(const struct server *server, int position, struct me
     member->stuck_from = peer->links.stuck_from;
     member->refused = peer->connected[CHANNEL_URGENT] ? peer->credentials.refused : 0;
     member->is_lossy = peer->loss.is_lossy;
+    member->seems_stalled = evidence_seems_stalled(server, peer);
     if (position == server->self) {
         member->room = server->room.own;
         member->has_answered = we_lead;

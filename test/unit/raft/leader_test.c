@@ -125,7 +125,7 @@ Test(leader, steps_down_when_its_disk_hangs)
     stage_leader(sim);
     sim_disk_hang(sim, 1, true);
     stage_propose_line(sim, 1, "add 1");
-    for (int i = 0; i < 19; i++) {
+    for (int i = 0; i < 219; i++) { /* the followers acknowledge nothing, so it stays for ten more seconds */
         sim_run_us(sim, 50 * US);
         answer_all(sim);
         stage_propose_line(sim, 1, "add 1"); /* more entries do not extend the disk's time */
@@ -137,7 +137,28 @@ Test(leader, steps_down_when_its_disk_hangs)
             answer_all(sim);
     }
     cr_assert_eq(stage_server(sim)->role, FOLLOWER);
-    cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 1000 ms\""));
+    cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 11000 ms\""));
+    stage_close(sim);
+}
+
+Test(leader, steps_down_at_once_if_the_followers_have_working_disks_but_none_is_ready)
+{
+    struct sim *sim = stage_open(3);
+    stage_leader(sim);
+    sim_disk_hang(sim, 1, true);
+    stage_propose_line(sim, 1, "add 1");
+    for (int i = 0; i < 21 && stage_server(sim)->role == LEADER; i++) {
+        sim_run_us(sim, 50 * US);
+        for (raft_id peer = 2; peer <= 3; peer++) {
+            struct message answer =
+                stage_acknowledgement(sim, peer, CHANNEL_URGENT, raft_log_last_index(&stage_server(sim)->raft_log));
+            answer.round = stage_server(sim)->heartbeats.round;
+            answer.loading = true;
+            sim_deliver(sim, 1, &answer);
+        }
+    }
+    cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 10"));
+    cr_assert_not(sim_log_has(sim, 1, "Handing over"));
     stage_close(sim);
 }
 

@@ -1,0 +1,324 @@
+/* Scenarios with stalled disks, for all sizes of clusters (raft/disk_stall.h). */
+#include <ctype.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+
+#define VOTERS_MAX 7
+#define STALL_US   ((int64_t)SECOND) /* disk_stall_us */
+#define LIMIT_US   (STALL_US + DISK_STALL_EXTRA_US)
+#define RESUME_US  (3 * STALL_US) /* two transfers and an election, but far less than the limit */
+
+enum trait { PLAIN, LEASES, PRIORITIES, REMOVAL, TRAIT_COUNT };
+
+/* A set of nodes has one bit for each. Bit 0 is the first leader, and the others follow in the order of their ids. */
+static struct {
+    struct sim *sim;
+    int count;
+    raft_id leader;
+    raft_term term;
+} scene;
+
+TestSuite(stalls, .timeout = 300);
+
+static raft_id node_at(int place)
+{
+    return (scene.leader - 1 + place) % scene.count + 1;
+}
+
+static bool leads(struct sim *sim, void *id)
+{
+    return sim_leader(sim) == *(const raft_id *)id;
+}
+
+static const char *ask(raft_id id, const char *command)
+{
+    static char answer[200];
+    struct caller *caller = caller_open(scene.sim, id);
+    snprintf(answer, sizeof answer, "%s", caller_ask(caller, "%s", command));
+    caller_close(caller);
+    return answer;
+}
+
+static void note_leader(void)
+{
+    served_settle(scene.sim);
+    scene.leader = sim_leader(scene.sim);
+    scene.term = scene.sim->led_term;
+}
+
+static struct sim *open_scene(uint64_t seed, int count, enum trait trait)
+{
+    struct sim *sim = scene.sim = sim_new(seed);
+    scene.count = count;
+    sim_log_keep(sim);
+    sim_serve(sim, 3 * LIMIT_US);
+    for (raft_id id = 1; id <= count; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, count);
+        settings.segment_bytes = UINT64_C(392) * 1024;
+        settings.lease_us = trait == LEASES ? (uint32_t)(2 * settings.heartbeat_us) : 0;
+        if (trait == PRIORITIES)
+            placement_set_priority(&settings.members.list[id - 1].placement, 100 - 10 * id);
+        sim_add_node(sim, &settings);
+    }
+    cr_assert(trait != PRIORITIES || sim_run_until(sim, 2 * PREFERENCE_WAIT_US, leads, &(raft_id){1}));
+    note_leader();
+    for (raft_id id = 1; id <= count; id++)
+        cr_assert_str_eq(ask(id, "SET color blue"), "OK");
+    served_settle(sim);
+    return sim;
+}
+
+static void hang(unsigned nodes, bool hangs)
+{
+    for (int place = 0; place < scene.count; place++)
+        if ((nodes >> place & 1) != 0)
+            sim_disk_hang(scene.sim, node_at(place), hangs);
+}
+
+static bool has_majority(unsigned nodes, int voters)
+{
+    return 2 * __builtin_popcount(nodes & ((1u << voters) - 1)) > voters;
+}
+
+/* With the trait REMOVAL, the last node is removed during the stall. Returns how many voters stay. */
+static int lasting_voters(int count, enum trait trait)
+{
+    return trait == REMOVAL && count > 1 ? count - 1 : count;
+}
+
+static void begin_removal(enum trait trait)
+{
+    if (lasting_voters(scene.count, trait) < scene.count)
+        sim_order(scene.sim, scene.leader,
+                  &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, node_at(scene.count - 1), 0});
+}
+
+static void for_all_stalls(int count_min, int count_max, void (*try)(int count, unsigned stalled, enum trait trait))
+{
+    for (int count = count_min; count <= count_max; count++)
+        for (unsigned stalled = 1; stalled < 1u << count; stalled++)
+            for (enum trait trait = PLAIN; trait < TRAIT_COUNT; trait++)
+                try(count, stalled, trait);
+}
+
+/* ---- A majority has working disks ---- */
+
+/* Sends one write after the other. None may fail, or take longer than RESUME_US. */
+static void write_for(struct caller *writer, int64_t us)
+{
+    for (int64_t end_us = sim_now_us(scene.sim) + us; sim_now_us(scene.sim) < end_us;) {
+        int64_t began_us = sim_now_us(scene.sim);
+        const char *answer = caller_ask(writer, "INCR count");
+        cr_assert(isdigit(answer[0]), "%s", answer);
+        cr_assert_leq(sim_now_us(scene.sim) - began_us, RESUME_US, "writes wait although a majority is healthy");
+        sim_run_us(scene.sim, INT64_C(100) * MS);
+    }
+}
+
+static void stall_a_minority(int count, unsigned stalled, enum trait trait)
+{
+    if (!has_majority(~stalled, count) || !has_majority(~stalled, lasting_voters(count, trait)))
+        return;
+    struct sim *sim = open_scene(stalled, count, trait);
+    struct caller *writer = caller_open(sim, node_at(__builtin_ctz(~stalled)));
+    begin_removal(trait);
+    for (int place = 0; place < count; place++) {
+        hang(stalled & 1u << place, true);
+        if ((stalled >> place & 1) != 0 && sim_random(sim) % 2 == 0)
+            write_for(writer, sim_draw_us(sim, 2 * STALL_US));
+    }
+    write_for(writer, RESUME_US);
+    for (int place = 0; place < count; place++)
+        cr_assert((stalled >> place & 1) == 0 || sim_leader(sim) != node_at(place),
+                  "a leader with a stalled disk stays although a majority is healthy");
+    caller_close(writer);
+    sim_free(sim);
+}
+
+Test(stalls, of_any_minority_of_up_to_five_voters_let_writes_resume)
+{
+    for_all_stalls(1, 5, stall_a_minority);
+}
+
+Test(stalls, of_any_minority_of_six_or_seven_voters_let_writes_resume, IS_SLOW)
+{
+    for_all_stalls(6, VOTERS_MAX, stall_a_minority);
+}
+
+Test(stalls, of_the_leader_cost_no_election_timeout_and_skip_a_preferred_voter_that_has_stalled_too)
+{
+    struct sim *sim = open_scene(1, 5, PRIORITIES);
+    struct caller *writer = caller_open(sim, 5);
+    sim_disk_hang(sim, 1, true);
+    cr_assert_str_eq(caller_ask(writer, "INCR count"), "1");
+    sim_run_us(sim, STALL_US - INT64_C(10) * MS);
+    sim_disk_hang(sim, 2, true);
+    sim_run_us(sim, INT64_C(20) * MS);
+    cr_assert_eq(sim_leader(sim), 3);
+    cr_assert_eq(sim->led_term, scene.term + 1);
+    cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 1000 ms\""));
+    caller_close(writer);
+    sim_free(sim);
+}
+
+Test(stalls, of_the_leader_end_its_term_although_its_write_queue_is_full)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    struct caller *writer = caller_open(sim, scene.leader);
+    static char value[500];
+    memset(value, 'v', sizeof value - 1);
+    sim_server(sim, scene.leader)->settings.queue_bytes_max = 4 * sizeof value;
+    hang(1, true);
+    for (int i = 0; caller_waits(writer) == 0; i++) {
+        cr_assert_lt(i, 180, "the queue never fills");
+        caller_say(writer, "SET key %s", value);
+        sim_run_us(sim, INT64_C(5) * MS);
+        if (caller_has_answer(writer))
+            cr_assert_str_eq(caller_take(writer), "OK");
+    }
+    cr_assert_eq(sim_leader(sim), scene.leader);
+    sim_run_us(sim, STALL_US);
+    cr_assert_eq(sim->led_term, scene.term + 1);
+    cr_assert_str_eq(ask(node_at(1), "INCR count"), "1");
+    caller_close(writer);
+    sim_free(sim);
+}
+
+Test(stalls, that_end_only_for_the_followers_lead_to_a_transfer)
+{
+    for (int count = 3; count <= VOTERS_MAX; count++) {
+        struct sim *sim = open_scene(1, count, PLAIN);
+        struct caller *writer = caller_open(sim, node_at(1));
+        hang(~0u, true);
+        caller_say(writer, "INCR count");
+        sim_run_us(sim, 4 * STALL_US);
+        hang(~1u, false);
+        cr_assert_str_eq(caller_wait(writer), "1");
+        sim_run_us(sim, STALL_US);
+        cr_assert(sim_log_has(sim, scene.leader, "Handing over to"));
+        cr_assert_eq(sim->led_term, scene.term + 1);
+        caller_close(writer);
+        sim_free(sim);
+    }
+}
+
+/* ---- No majority can do without the leader ---- */
+
+/* Lets time pass. Meanwhile, the first `readers` nodes must reply to reads, and the leader must stay. */
+static void read_for(int readers, int64_t us)
+{
+    for (int64_t end_us = sim_now_us(scene.sim) + us; sim_now_us(scene.sim) < end_us;) {
+        sim_run_us(scene.sim, clock_earlier(STALL_US, end_us - sim_now_us(scene.sim)));
+        cr_assert_eq(sim_server(scene.sim, scene.leader)->role, LEADER,
+                     "a leader gives up although nobody can do better");
+        for (int place = 0; place < readers; place++)
+            cr_assert_str_eq(ask(node_at(place), "GET color"), "\"blue\"");
+    }
+}
+
+static void end_without_election(struct caller *writer, const char *answer)
+{
+    hang(~0u, false);
+    cr_assert_str_eq(caller_wait(writer), answer);
+    read_for(1, STALL_US);
+    cr_assert_eq(scene.sim->led_term, scene.term);
+    caller_close(writer);
+    sim_free(scene.sim);
+}
+
+static void stall_too_many(int count, unsigned stalled, enum trait trait)
+{
+    int voters = lasting_voters(count, trait);
+    if (has_majority(~stalled & ~1u, count) || has_majority(~stalled & ~1u, voters))
+        return;
+    struct sim *sim = open_scene(stalled, count, trait);
+    struct caller *writer = caller_open(sim, node_at(voters - 1));
+    hang(stalled, true);
+    begin_removal(trait);
+    caller_say(writer, "INCR count");
+    read_for(voters, LIMIT_US - INT64_C(100) * MS);
+    end_without_election(writer, "1");
+}
+
+Test(stalls, of_too_many_of_up_to_three_voters_cause_no_election_and_stop_no_read)
+{
+    for_all_stalls(1, 3, stall_too_many);
+}
+
+Test(stalls, of_too_many_of_four_to_seven_voters_cause_no_election_and_stop_no_read, IS_SLOW)
+{
+    for_all_stalls(4, VOTERS_MAX, stall_too_many);
+}
+
+Test(stalls, that_reach_the_followers_later_and_leave_them_earlier_cause_no_election)
+{
+    for (int count = 3; count <= VOTERS_MAX; count++) {
+        struct sim *sim = open_scene(1, count, PLAIN);
+        struct caller *writer = caller_open(sim, node_at(1));
+        hang(1, true);
+        cr_assert_str_eq(caller_ask(writer, "INCR count"), "1", "the followers commit without the leader's disk");
+        sim_run_us(sim, STALL_US / 2);
+        hang(~0u, true);
+        caller_say(writer, "INCR count");
+        read_for(count, 4 * STALL_US);
+        hang(~1u, false);
+        read_for(count, STALL_US / 4);
+        end_without_election(writer, "2");
+    }
+}
+
+Test(stalls, put_off_a_transfer_to_a_higher_priority)
+{
+    struct sim *sim = open_scene(1, 3, PRIORITIES);
+    sim_run_us(sim, INT64_C(7) * PREFERENCE_WAIT_US); /* so node 1 has not failed as a leader */
+    sim_kill(sim, 1);
+    note_leader();
+    sim_restart(sim, 1);
+    sim_run_us(sim, PREFERENCE_WAIT_US / 2);
+    struct caller *writer = caller_open(sim, 1);
+    sim_disk_hang(sim, 2, true);
+    sim_disk_hang(sim, 3, true);
+    caller_say(writer, "INCR count");
+    read_for(3, LIMIT_US - STALL_US);
+    hang(~0u, false);
+    cr_assert_str_eq(caller_wait(writer), "1");
+    cr_assert(sim_run_until(sim, 2 * STALL_US, leads, &(raft_id){1}), "the transfer was due during the stall");
+    caller_close(writer);
+    sim_free(sim);
+}
+
+Test(stalls, hold_up_only_the_reads_of_a_key_that_is_due_to_expire)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    struct caller *reader = caller_open(sim, node_at(1));
+    cr_assert_str_eq(caller_ask(reader, "SET lock mine PX 2000"), "OK");
+    hang(~0u, true);
+    read_for(3, 3 * STALL_US);
+    caller_say(reader, "GET lock");
+    read_for(3, STALL_US);
+    cr_assert_not(caller_has_answer(reader), "a key expires only with an entry");
+    end_without_election(reader, "nil");
+}
+
+/* The leader cannot tell this from a stall of the follower that it does not reach. */
+Test(stalls, end_the_term_at_the_limit_so_that_followers_behind_a_cut_link_take_over)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    struct caller *writer = caller_open(sim, node_at(1));
+    sim_cut(sim, scene.leader, node_at(2));
+    sim_cut(sim, node_at(2), scene.leader);
+    hang(1, true);
+    caller_say(writer, "INCR count");
+    read_for(2, LIMIT_US - INT64_C(100) * MS);
+    sim_run_us(sim, STALL_US);
+    cr_assert(sim_log_has(sim, scene.leader, "cause=\"the disk has not answered for 11000 ms\""));
+    cr_assert(caller_has_answer(writer));
+    cr_assert_str_eq(caller_take(writer), "1");
+    caller_close(writer);
+    sim_free(sim);
+}
