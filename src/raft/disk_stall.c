@@ -34,12 +34,15 @@ void disk_stall_step_down(struct server *server, int64_t waited_us)
 
 /* ---- Probes ---- */
 
-/* Returns whether a probe would harm a script. Between the parts of a trial, any other entry voids them. An exclusive
- * trial may have to run again, so it gets no further probe until the previous one is on our disk (trials.h). */
+/* Returns whether a probe would harm a script (trials.h). Between the parts of a trial, any other entry voids them. An
+ * exclusive trial waits until the log is committed. If every sync counts as a stall, each probe would cause the next
+ * one, and that trial would never begin. So it gets no probe while that of an earlier stall is still being synced. */
 static bool disturbs_trial(const struct server *server)
 {
-    return server->trials.log.part_index != 0 ||
-           (server->trials.exclusive && server->disk_stall.probe_index > server->raft_log.durable_index);
+    const struct disk_stall *stall = &server->disk_stall;
+    bool syncs_probe =
+        stall->probe_index > server->raft_log.durable_index && stall->probe_us < server->unsaved_since_us;
+    return server->trials.log.part_index != 0 || (server->trials.exclusive && syncs_probe);
 }
 
 static void probe(struct server *server)
@@ -94,8 +97,8 @@ bool disk_stall_check(struct server *server)
     }
     if (!must_stay(server))
         probe(server);
-    bool has_just_asked = server->now_us - server->disk_stall.probe_us < server->settings.heartbeat_us;
-    if (!has_just_asked && server_may_warn(server, &server->warnings.disk_us))
+    bool has_just_asked = server->now_us - server->disk_stall.probe_us < server->settings.disk_stall_us / 2;
+    if (!has_just_asked && server->handover.successor_id == 0 && server_may_warn(server, &server->warnings.disk_us))
         log_warn(server->log, "Writes wait, because the disk does not answer waited_ms=%" PRId64,
                  waited_us(server) / 1000);
     return true;

@@ -207,6 +207,27 @@ Test(stalls, that_end_only_for_the_followers_lead_to_a_transfer)
     }
 }
 
+Test(stalls, that_end_only_for_the_followers_lead_to_a_transfer_beside_slow_scripts)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    struct caller *scripts[] = {caller_open(sim, scene.leader), caller_open(sim, node_at(1))};
+    sim->script_us = INT64_C(100) * MS;
+    hang(~0u, true);
+    caller_say(scripts[0], "INCR count");
+    for (int i = 0; i < 500; i++) {
+        if (i == 400)
+            hang(~1u, false);
+        caller_take(scripts[i % 2]);
+        if (caller_waits(scripts[i % 2]) == 0)
+            caller_say(scripts[i % 2], "EVAL return(1) 0");
+        sim_run_us(sim, INT64_C(10) * MS);
+    }
+    cr_assert_eq(sim->led_term, scene.term + 1);
+    caller_close(scripts[0]);
+    caller_close(scripts[1]);
+    sim_free(sim);
+}
+
 /* ---- No majority can do without the leader ---- */
 
 /* Lets time pass. Meanwhile, the first `readers` nodes must reply to reads, and the leader must stay. */
@@ -217,7 +238,7 @@ static void read_for(int readers, int64_t us)
         cr_assert_eq(sim_server(scene.sim, scene.leader)->role, LEADER,
                      "a leader gives up although nobody can do better");
         for (int place = 0; place < readers; place++)
-            cr_assert_str_eq(ask(node_at(place), "GET color"), "\"blue\"");
+            cr_assert_str_eq(ask(node_at(place), "GET color"), "\"blue\"", "reads stop during a short stall");
     }
 }
 
