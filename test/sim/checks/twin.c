@@ -425,12 +425,22 @@ struct script_run {
     bool is_refused;  /* a limit has refused one, and the script has not begun to make room since */
 };
 
+/* Returns whether a consumer has found nothing, in a run with a memory limit. The twin has no limit, so it then creates
+ * that consumer, which a full store does not (xconsumer_note_attempt). */
+static bool may_lack_consumer(const struct replay *replay, enum store_op op)
+{
+    return the_sim->memory_bytes_max != 0 &&
+           ((op == STORE_XAUTOCLAIM && cable_begins(replay->rest, "*3\r\n$3\r\n0-0\r\n*0\r\n*0\r\n")) ||
+            (op == STORE_XREADGROUP && cable_begins(replay->rest, "$-1\r\n")));
+}
+
 /* Runs one command of a script, and notes whether it was refused or has changed data. A removal of expired keys does
  * not count, because the real store may have removed them earlier. */
 static void run_in_script(struct replay *replay, struct script_run *run, const struct text *words, size_t count)
 {
     enum store_op op = command_of(words, count, &replay->out)->op;
-    bool is_certain = replay->rest[0] != '-' && !keyspace_has_expired(databases_at(replay->databases, 0));
+    bool is_certain = replay->rest[0] != '-' && !keyspace_has_expired(databases_at(replay->databases, 0)) &&
+                      !may_lack_consumer(replay, op);
     uint64_t digest = databases_digest(replay->databases);
 
     if (cable_begins(replay->rest, "-OOM ") || cable_begins(replay->rest, "-MISCONF "))
