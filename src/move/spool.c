@@ -88,12 +88,8 @@ void spool_close(struct spool *spool)
 
 bool spool_append(struct spool *spool, struct text bytes, struct mailraft_error *err)
 {
-    for (size_t at = 0; at < bytes.size;) {
-        ssize_t written = write(spool->fd, bytes.bytes + at, bytes.size - at);
-        if (written < 0)
-            return error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the data in %s; set TMPDIR", temporary_folder());
-        at += (size_t)written;
-    }
+    if (!sync_steps_write(&spool->steps, spool->fd, bytes.bytes, bytes.size))
+        return error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the data in %s; set TMPDIR", temporary_folder());
     spool->size += bytes.size;
     return true;
 }

@@ -6,12 +6,14 @@
 
 #include "move/choice.h"
 #include "client/remote.h"
+#include "mailraftd/backups/sync_steps.h"
 #include "rdb/rdb_writer.h"
 
 struct spool {
     const char *name; /* of the side */
     int fd;           /* -1: it is closed */
     uint64_t size;
+    struct sync_steps steps;
     uint64_t lacks;           /* that were named and left out while the spool was made */
     struct names lacking;     /* as in struct choice; complete after copy_check() */
     struct capacity capacity; /* of the target. All readings share it, so that they leave out the same keys */

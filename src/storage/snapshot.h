@@ -83,7 +83,7 @@ struct snapshot_writer {
     uint64_t size;          /* of what was written */
     uint64_t synced;        /* how much of it is durable */
     uint64_t checksum;      /* the last one */
-    bool rests;             /* the caller may set this at any time, to sync after each 256 KiB */
+    bool rests;             /* the caller may set this at any time, to sync a fast disk after each 256 KiB */
     int64_t fastest_sync_us;
     struct mailraft_buffer buffer;
 };

@@ -62,14 +62,7 @@ bool draft_open(struct draft *draft, const char *path, mode_t mode, struct mailr
 
 bool draft_write(struct draft *draft, const void *bytes, size_t size, struct mailraft_error *err)
 {
-    for (size_t at = 0; at < size;) {
-        ssize_t written = write(draft->fd, (const char *)bytes + at, size - at);
-        if (written < 0 && errno != EINTR)
-            return fail(draft, "write", err);
-        if (written > 0)
-            at += (size_t)written;
-    }
-    return true;
+    return sync_steps_write(&draft->steps, draft->fd, bytes, size) || fail(draft, "write", err);
 }
 
 bool draft_sync(struct draft *draft, struct mailraft_error *err)

@@ -10,10 +10,12 @@
 #include <sys/types.h>
 
 #include "base/disk.h"
+#include "mailraftd/backups/sync_steps.h"
 
 struct draft {
     int fd;
     bool is_stream;
+    struct sync_steps steps;
     char path[DISK_PATH_MAX];           /* without links; for a stream: its name in messages */
     char temporary[DISK_PATH_MAX + 16]; /* "": there is none */
 };

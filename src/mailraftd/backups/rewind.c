@@ -275,6 +275,7 @@ static bool pass_state(struct rewinding *work, struct exporter *exporter, FILE *
 {
     const struct mailraft_machine *machine = &work->machine;
     struct mailraft_buffer portion = {.bytes = NULL};
+    struct sync_steps steps = {.unsynced_bytes = 0};
     void *snapshot = machine->snapshot_begin(machine->context);
     bool good = true;
     for (bool more = true; good && more; buffer_clear(&portion)) {
@@ -284,7 +285,7 @@ static bool pass_state(struct rewinding *work, struct exporter *exporter, FILE *
                     : machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, work->err));
         if (good && (portion.size > 0 || !more))
             good = exporter != NULL ? exporter_read(exporter, portion.bytes, portion.size, !more, work->err)
-                                    : spill_write(file, &portion, more, work->err);
+                                    : spill_write(file, &steps, &portion, more, work->err);
     }
     machine->snapshot_end(machine->context, snapshot);
     buffer_fini(&portion);

@@ -44,12 +44,13 @@ FILE *spill_create(const char *other_folder, uint64_t bytes, struct mailraft_err
     return file;
 }
 
-bool spill_write(FILE *file, const struct mailraft_buffer *portion, bool more, struct mailraft_error *err)
+bool spill_write(FILE *file, struct sync_steps *steps, const struct mailraft_buffer *portion, bool more,
+                 struct mailraft_error *err)
 {
     const struct spill_head head = {portion->size, more};
-    bool good = fwrite(&head, sizeof head, 1, file) == 1 &&
-                (head.size == 0 || fwrite(portion->bytes, portion->size, 1, file) == 1) &&
-                (more || fseeko(file, 0, SEEK_SET) == 0);
+    int fd = fileno(file); /* only reads use the stream's buffer */
+    bool good = sync_steps_write(steps, fd, &head, sizeof head) &&
+                sync_steps_write(steps, fd, portion->bytes, portion->size) && (more || fseeko(file, 0, SEEK_SET) == 0);
     return good || error_raise_os(err, &STORAGE_ERROR, "Couldn't write a temporary file; set TMPDIR");
 }
 
