@@ -4,7 +4,7 @@
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all quick-programs cluster-programs \
         sim-programs test-alerts test-promises run-unit run-unit_sim run-scenarios test-new-user \
-        test-workers test-model cluster-setup run-cluster run-promises run-dist release-status
+        test-workers test-file-systems test-model cluster-setup run-cluster run-promises run-dist release-status
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -207,6 +207,17 @@ test-workers:
 	    MAILRAFTD=$(if $(RELEASE),$(call release_program,$(RELEASE)),$(B)/mailraftd) MAILRAFT_TOOL=$(B)/mailraft \
 	    MAILRAFT_MOVE=$(B)/mailraft-move CLIENTS=.build/clients ROUNDS=$(or $(ROUNDS),20) \
 	    test/run "workers: $$test" $(B)/workers.log $(ISOLATED_PYTHON) test/cluster/workers.py $$test || exit; done
+
+FILE_SYSTEMS ?= ext4 xfs
+
+test-file-systems:
+	@bin/install-packages $(QUICK_PACKAGES) e2fsprogs xfsprogs
+	@$(MAKE_ALL) $(JOBS) programs $(B)/preload.so
+	@$(MAKE_ALL) RELEASES=41c6272d release-program
+	@for each in $(FILE_SYSTEMS); do \
+	    for test in power_cuts_lose_no_acknowledged_write a_full_disk_rejects_writes_and_fails_no_frame; do \
+	        $(CLUSTER_PROGRAMS) FILE_SYSTEM=$$each test/run "$$each: $$test" $(B)/file-systems.log \
+	        $(filter-out --map-root-user,$(ISOLATED_PYTHON)) test/cluster/file_systems.py $$test || exit; done; done
 
 test-chart:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -419,6 +430,7 @@ help-tests:
 	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
+	@echo 'make test-file-systems    cut the power of a real ext4 and XFS, and fill them. Needs root and a loop device.'
 	@echo 'make test-workers         run real workers of job queues through ROUNDS=n restarts and faults (default: 20).'
 	@echo '                          FILTER=outages selects one test. RELEASE=commit tests the node of a release.'
 	@echo 'make test-chart           test the image, and the chart with a control plane. Needs root. QUICK=1: a part.'

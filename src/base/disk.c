@@ -156,6 +156,12 @@ bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error 
     return result == 0 || fail(err, "truncate", file->path);
 }
 
+/* With FALLOC_FL_KEEP_SIZE, a log file would look truncated. */
+bool disk_reserve(struct disk_file *file, uint64_t offset, uint64_t size)
+{
+    return fallocate(file->fd, 0, (off_t)offset, (off_t)size) == 0;
+}
+
 bool disk_lock(struct disk_file *file, struct mailraft_error *err)
 {
     if (flock(file->fd, LOCK_EX | LOCK_NB) == 0)

@@ -40,6 +40,11 @@ bool disk_sync(struct disk_file *file, struct mailraft_error *err);
 bool disk_size(struct disk_file *file, uint64_t *size, struct mailraft_error *err);
 bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error *err); /* may also grow the file */
 
+/* Allocates space for a range without writing it (fallocate(2)), and extends the file to the end of that range. Bytes
+ * that were never written read as zeros. The new size is durable after disk_sync(). Returns false if the file system
+ * cannot do that, for any reason. A part of the range may be allocated even then. */
+bool disk_reserve(struct disk_file *file, uint64_t offset, uint64_t size);
+
 /* Lets the following writes bypass the kernel's cache, if the file system allows that (O_DIRECT). They still need
  * disk_sync(). Their offset, size and address must be multiples of DISK_PAGE. Afterwards the caller must not read from
  * this handle. To read, it opens the file again. */

@@ -21,6 +21,7 @@ struct file_maker {
     struct pile *answers; /* the scribe's */
     struct thread thread;
     struct archive_limits archive;
+    atomic_bool is_late; /* of the segment that was asked for last; only the thread that asks writes it */
 
     /* Only its own thread uses the rest. */
     bool has_archive;
@@ -52,7 +53,8 @@ static bool check_space(const struct file_maker *maker, uint64_t needed, uint64_
 static bool make_if_room(const struct file_maker *maker, struct segment_header *header, struct mailraft_error *err)
 {
     uint64_t expected = space_beyond(maker, maker->needed_bytes - maker->spare_bytes);
-    if (!check_space(maker, maker->needed_bytes, 2 * header->size, err) || !segment_make(maker->data_dir, header, err))
+    if (!check_space(maker, maker->needed_bytes, 2 * header->size, err) ||
+        !segment_make(maker->data_dir, header, &maker->is_late, err))
         return false;
     if (space_beyond(maker, 0) >= expected || check_space(maker, maker->spare_bytes, 0, err))
         return true;
@@ -165,7 +167,13 @@ void file_maker_make(struct file_maker *maker, const struct segment_header *head
     letter->waiting_bytes = needs.waiting_bytes;
     letter->spare_bytes = needs.spare_bytes;
     letter->is_last_resort = needs.is_last_resort;
+    maker->is_late = false;
     pile_put(maker->pile, LANE_CONTROL, letter);
+}
+
+void file_maker_hurry(struct file_maker *maker)
+{
+    maker->is_late = true;
 }
 
 void file_maker_close(struct file_maker *maker)

@@ -8,6 +8,9 @@
  *            Otherwise the node could never recover from a full disk, because only a snapshot shortens the log.
  *            Each answer reports the *surplus*: the free space beyond what another such segment needs. On a small disk,
  *            segments are smaller, because the log can only shrink by whole ones.
+ * Late:      the zeros compete with the log for the disk's throughput, and lose during a bulk load. So if the scribe
+ *            calls file_maker_hurry(), the rest of that segment is only reserved. Syncs in that part take longer. The
+ *            maker never returns to a segment, because the scribe may be writing to it.
  * Archive:   the maker trims it (archive.h) before each segment, and every ten seconds after the first one.
  *            The archive keeps whole segments. So if its limit is small and strict, they are small, too.
  * Threads:   any thread may call these functions. Only the maker's own thread touches the disk. */
@@ -41,6 +44,9 @@ struct file_needs {
 
 /* Asks for a segment with the number, data id and version of this header. */
 void file_maker_make(struct file_maker *maker, const struct segment_header *header, struct file_needs needs);
+
+/* Says that the segment which was asked for last is late. Does nothing if it is finished. */
+void file_maker_hurry(struct file_maker *maker);
 
 void file_maker_close(struct file_maker *maker);   /* ends the thread after all that was asked for; twice is harmless */
 void file_maker_join(struct file_maker *maker);    /* frees the maker; call it after LETTER_FILE_MAKER_ENDED */

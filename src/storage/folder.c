@@ -221,7 +221,7 @@ static bool make_log(const struct folder *folder, uint64_t segment_bytes, const 
 {
     struct segment_header header = {
         .data_id = identity->data_id, .number = 1, .size = segment_size(1, segment_bytes, 0)};
-    return segment_make(folder->path, &header, err);
+    return segment_make(folder->path, &header, NULL, err);
 }
 
 /* Makes or replaces the identity. The caller syncs the folder. */

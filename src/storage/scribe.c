@@ -60,6 +60,7 @@ struct scribe {
     bool is_next_remade;     /* the next segment was damaged, and has been asked for again */
     bool is_next_aligned;    /* the next segment is known to have version 3 */
     bool maker_works;        /* the file maker owes an answer */
+    uint64_t asked_offset;   /* in the current segment, when the next one was last asked for */
     enum mailraft_room room; /* as the server was told */
     struct gathered gathered;
     struct letter *delayed; /* requests that need room which is not there yet; each names the one before as `next` */
@@ -168,6 +169,7 @@ static void make_next_file(struct scribe *scribe)
         .data_id = tail->header.data_id, .number = tail->header.number + 1, .is_aligned = tail->standing.is_aligned};
     assert(!scribe->maker_works);
     scribe->maker_works = true;
+    scribe->asked_offset = tail->offset;
     scribe->is_last_resort = needs_last_resort(scribe);
     scribe->is_next_aligned = next.is_aligned;
     file_maker_make(scribe->maker, &next,
@@ -180,6 +182,16 @@ static void ask_for_next_file(struct scribe *scribe)
 {
     scribe->next_file = NEXT_FILE_ASKED_FOR;
     make_next_file(scribe);
+}
+
+/* Hurries the file maker if we wait for its segment, or have used half of a segment since we asked for it. The offset
+ * alone says nothing, because a node may start in a segment that is nearly full. */
+static void hurry_if_late(struct scribe *scribe)
+{
+    const struct tail *tail = &scribe->appender.tail;
+    bool waits = scribe->gathered.entries != NULL || appender_is_full(&scribe->appender);
+    if (scribe->maker_works && (waits || tail->offset - scribe->asked_offset >= tail->header.size / 2))
+        file_maker_hurry(scribe->maker);
 }
 
 /* Handles a LETTER_FILE_MADE, and returns true. Returns false for any other letter. */
@@ -595,8 +607,10 @@ static bool go_on(struct scribe *scribe, int64_t now_us, struct mailraft_error *
 /* request: NULL if there is none. */
 static bool do_work(struct scribe *scribe, struct letter *request, int64_t now_us, struct mailraft_error *err)
 {
-    return (request == NULL ? go_on(scribe, now_us, err) : handle_request(scribe, request, err)) &&
-           promote_next_file(scribe, err);
+    if (!(request == NULL ? go_on(scribe, now_us, err) : handle_request(scribe, request, err)))
+        return false;
+    hurry_if_late(scribe);
+    return promote_next_file(scribe, err);
 }
 
 /* Ends the time in which scribe_merge_offset() may change a request. */

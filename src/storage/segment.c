@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/bytes.h"
 #include "base/wording.h"
@@ -175,33 +176,52 @@ bool segment_header_write(struct disk_file *file, const struct segment_header *h
 
 /* ---- Making a file ---- */
 
-/* Writes both copies of the header, and zeros everywhere else. A file that only got its size would have no place on the
- * disk yet. Syncs after each mebibyte, because the scribe syncs the current segment at the same time, and might
- * otherwise have to wait until the disk has stored this whole file. The last sync is left to the caller. */
-static bool write_empty(struct disk_file *file, const struct segment_header *header, struct mailraft_error *err)
+/* Fills a file with zeros behind its headers. A file that only got its size would have no place on the disk yet, and
+ * one that is only reserved needs a change of its metadata with each sync. Syncs after each mebibyte, because the
+ * scribe syncs the current segment at the same time, and might otherwise have to wait until the disk has stored this
+ * whole file. The last sync is left to the caller.
+ *
+ * If the reservation fails, the filling continues. So a full disk is still noticed here. */
+static bool fill(struct disk_file *file, uint64_t size, const uint8_t *zeros, const atomic_bool *is_late,
+                 struct mailraft_error *err)
+{
+    bool may_reserve = is_late != NULL;
+    for (uint64_t offset = SEGMENT_DATA_OFFSET, end; offset < size; offset = end) {
+        if (may_reserve && *is_late) {
+            if (disk_reserve(file, offset, size - offset))
+                return true;
+            may_reserve = false;
+        }
+        end = MIN(size, (offset / CHUNK_BYTES + 1) * CHUNK_BYTES);
+        if (!disk_write(file, offset, zeros, (size_t)(end - offset), err) ||
+            (end < size && end % BYTES_BEFORE_SYNC == 0 && !disk_sync(file, err)))
+            return false;
+    }
+    return true;
+}
+
+/* Writes both copies of the header, and fills the rest. */
+static bool write_empty(struct disk_file *file, const struct segment_header *header, const atomic_bool *is_late,
+                        struct mailraft_error *err)
 {
     uint8_t *memory = memory_new(CHUNK_BYTES + DISK_PAGE), *chunk = disk_align(memory);
-    bool written = true;
     disk_write_directly(file);
     segment_header_encode(chunk, header);
     segment_header_encode(chunk + SEGMENT_HEADER_COPY, header);
-    for (uint64_t offset = 0; written && offset < header->size; offset += CHUNK_BYTES) {
-        uint64_t left = header->size - offset;
-        written = disk_write(file, offset, chunk, left < CHUNK_BYTES ? (size_t)left : CHUNK_BYTES, err);
-        if (written && left > CHUNK_BYTES && (offset + CHUNK_BYTES) % BYTES_BEFORE_SYNC == 0)
-            written = disk_sync(file, err);
-        memset(chunk, 0, SEGMENT_DATA_OFFSET); /* the headers are only in the first chunk */
-    }
+    bool written = disk_write(file, 0, chunk, SEGMENT_DATA_OFFSET, err);
+    memset(chunk, 0, SEGMENT_DATA_OFFSET);
+    written = written && fill(file, header->size, chunk, is_late, err);
     memory_free(memory);
     return written;
 }
 
-static bool make_temporary(const char *path, const struct segment_header *header, struct mailraft_error *err)
+static bool make_temporary(const char *path, const struct segment_header *header, const atomic_bool *is_late,
+                           struct mailraft_error *err)
 {
     struct disk_file *file = disk_open(path, DISK_REPLACE, err);
     if (file == NULL)
         return false;
-    bool made = write_empty(file, header, err) && disk_sync(file, err);
+    bool made = write_empty(file, header, is_late, err) && disk_sync(file, err);
     disk_close(file);
     struct mailraft_error ignored;
     if (!made) /* the disk may be full: gives the space back */
@@ -209,14 +229,15 @@ static bool make_temporary(const char *path, const struct segment_header *header
     return made;
 }
 
-bool segment_make(const char *data_dir, struct segment_header *header, struct mailraft_error *err)
+bool segment_make(const char *data_dir, struct segment_header *header, const atomic_bool *is_late,
+                  struct mailraft_error *err)
 {
     assert(header->size > SEGMENT_DATA_OFFSET);
     char temporary[DISK_PATH_MAX], path[DISK_PATH_MAX], folder[DISK_PATH_MAX];
     path_with_ending(data_dir, header->number, ".tmp", temporary);
     segment_path(data_dir, header->number, path);
     random_bytes(&header->salt, sizeof header->salt);
-    return make_temporary(temporary, header, err) && disk_rename(temporary, path, err) &&
+    return make_temporary(temporary, header, is_late, err) && disk_rename(temporary, path, err) &&
            disk_sync_folder(segment_folder(data_dir, folder), err);
 }
 

@@ -5,6 +5,7 @@
  *            segment_bytes. On a nearly full disk, they are smaller (file_maker.h).
  *            A segment is filled with zeros and synced before it gets its name. So its size and its
  *            place on the disk are settled, and a later sync only has to store the bytes that were written.
+ *            If the segment is late (file_maker.h), its rest is only reserved. That reads as zeros, too.
  * Frame:     the entries of one write, with a head before them. Frames follow one another in the order in which they
  *            were written, first in one segment, then in the next. A frame never continues in another segment. It is
  *            durable before the next one is written. It may replace entries of earlier frames.
@@ -79,6 +80,8 @@
  *            (recovery.h). So it is if the end mark names the unreadable frame (end_mark.h). */
 #ifndef STORAGE_SEGMENT_H
 #define STORAGE_SEGMENT_H
+
+#include <stdatomic.h>
 
 #include "base/cargo/catalog.h"
 #include "base/disk.h"
@@ -157,8 +160,10 @@ bool segment_header_write(struct disk_file *file, const struct segment_header *h
 
 /* Makes an empty segment, in this order: writes it under a temporary name (00000001.seg.tmp), syncs it, renames it, and
  * syncs the folder. So after a crash, there is a whole segment with that number or none. Replaces an older file of that
- * number. The caller sets data_id, number and size in the header. The function draws the salt and stores it there. */
-bool segment_make(const char *data_dir, struct segment_header *header, struct mailraft_error *err);
+ * number. The caller sets data_id, number and size in the header. The function draws the salt and stores it there.
+ * is_late: another thread may set it at any time, and the rest of the file is then only reserved. May be NULL. */
+bool segment_make(const char *data_dir, struct segment_header *header, const atomic_bool *is_late,
+                  struct mailraft_error *err);
 
 /* Sets *unused to whether the file has only zeros after its header, so that no frame was ever written to it. */
 bool segment_is_unused(const char *path, bool *unused, struct mailraft_error *err);

@@ -159,6 +159,12 @@ bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error 
     return true;
 }
 
+bool disk_reserve(struct disk_file *file, uint64_t offset, uint64_t size)
+{
+    struct mailraft_error ignored;
+    return offset + size <= file->bytes.size || disk_truncate(file, offset + size, &ignored);
+}
+
 bool disk_lock(struct disk_file *file, struct mailraft_error *err)
 {
     (void)file;

@@ -102,6 +102,8 @@ def processes() -> Iterator[Job]:
     for job in by_letters("plain", "cluster", "loaded", lambda suite: suite not in COSTLY_SUITES,
                           f"{UNTIMED} CLUSTER_JOBS=8", is_exclusive=True):
         yield replace(job, command=load + job.command)
+    yield part(test("plain", "file-systems", "test-file-systems", RELEASES.name), *CLUSTER,
+               "test/cluster/file_systems.py", is_exclusive=True)
     for name in variable("WORKER_TESTS"):
         yield part(test("plain", f"workers-{name}", f"test-workers FILTER={name}"), *CLUSTER, "test/cluster/workers.py",
                    is_exclusive=True)

@@ -304,6 +304,7 @@ static void tell_tally(const struct rare_tally *tally)
     printf("%" PRIu64 " garbled blocks; %" PRIu64 " starts, %" PRIu64 " with several log files to remove, %" PRIu64
            " lost power just then\n",
            tally->garbled_blocks, tally->starts, tally->starts_with_removals, tally->cuts_in_removals);
+    printf("%" PRIu64 " log files were late, and only reserved\n", tally->reserved_files);
 }
 
 /* Returns false if a situation is too rare. Few seeds may lack one by chance, so they are not judged. */

@@ -80,6 +80,13 @@ void inode_truncate(struct inode *inode, size_t size)
     inode->written_size = size;
 }
 
+void inode_extend(struct inode *inode, size_t size)
+{
+    inode_reserve(inode, size);
+    if (size > inode->written_size)
+        inode->written_size = size;
+}
+
 void inode_sync(struct inode *inode)
 {
     for (size_t sector = inode->dirty_begin; sector < inode->dirty_end; sector++)

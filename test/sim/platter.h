@@ -41,6 +41,7 @@ struct name { /* a directory entry; its inodes are NULL if the name does not exi
 struct inode *inode_new(struct disk *disk, bool folder);
 void inode_write(struct inode *inode, size_t offset, const void *bytes, size_t size);
 void inode_truncate(struct inode *inode, size_t size);
+void inode_extend(struct inode *inode, size_t size); /* to this size at least, without writing any sector */
 void inode_sync(struct inode *inode);
 void inode_fail_sync(struct inode *inode);
 void inode_evict(struct inode *inode, size_t begin, size_t end); /* data whose sync has failed is gone at once */

@@ -219,6 +219,7 @@ enum sim_end { SIM_PROCESS_DEATH, SIM_POWER_CUT };
  * call does all, nothing or a random part of its work. */
 void sim_end_at_call(struct sim *sim, raft_id id, uint64_t nth, enum sim_end how);
 uint64_t sim_disk_calls(const struct sim *sim, raft_id id); /* calls of base/disk.h so far, over all lives */
+uint64_t sim_reserved_files(const struct sim *sim);         /* successful calls of disk_reserve(), on all machines */
 
 /* Returns the log to which a function of the test can write. */
 struct log *sim_log(struct sim *sim, raft_id id);

@@ -12,8 +12,9 @@
 #include "sim/platter.h"
 #include "sim/faults/trap.h"
 
-#define CALL_US_MAX 20   /* duration of a call that does not wait for the device */
-#define BLOCK_BYTES 4096 /* files take space in such pieces */
+#define CALL_US_MAX 20    /* duration of a call that does not wait for the device */
+#define FILL_US_MAX 30000 /* of a write to a new log file, with fills_slowly */
+#define BLOCK_BYTES 4096  /* files take space in such pieces */
 
 struct disk_file {
     struct inode *inode;
@@ -262,7 +263,8 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
 
     assert(!file->is_direct || (offset | size | (uintptr_t)bytes) % DISK_PAGE == 0);
     trap_before_write(machine_self(), file->path, offset);
-    call_take(&call.call, sim_draw(the_sim, 1, CALL_US_MAX));
+    bool is_slow = the_sim->fills_slowly && strstr(file->path, ".seg.tmp") != NULL;
+    call_take(&call.call, sim_draw(the_sim, 1, is_slow ? FILL_US_MAX : CALL_US_MAX));
     if (lacks_space(disk, &call)) {
         disk->failed = disk->failed || may_end_if_full(machine_self());
         write_do_part(&call.call);
@@ -313,6 +315,19 @@ bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error 
     call_take_short();
     inode_truncate(file->inode, (size_t)size);
     return true;
+}
+
+/* Reserved blocks read as zeros, and take their space at once, so a later write needs none. A power cut before the next
+ * sync may undo the reservation. One call in eight fails, as on a file system without fallocate(2), and so does each
+ * call on a full disk. A call that fails may have reserved a part. */
+bool disk_reserve(struct disk_file *file, uint64_t offset, uint64_t size)
+{
+    call_take_short();
+    bool succeeds = !disk_self()->full && sim_draw(the_sim, 0, 8) != 0;
+    uint64_t part = disk_self()->full ? 0 : (uint64_t)sim_draw(the_sim, 0, (int64_t)size) / BLOCK_BYTES * BLOCK_BYTES;
+    inode_extend(file->inode, (size_t)(offset + (succeeds ? size : part)));
+    the_sim->tally.reserved_files += succeeds;
+    return succeeds;
 }
 
 bool disk_lock(struct disk_file *file, struct mailraft_error *err)
@@ -595,4 +610,9 @@ void sim_disk_empty(struct sim *sim, raft_id id)
     names_remove(&machine->disk, machine->settings.data_dir);
     machine->disk.decayed = machine->disk.has_rotted = machine->refused = false;
     check_disk_emptied(machine);
+}
+
+uint64_t sim_reserved_files(const struct sim *sim)
+{
+    return sim->tally.reserved_files;
 }

@@ -263,7 +263,7 @@ static void mend(struct swarm *swarm)
     swarm->is_mended = true;
     faults_end(swarm->faults);
     sim->network = (struct sim_network){.delay_min_us = 50, .delay_max_us = swarm->delay_mended_us};
-    sim->slow_scripts = sim->library.moves_lead = false;
+    sim->slow_scripts = sim->fills_slowly = sim->library.moves_lead = false;
     sim->library.apply_us = sim->library.trial_every = 0;
     swarm_draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
@@ -999,6 +999,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     assert(swarm != NULL);
     swarm->sim = sim_new(seed);
     swarm->sim->has_large_disks = seed % 4 == 0;
+    swarm->sim->fills_slowly = seed % 37 < 12;
     swarm->plan = plan;
     swarm->result = result;
     sim_trace_to(swarm->sim, trace);

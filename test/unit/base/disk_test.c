@@ -158,6 +158,23 @@ Test(disk, a_file_can_be_truncated_and_grows_with_zeros)
     disk_close(file);
 }
 
+Test(disk, a_reserved_range_extends_the_file_and_reads_as_zeros)
+{
+    struct disk_file *file = opened("f", DISK_CREATE);
+    uint64_t size;
+    size_t got;
+    char bytes[4];
+    cr_assert(disk_write(file, 0, "ab", 2, &err));
+    bool is_reserved = disk_reserve(file, 2, DISK_PAGE); /* not every file system can do that */
+    cr_assert(disk_size(file, &size, &err) && disk_read(file, 0, bytes, 4, &got, &err));
+    cr_assert_eq(size, is_reserved ? 2 + DISK_PAGE : 2);
+    cr_assert_arr_eq(bytes, "ab\0\0", got);
+    disk_close(file);
+    file = opened("f", DISK_READ);
+    cr_assert_not(disk_reserve(file, 0, DISK_PAGE));
+    disk_close(file);
+}
+
 Test(disk, the_message_of_a_failed_read_or_write_names_the_file)
 {
     struct disk_file *file = opened("f", DISK_CREATE);

@@ -136,7 +136,8 @@ static bool write_old_log(void)
         if (index % 4 == 0) {
             struct segment_header next = appender.tail.header;
             next.number++;
-            cr_assert(segment_make(SIM_DATA_DIR, &next, &err) && appender_begin_file(&appender, SIM_DATA_DIR, &err));
+            cr_assert(segment_make(SIM_DATA_DIR, &next, NULL, &err) &&
+                      appender_begin_file(&appender, SIM_DATA_DIR, &err));
         }
         cr_assert(appender_write(&appender, &entry, 1, &place, &err));
         entry_drop(entry);

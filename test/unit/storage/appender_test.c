@@ -55,8 +55,8 @@ static struct segment_header make_file(uint64_t number, const struct data_id *da
 {
     struct mailraft_error err;
     struct segment_header header = {.data_id = *data_id, .number = number, .size = FILE_BYTES};
-    cr_assert(disk_make_folder(FOLDER "/log", &err), "%s", err.message);
-    cr_assert(segment_make(FOLDER, &header, &err), "%s", err.message);
+    cr_assert(disk_make_folder(FOLDER "/log", &err) && disk_sync_folder(FOLDER, &err), "%s", err.message);
+    cr_assert(segment_make(FOLDER, &header, NULL, &err), "%s", err.message);
     return header;
 }
 

@@ -26,7 +26,7 @@ static void live(void *context)
 {
     struct scene *scene = context;
     struct mailraft_error err;
-    cr_assert(disk_make_folder(FOLDER "/log", &err), "%s", err.message);
+    cr_assert(disk_make_folder(FOLDER "/log", &err) && disk_sync_folder(FOLDER, &err), "%s", err.message);
     scene->pile = pile_new();
     scene->maker = file_maker_start(FOLDER, SEGMENT_BYTES, (struct archive_limits){0}, scene->pile, &err);
     cr_assert_not_null(scene->maker, "%s", err.message);

@@ -36,7 +36,7 @@ static void make_file(uint64_t number, uint64_t bytes, struct segment_header *he
     struct mailraft_error err;
     *header = (struct segment_header){.data_id = OURS, .number = number, .size = bytes};
     cr_assert(disk_make_folder(FOLDER "/log", &err), "%s", err.message);
-    cr_assert(segment_make(FOLDER, header, &err), "%s", err.message);
+    cr_assert(segment_make(FOLDER, header, NULL, &err), "%s", err.message);
 }
 
 static struct entry *make_entry(raft_index index, raft_term term, size_t bytes)

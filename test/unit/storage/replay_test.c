@@ -66,7 +66,7 @@ static void make_file(uint64_t number)
 {
     struct mailraft_error err;
     struct segment_header header = {.data_id = OURS, .number = number, .size = FILE_BYTES};
-    cr_assert(segment_make(DATA_DIR, &header, &err), "%s", err.message);
+    cr_assert(segment_make(DATA_DIR, &header, NULL, &err), "%s", err.message);
 }
 
 static void next_file(struct appender *appender)

@@ -740,6 +740,76 @@ Test(scribe, the_next_file_is_made_as_soon_as_the_last_one_is_begun)
     sim_free(play(look_for_the_next_file).sim);
 }
 
+#define LARGE_SEGMENT_BYTES ((size_t)SEGMENT_FIRST_BYTES) /* filling it takes four syncs */
+
+static void save_beside_the_maker(struct scene *scene, raft_index index, size_t bytes)
+{
+    char answer[40];
+    save(scene, index, index, index, 1, bytes);
+    snprintf(answer, sizeof answer, "entries %d: %d-%d", (int)index, (int)index, (int)index);
+    expect(scene, answer);
+}
+
+static void save_a_third(struct scene *scene)
+{
+    expect(scene, "opened");
+    save_beside_the_maker(scene, 1, LARGE_SEGMENT_BYTES / 3);
+    end(scene);
+}
+
+static void save_two_thirds(struct scene *scene)
+{
+    expect(scene, "opened");
+    save_beside_the_maker(scene, 1, 2 * LARGE_SEGMENT_BYTES / 3);
+    end(scene);
+}
+
+static void save_a_little_more(struct scene *scene)
+{
+    expect(scene, "opened");
+    save_beside_the_maker(scene, 2, 100);
+    end(scene);
+}
+
+static void save_more_than_is_left(struct scene *scene)
+{
+    expect(scene, "opened");
+    save_beside_the_maker(scene, 2, 2 * LARGE_SEGMENT_BYTES / 5);
+    end(scene);
+}
+
+/* Plays a part, and then another after a restart without the next file. Returns whether the last part made a file late.
+ * It tries several seeds, because some reservations fail. */
+static bool makes_a_file_late(void (*first)(struct scene *), void (*second)(struct scene *))
+{
+    uint64_t reserved = 0;
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        struct scene scene = {.sim = machine(seed), .segment_bytes = LARGE_SEGMENT_BYTES};
+        sim_disk_sync_us(scene.sim, 1, 1000, 1000);
+        play_on(&scene, first);
+        if (second != NULL) {
+            reserved -= sim_reserved_files(scene.sim);
+            sim_disk_remove(scene.sim, 1, SIM_DATA_DIR "/log/00000002.seg");
+            play_on(&scene, second);
+        }
+        reserved += sim_reserved_files(scene.sim);
+        sim_free(scene.sim);
+    }
+    return reserved > 0;
+}
+
+Test(scribe, the_next_file_is_late_when_half_a_file_was_used_since_it_was_asked_for)
+{
+    cr_assert(makes_a_file_late(save_two_thirds, NULL));
+    cr_assert_not(makes_a_file_late(save_a_third, NULL));
+    cr_assert_not(makes_a_file_late(save_two_thirds, save_a_little_more), "a start in a half-full file is no load");
+}
+
+Test(scribe, the_next_file_is_late_when_entries_wait_for_it)
+{
+    cr_assert(makes_a_file_late(save_two_thirds, save_more_than_is_left));
+}
+
 static void expect_opened_and_end(struct scene *scene);
 
 static void save_what_is_larger_than_a_file(struct scene *scene)

@@ -162,6 +162,7 @@ Test(segment, a_newer_version_is_told_from_damage)
 /* One run of a process, which makes a segment. */
 struct life {
     struct segment_header header;
+    atomic_bool is_late;
     bool good;
     struct mailraft_error err;
 };
@@ -170,7 +171,7 @@ static void live(void *context)
 {
     struct life *life = context;
     life->good = disk_make_folder(FOLDER "/log", &life->err) && disk_sync_folder(FOLDER, &life->err) &&
-                 segment_make(FOLDER, &life->header, &life->err);
+                 segment_make(FOLDER, &life->header, &life->is_late, &life->err);
 }
 
 static struct life life_of(uint64_t size)
@@ -204,6 +205,23 @@ static void expect_whole(struct sim *sim, uint64_t salt, bool salt_known)
     cr_assert_arr_eq(bytes + SEGMENT_DATA_OFFSET, zeros, BYTES - SEGMENT_DATA_OFFSET);
     memory_free(bytes);
     memory_free(zeros);
+}
+
+Test(segment, a_late_file_is_just_as_whole_and_durable_whether_its_reservation_succeeds_or_not)
+{
+    uint64_t reserved = 0, seeds = 40;
+    for (uint64_t seed = 0; seed < seeds; seed++) {
+        struct sim *sim = machine(seed);
+        struct life life = life_of(BYTES);
+        life.is_late = true;
+        cr_assert(sim_run_on(sim, 1, live, &life));
+        cr_assert(life.good, "%s", life.err.message);
+        sim_power_cut(sim, 1);
+        expect_whole(sim, life.header.salt, true);
+        reserved += sim_reserved_files(sim);
+        sim_free(sim);
+    }
+    cr_assert(reserved > 0 && reserved < seeds);
 }
 
 Test(segment, a_new_file_has_two_headers_and_only_zeros_and_is_durable)
