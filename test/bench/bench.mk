@@ -7,7 +7,7 @@ BASELINE        = $(lastword $(RELEASES))
 BASELINE_FOLDER = .build/baselines/$(BASELINE)
 
 BENCH_USUAL := PEERS SUBMIT ELECTIONS FAILOVER MEMBERS TLS MOVES
-BENCH_PARTS := $(BENCH_USUAL) GROWTH ROWS RELEASED EVICTION MEMORY LARGE STEADY
+BENCH_PARTS := $(BENCH_USUAL) GROWTH ROWS RELEASED EVICTION MEMORY LARGE STEADY VOLUME
 BENCH_ASKED := $(foreach part,$(BENCH_PARTS),$(if $($(part)),$(part)))
 # $(call bench_if,PARTS,TEXT) is TEXT if one of these parts runs.
 bench_if      = $(if $(filter $(1),$(or $(strip $(BENCH_ASKED)),$(BENCH_USUAL))),$(2))
@@ -42,5 +42,6 @@ bench:
 	$(call bench_if,LARGE,$(call bench_script,$(LARGE),$(BENCH_OPTIONS) $(KEYS:%=--keys=%)))
 	$(call bench_if,STEADY,$(call bench_script,steady,$(BENCH_OPTIONS) $(KEYS:%=--keys=%) $(ROUNDS:%=--rounds=%)) \
 	    $(if $(QUICK)$(ONLY),$(B),test/bench))
+	$(call bench_if,VOLUME,$(call bench_script,volume,$(BENCH_QUICK) $(ROUNDS:%=--rounds=%)))
 	$(call bench_if,SUBMIT,rm -rf $(B)/library-data && $(B)/library-bench $(B)/library-data && rm -r $(B)/library-data)
 	$(if $(BENCH_IN_C),$(B)/bench $(BENCH_QUICK) $(BENCH_IN_C) $(B)/mailraftd $(B))
