@@ -21,7 +21,7 @@
 #define PORTION_HEAD_BYTES 8
 #define SUM_BYTES          8
 #define BYTES_BEFORE_SYNC  (1024 * 1024)
-#define SLOW_SYNC_US       500 /* from here on, more syncs would prolong the snapshot, and its rests with it */
+#define SLOW_SYNC_US       800 /* from here on, more syncs would prolong the snapshot, and its rests with it */
 #define STREAM_STEP_BYTES  (64 * 1024)
 #define SET_ASIDE          ".damaged"
 
