@@ -6,9 +6,10 @@
 
 #include "base/clock.h"
 
-#define DOUBLINGS_MAX 6
-#define SAMPLES       3 /* the fastest counts, because other writers delay some syncs */
-#define GAIN_MIN      1.2
+#define DOUBLINGS_MAX   6
+#define SAMPLES         3 /* the fastest counts, because other writers delay some syncs */
+#define SETTLED_SAMPLES 32
+#define GAIN_MIN        1.2
 
 size_t sync_steps_bytes(const struct sync_steps *steps)
 {
@@ -19,14 +20,14 @@ void sync_steps_note(struct sync_steps *steps, int64_t took_us)
 {
     steps->rate = MAX(steps->rate, (double)steps->unsynced_bytes / (double)MAX(took_us, 1));
     steps->unsynced_bytes = 0;
-    if (steps->is_settled || ++steps->samples < SAMPLES)
+    if (++steps->samples < (steps->is_settled ? SETTLED_SAMPLES : SAMPLES))
         return;
     if (steps->rate < GAIN_MIN * steps->previous_rate)
         *steps = (struct sync_steps){.doublings = steps->doublings - 1, .is_settled = true};
     else if (steps->doublings < DOUBLINGS_MAX)
         *steps = (struct sync_steps){.doublings = steps->doublings + 1, .previous_rate = steps->rate};
     else
-        steps->is_settled = true;
+        *steps = (struct sync_steps){.doublings = steps->doublings, .is_settled = true};
 }
 
 static bool sync_step(struct sync_steps *steps, int fd)

@@ -5,7 +5,8 @@
  *
  * Step size: a step has one mebibyte at first. A remote file system takes long for each sync, whatever its size. So the
  *            step doubles for as long as that raises the throughput by a fifth, and then keeps the last size that did.
- *            On a volume whose throughput is the limit, it therefore stays small.
+ *            On a volume whose throughput is the limit, it therefore stays small. A disturbance can spoil
+ *            that comparison, so it is repeated every few dozen steps.
  * Threads:   one at a time. */
 #ifndef MAILRAFTD_SYNC_STEPS_H
 #define MAILRAFTD_SYNC_STEPS_H
@@ -20,7 +21,7 @@
 struct sync_steps {
     size_t unsynced_bytes;
     unsigned doublings;   /* of the step, so far */
-    bool is_settled;      /* the step keeps its size */
+    bool is_settled;      /* the step keeps its size for a while */
     int samples;          /* how many syncs have been timed at this size */
     double rate;          /* of the fastest of these, in bytes per microsecond */
     double previous_rate; /* likewise, at half of this size */

@@ -10,14 +10,14 @@
 
 #define MIB SYNC_STEP_BYTES_MIN
 
-/* Returns the size at which the steps settle. Other writers delay every third sync. */
+/* Returns the size at which the steps settle. Other writers delay every third sync, and the fourth to sixth. */
 static size_t settled_bytes(int64_t latency_us, int64_t megabytes_per_second)
 {
     struct sync_steps steps = {.unsynced_bytes = 0};
-    for (int i = 0; i < 100; i++) {
+    for (int i = 0; i < 200 || !steps.is_settled; i++) {
         steps.unsynced_bytes = sync_steps_bytes(&steps);
         int64_t took_us = latency_us + (int64_t)steps.unsynced_bytes / megabytes_per_second;
-        sync_steps_note(&steps, i % 3 == 2 ? 10 * took_us : took_us);
+        sync_steps_note(&steps, i % 3 == 2 || i / 3 == 1 ? 10 * took_us : took_us);
     }
     return sync_steps_bytes(&steps);
 }
