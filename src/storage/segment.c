@@ -176,41 +176,34 @@ bool segment_header_write(struct disk_file *file, const struct segment_header *h
 
 /* ---- Making a file ---- */
 
-/* Fills a file with zeros behind its headers. A file that only got its size would have no place on the disk yet, and
- * one that is only reserved needs a change of its metadata with each sync. Syncs after each mebibyte, because the
- * scribe syncs the current segment at the same time, and might otherwise have to wait until the disk has stored this
- * whole file. The last sync is left to the caller.
+/* Writes both copies of the header, and zeros everywhere else. A file that only got its size would have no place on the
+ * disk yet, and one that is only reserved needs a change of its metadata with each sync. Syncs after each mebibyte,
+ * because the scribe syncs the current segment at the same time, and might otherwise have to wait until the disk has
+ * stored this whole file. The last sync is left to the caller.
  *
- * If the reservation fails, the filling continues. So a full disk is still noticed here. */
-static bool fill(struct disk_file *file, uint64_t size, const uint8_t *zeros, const atomic_bool *is_late,
-                 struct mailraft_error *err)
-{
-    bool may_reserve = is_late != NULL;
-    for (uint64_t offset = SEGMENT_DATA_OFFSET, end; offset < size; offset = end) {
-        if (may_reserve && *is_late) {
-            if (disk_reserve(file, offset, size - offset))
-                return true;
-            may_reserve = false;
-        }
-        end = MIN(size, (offset / CHUNK_BYTES + 1) * CHUNK_BYTES);
-        if (!disk_write(file, offset, zeros, (size_t)(end - offset), err) ||
-            (end < size && end % BYTES_BEFORE_SYNC == 0 && !disk_sync(file, err)))
-            return false;
-    }
-    return true;
-}
-
-/* Writes both copies of the header, and fills the rest. */
+ * Once the file is late, the rest is reserved. If that fails, filling continues, so a full disk is still noticed. */
 static bool write_empty(struct disk_file *file, const struct segment_header *header, const atomic_bool *is_late,
                         struct mailraft_error *err)
 {
     uint8_t *memory = memory_new(CHUNK_BYTES + DISK_PAGE), *chunk = disk_align(memory);
+    bool written = true, may_reserve = is_late != NULL;
     disk_write_directly(file);
     segment_header_encode(chunk, header);
     segment_header_encode(chunk + SEGMENT_HEADER_COPY, header);
-    bool written = disk_write(file, 0, chunk, SEGMENT_DATA_OFFSET, err);
-    memset(chunk, 0, SEGMENT_DATA_OFFSET);
-    written = written && fill(file, header->size, chunk, is_late, err);
+    for (uint64_t offset = 0, end; written && offset < header->size; offset = end) {
+        bool reserves = may_reserve && *is_late;
+        if (reserves && offset > 0) {
+            if (disk_reserve(file, offset, header->size - offset))
+                break;
+            may_reserve = false;
+        }
+        end =
+            reserves && offset == 0 ? SEGMENT_DATA_OFFSET : MIN(header->size, (offset / CHUNK_BYTES + 1) * CHUNK_BYTES);
+        written = disk_write(file, offset, chunk, (size_t)(end - offset), err);
+        if (written && end < header->size && end % BYTES_BEFORE_SYNC == 0)
+            written = disk_sync(file, err);
+        memset(chunk, 0, SEGMENT_DATA_OFFSET); /* the headers are only in the first chunk */
+    }
     memory_free(memory);
     return written;
 }

@@ -13,7 +13,7 @@
 #include "sim/faults/trap.h"
 
 #define CALL_US_MAX 20    /* duration of a call that does not wait for the device */
-#define FILL_US_MAX 30000 /* of a write to a new log file, with fills_slowly */
+#define FILL_US_MAX 30000 /* before the first write to a new log file, with fills_slowly */
 #define BLOCK_BYTES 4096  /* files take space in such pieces */
 
 struct disk_file {
@@ -248,6 +248,8 @@ static bool may_end_if_full(const struct machine *machine)
 void disk_write_directly(struct disk_file *file)
 {
     file->is_direct = true;
+    if (the_sim->fills_slowly && strstr(file->path, ".seg.tmp") != NULL)
+        call_take(&(struct disk_call){do_nothing}, sim_draw(the_sim, 1, FILL_US_MAX));
 }
 
 void disk_evict(struct disk_file *file, uint64_t offset, uint64_t size)
@@ -263,8 +265,7 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
 
     assert(!file->is_direct || (offset | size | (uintptr_t)bytes) % DISK_PAGE == 0);
     trap_before_write(machine_self(), file->path, offset);
-    bool is_slow = the_sim->fills_slowly && strstr(file->path, ".seg.tmp") != NULL;
-    call_take(&call.call, sim_draw(the_sim, 1, is_slow ? FILL_US_MAX : CALL_US_MAX));
+    call_take(&call.call, sim_draw(the_sim, 1, CALL_US_MAX));
     if (lacks_space(disk, &call)) {
         disk->failed = disk->failed || may_end_if_full(machine_self());
         write_do_part(&call.call);

@@ -463,7 +463,7 @@ struct sim {
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     bool has_large_disks;        /* they report much free space; otherwise they report no size */
-    bool fills_slowly;           /* writes to a new log file take long, so that the file is often late */
+    bool fills_slowly;           /* a new log file takes long to make, so that it is often late */
     uint64_t work_max;           /* of all stores (store/work.h); 0: the usual limit, which no run reaches */
     uint32_t feature_level_max;  /* as in the manual; 0: all nodes always run the newest program */
     bool stays_packed;           /* no node allows aligned frames, so none heals (storage/segment.h) */
