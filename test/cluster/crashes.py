@@ -205,8 +205,12 @@ def a_cluster_is_restored_with_every_acknowledged_write():
         writer.join(WAIT_S)
     entries = {id: found.groups() for id in (1, 2, 3) if (found := ENTRY.search(Path(f"log{id}").read_text()))}
     assert len(entries) >= 2 and len(set(entries.values())) == 1, entries
-    for id, entry in entries.items():
-        back_up(f"my cluster/node{id}/data", entry)
+    # A node can apply a committed entry before its own disk has it. But a majority of the disks has the entry.
+    holders = [id for id, entry in entries.items()
+               if f"lacks entry {entry[0]} of term" not in run(*recipe(f"my cluster/node{id}/data", *entry)).stderr]
+    assert len(holders) >= len(entries) - 1, (holders, entries)
+    for id in holders:
+        back_up(f"my cluster/node{id}/data", entries[id])
     for id in 1, 2, 3:
         os.rename(f"my cluster/node{id}/data", f"old{id}")
     subprocess.run([MAILRAFT, "restore", "before.snap", *config(1)], env=os.environ | BUG, check=True)

@@ -56,7 +56,8 @@ Test(resting, a_snapshot_rests_for_readers_and_writers_and_not_once_they_have_le
 {
     cr_assert_gt(time_snapshot("GET missing", NULL), 3 * idle_us);
     cr_assert_gt(time_snapshot("INCR count", NULL), 3 * idle_us);
-    cr_assert_lt(time_snapshot(NULL, NULL), idle_us * 5 / 4);
+    int64_t first_us = time_snapshot(NULL, NULL); /* the node's own periodic query may fall into one, but not both */
+    cr_assert_lt(clock_earlier(first_us, time_snapshot(NULL, NULL)), idle_us * 5 / 4);
 }
 
 static void read_once(void)
