@@ -98,12 +98,14 @@ static void begin_removal(enum trait trait)
                   &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, node_at(scene.count - 1), 0});
 }
 
+/* Tries each set of stalled disks. From five voters on, each set gets only one trait, because there are so many. */
 static void for_all_stalls(int count_min, int count_max, void (*try)(int count, unsigned stalled, enum trait trait))
 {
     for (int count = count_min; count <= count_max; count++)
         for (unsigned stalled = 1; stalled < 1u << count; stalled++)
             for (enum trait trait = PLAIN; trait < TRAIT_COUNT; trait++)
-                try(count, stalled, trait);
+                if (count < 5 || trait == (stalled / 2 + stalled / 8) % TRAIT_COUNT)
+                    try(count, stalled, trait);
 }
 
 /* ---- A majority has working disks ---- */
