@@ -106,7 +106,8 @@ static const struct bad_config {
      "script_timeout_ms, lua_time_limit_ms, client_timeout_ms, timeout, tracking_bytes, tracking_keys, "
      "max_request_bytes, max_clients, max_memory_bytes, max_memory_policy, cache_databases, present_as, "
      "refuse_without_leader, disconnect_without_leader, list_all_clients, debug_commands, keyspace_events, "
-     "redeliver_pops, slowlog, latency_threshold_ms, acllog_max_len, unlock_default_user, count_downtime, "
+     "redeliver_pops, script_errors, slowlog, latency_threshold_ms, acllog_max_len, unlock_default_user, "
+     "count_downtime, "
      "feature_level_max, client_stall_ms, client_output_bytes, take_over, disabled_commands, trusted_network, "
      "protected_mode, requirepass, tls, log"},
 

@@ -4,7 +4,8 @@
         test-failovers test-clients test-chart test-package test-dist kubernetes-yaml screenshot release-program chaos \
         soak sim sim-mutants lint test-release test-all quick-programs cluster-programs \
         sim-programs test-alerts test-promises run-unit run-unit_sim run-scenarios test-new-user \
-        test-workers test-file-systems test-model cluster-setup run-cluster run-promises run-dist release-status
+        test-workers test-laravel test-file-systems test-model cluster-setup run-cluster run-promises run-dist \
+        release-status
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -207,6 +208,13 @@ test-workers:
 	    MAILRAFTD=$(if $(RELEASE),$(call release_program,$(RELEASE)),$(B)/mailraftd) MAILRAFT_TOOL=$(B)/mailraft \
 	    MAILRAFT_MOVE=$(B)/mailraft-move CLIENTS=.build/clients ROUNDS=$(or $(ROUNDS),20) \
 	    test/run "workers: $$test" $(B)/workers.log $(ISOLATED_PYTHON) test/cluster/workers.py $$test || exit; done
+
+test-laravel:
+	@bin/install-packages $(TEST_PACKAGES) php-illuminate-queue php-illuminate-redis
+	@$(MAKE_ALL) $(JOBS) programs
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_TOOL=$(B)/mailraft MAILRAFT_MOVE=$(B)/mailraft-move CLIENTS=.build/clients \
+	    test/run "Laravel" $(B)/laravel.log $(ISOLATED_PYTHON) test/cluster/level_10.py \
+	    a_malformed_job_blocks_a_laravel_queue_until_script_errors_is_keep
 
 FILE_SYSTEMS ?= ext4 xfs
 
@@ -432,6 +440,7 @@ help-tests:
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
 	@echo 'make test-file-systems    cut the power of a real ext4 and XFS, and fill them. Needs root and a loop device.'
 	@echo 'make test-workers         run real workers of job queues through ROUNDS=n restarts and faults (default: 20).'
+	@echo 'make test-laravel         check with the real Laravel that script_errors unblocks its queue.'
 	@echo '                          FILTER=outages selects one test. RELEASE=commit tests the node of a release.'
 	@echo 'make test-chart           test the image, and the chart with a control plane. Needs root. QUICK=1: a part.'
 	@echo '                          FILTER=word selects the tests with this word in their names.'

@@ -23,9 +23,10 @@ struct client_stats {              /* all zeros at first */
     _Atomic bool is_loading;       /* a lone node does not serve yet (redis/finding/startup.h) */
     _Atomic bool has_acl_password; /* the default user is on, and ACL has given it a password */
     _Atomic uint64_t clients, connections, failed_logins;
-    _Atomic uint64_t refused_clients; /* because of max_clients */
-    _Atomic uint64_t maxmemory;       /* 0: not set */
-    _Atomic uint64_t capacity_max;    /* up to which maxmemory raises the capacity of a lone node */
+    _Atomic uint64_t refused_clients;  /* because of max_clients */
+    _Atomic uint64_t script_rollbacks; /* requests of this node's clients; see RECORD_ROLLBACK */
+    _Atomic uint64_t maxmemory;        /* 0: not set */
+    _Atomic uint64_t capacity_max;     /* up to which maxmemory raises the capacity of a lone node */
     _Atomic uint64_t evictable_bytes, evicted_keys, returned_elements;
     struct cache_stats caches[STATS_DATABASES];
     struct command_times {

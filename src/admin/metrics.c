@@ -326,6 +326,8 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
         put_caches(out, stats, &CACHE_METRICS[i]);
     put(out, "mailraft_returned_elements_total", stats->returned_elements,
         "Popped elements that the cluster has returned to keys of redeliver-pops.");
+    put(out, "mailraft_script_rollbacks_total", stats->script_rollbacks,
+        "Requests to this node in which a script raised an error and its writes were rolled back.");
     put(out, "mailraft_connected_clients", stats->clients, "Clients that are connected to this node.");
     put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config and ulimit -n allow.");
     put(out, "mailraft_connections_received_total", stats->connections, "Connections that clients have opened.");

@@ -11,8 +11,8 @@
  * Order:     keys are sorted by a 64-bit hash of their names. All nodes hash with the same secret, so a walk over the
  *            keys (SCAN, KEYS, RANDOMKEY) meets them in the same order on every node. Clients do not know the secret,
  *            so they cannot choose names that collide. The hash is SipHash-2-4, from libsodium.
- * Place:     the upper KEYSPACE_PLACE_BITS bits of a hash. Places are the cursors of SCAN. They are this small because
- *            some clients keep cursors in a double.
+ * Place:     the upper KEYSPACE_PLACE_BITS bits of a hash. The cursors of SCAN stand for places
+ *            (store/types/scan.c).
  * Time:      a key expires at a millisecond of the cluster's time, which every log entry carries and which never goes
  *            back. As soon as an entry's time has reached it, the key is gone for everybody. But millions of keys may
  *            expire together, so each entry removes only a portion of them from memory. Until then they still count,

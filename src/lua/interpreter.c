@@ -30,6 +30,7 @@ struct interpreter {
     uint64_t random;
     struct json_settings json;
     bool failed;
+    bool has_raised; /* it has failed because its own code raised an error */
 };
 
 /* Every function of the table `redis` has the interpreter as its upvalue. */
@@ -470,6 +471,7 @@ static void push_handlers(lua_State *lua, struct interpreter *interpreter)
 static void call_and_answer(lua_State *lua, struct interpreter *interpreter, int argument_count)
 {
     int status = lua_pcall(lua, argument_count, 1, 1);
+    interpreter->has_raised = status != 0;
     if (status == 0)
         status = lua_pcall(lua, 1, 0, 1);
     if (status != 0)
@@ -519,7 +521,7 @@ static enum script_end carry_out(struct interpreter *interpreter, const struct s
     interpreter->script = script;
     interpreter->host = host;
     interpreter->size_before = interpreter->answer.out->size;
-    interpreter->failed = false;
+    interpreter->failed = interpreter->has_raised = false;
     enum cage_end end = cage_run(interpreter->cage, host, task);
     if (interpreter->scratch.room > KEPT_BYTES_MAX)
         buffer_fini(&interpreter->scratch);
@@ -529,6 +531,8 @@ static enum script_end carry_out(struct interpreter *interpreter, const struct s
     }
     if (end != CAGE_DONE)
         fail(interpreter, "ERR the script ", end == CAGE_NO_MEMORY ? "needs too much memory" : "nests too deeply");
+    else if (interpreter->has_raised)
+        return SCRIPT_RAISED;
     return interpreter->failed ? SCRIPT_FAILED : SCRIPT_RETURNED;
 }
 

@@ -52,7 +52,8 @@ struct script {
 
 enum script_end {
     SCRIPT_RETURNED, /* all went well. The script may still have returned an error as its value */
-    SCRIPT_FAILED,   /* it does not compile, has raised an error, or has needed too much memory. `out` got an error */
+    SCRIPT_RAISED,   /* it has raised an error while it ran. `out` got that error */
+    SCRIPT_FAILED,   /* it does not compile, or has exceeded a limit on memory, nesting or its reply. Likewise */
     SCRIPT_STOPPED   /* must_stop() said so. `out` is unchanged */
 };
 

@@ -66,7 +66,8 @@ const struct config_key CONFIG_KEYS[] = {
     SESSION_KEYS,
     {"count_downtime", KEY_FLAG, TO(node.counts_downtime), .initial = true, .redis = "count-downtime",
      .scope = SCOPE_EQUAL},
-    {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
+    {"feature_level_max", KEY_WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST,
+     .redis = "feature-level-max"},
     {"client_stall_ms", KEY_MILLISECONDS, TO(service.clients.client_stall_us), 1, CLIENT_MS_MAX, 30000},
     {"client_output_bytes", KEY_SIZE, TO(service.clients.output_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX,
      64 * CONFIG_MIB},
@@ -311,6 +312,12 @@ static bool check_patterns(const struct config *config, struct mailraft_error *e
     return patterns.size == 0 || check_level(config, FEATURE_REDELIVERY, "redeliver_pops:", err);
 }
 
+static bool check_script_errors(const struct config *config, struct mailraft_error *err)
+{
+    return config->service.sessions.first.script_errors == SCRIPT_ERRORS_UNDO ||
+           check_level(config, FEATURE_SCRIPT_ERRORS, "script_errors: \"keep\"", err);
+}
+
 static bool set_budgets(struct config *config, struct mailraft_error *err)
 {
     struct first_settings *first = &config->service.sessions.first;
@@ -404,7 +411,8 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
     config->named_sizes = named_sizes_of(object);
     keep_written(object, config);
     return check_listen(config, err) && check_numbers(config, err) && check_events(config, err) &&
-           check_disabled(config, err) && set_budgets(config, err) && check_patterns(config, err);
+           check_disabled(config, err) && set_budgets(config, err) && check_patterns(config, err) &&
+           check_script_errors(config, err);
 }
 
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err)

@@ -491,6 +491,7 @@ void store_bound_answer(struct store_call *call, size_t began)
     if (!call->too_large && (call->out->size <= call->answer_bytes_max || is_tiny(call, call->out->size - began)))
         return;
     call->too_large = false;
+    call->has_hit_limit = true;
     call->dropped_bytes[call->is_read] += call->out->size - began;
     call->out->size = began;
     if (call->lacks_memory)

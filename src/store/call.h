@@ -88,6 +88,7 @@ struct store_call {
     uint64_t work_max;         /* the limit for each of these two */
     bool *gave_way;            /* NULL, or the operation must be short. It sets this instead of being long */
     bool is_overworked;        /* a write was refused as too much work, so the whole request must be undone */
+    bool has_hit_limit;        /* a limit on work or on the size of replies has made an operation fail */
     bool is_read;              /* the operation is a read */
     bool is_scripted;          /* a script or a function has called the operation */
     bool is_alone;             /* it is the only operation of its entry */

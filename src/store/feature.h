@@ -34,9 +34,13 @@
 #define FEATURE_QUERY_LIMIT  9 /* a query tells the leader how large an answer its node has memory for */
 #define FEATURE_MIXING       9 /* transactions join trials, and shared connections log their queries */
 
+/* Level 10 is not released yet. */
+#define FEATURE_SCRIPT_ERRORS 10 /* the setting script-errors: a script that raises an error can keep its writes */
+#define FEATURE_SHORT_CURSORS 10 /* the cursors of SCAN fit into a signed 32-bit integer */
+
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST
-#define FEATURE_HIGHEST FEATURE_ATOMICITY
+#define FEATURE_HIGHEST FEATURE_SCRIPT_ERRORS
 #endif
 
 #endif

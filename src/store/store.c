@@ -166,7 +166,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     if (verdict != MAILRAFT_TRIED)
         trial_undo(&store->trial, mark);
     if (verdict != MAILRAFT_POSTPONED)
-        scripts_put_notes(store->scripts, answer);
+        scripts_put_notes(store->scripts, verdict, answer);
     bool is_stale = stale_answer_take(&(struct text){answer->bytes, answer->size});
     trial_end_readings(&store->trial, mark, verdict == MAILRAFT_TRIED && !is_stale ? answer : NULL);
     activity_end();

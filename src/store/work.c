@@ -59,6 +59,7 @@ bool store_gives_way(const struct store_call *call, size_t items)
 static bool refuse(struct store_call *call)
 {
     call->is_overworked |= !call->is_read && call->feature_level >= FEATURE_ANSWERS;
+    call->has_hit_limit = true;
     return store_refuse(call, "the request goes through too many keys or elements");
 }
 

@@ -14,6 +14,7 @@ JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
 REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
                 "KEA", "warning", "x y", "a\tb"]
+NEW_NAMES = {"script_errors", "script-errors", "feature-level-max"}  # the last release does not know these
 
 
 def last_release():
@@ -29,7 +30,9 @@ def log():
 def outcome(program, *arguments):
     """Returns what a program makes of a config, without the port for peers and the order of the known keys."""
     done = subprocess.run([program, "--print-config", *arguments], capture_output=True, text=True, timeout=WAIT_S)
-    error = re.sub(r"(?<=the keys here are ).*", lambda keys: str(sorted(keys[0].split(", "))), done.stderr)
+    error = re.sub(r"(?<=the keys here are ).*", lambda keys: str(sorted(set(keys[0].split(", ")) - NEW_NAMES)),
+                   done.stderr.replace("from 1 to 10", "from 1 to 9") if "feature_level_max" in done.stderr
+                   else done.stderr)
     return done.returncode, json.loads(re.sub(r'"peer": "127.0.0.1:\d+"', '"peer": ""', done.stdout) or "0"), error
 
 
@@ -41,7 +44,7 @@ def assert_alike(*arguments):
 
 def names_in(page, heading):
     rows = re.findall(r"^\| (.*?) \|", (MANUAL / page).read_text().partition(heading)[2], re.MULTILINE)
-    return re.findall(r"`([\w.-]+)[` ]", " ".join(rows))
+    return [name for name in re.findall(r"`([\w.-]+)[` ]", " ".join(rows)) if name not in NEW_NAMES]
 
 
 def v1_2_makes_the_same_of_json_configs():
@@ -76,16 +79,19 @@ def v1_2_answers_config_alike():
     # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
     shortest = "client-timeout-ms", "1"
 
+    def settings_of(user):
+        return [pair for pair in user.config_get("*").items() if pair[0] not in NEW_NAMES]
+
     def answers(node):
         user = client()
         result = [tool("doctor", status=None)["exit_status"]]
         survey = json.loads(user.execute_command("RAFT", "SURVEY"))
         result.append(survey["members"][0]["figures"]["setup"]["settings"])
-        for name in user.config_get("*"):
+        for name, _ in settings_of(user):
             for value in REDIS_VALUES:
                 if (name, value) != shortest:
                     answer = error_of(user, "CONFIG", "SET", name, value)
-                    result.append((name, value, answer, list(user.config_get("*").items())))
+                    result.append((name, value, answer, settings_of(user)))
             user.config_set("timeout", 0)
         result.append((error_of(user, "CONFIG", "SET", *shortest), user.config_get(shortest[0])))
         stop(node)
@@ -169,7 +175,7 @@ def a_restart_in_a_grown_cluster_keeps_the_values_of_config_set():
     def admin(id):
         return client(host=f"127.0.0.{id}", password=Path("my cluster/client/password").read_text().strip())
 
-    Path("redis.conf").write_text(CONF + 'notify-keyspace-events ""\n')
+    Path("redis.conf").write_text(CONF + 'notify-keyspace-events ""\nscript-errors keep\n')
     node = start_alone("redis.conf")
     grow()
     stop(node)
@@ -177,7 +183,7 @@ def a_restart_in_a_grown_cluster_keeps_the_values_of_config_set():
     wait_for("the nodes", lambda: all("Listening for clients" in Path(f"log{id}").read_text() for id in (1, 2)))
     tool("add", "2", *config(1))
     saved = {"notify-keyspace-events": "xE", "maxmemory": str(450 << 20), "maxmemory-policy": "allkeys-lfu",
-             "cache-databases": f"2={1 << 20}", "redeliver-pops": "other"}
+             "cache-databases": f"2={1 << 20}", "redeliver-pops": "other", "script-errors": "undo"}
     assert all(admin(1).config_set(name, value) for name, value in saved.items())
     for _ in "first startup", "restart":
         run_nodes(3)

@@ -211,12 +211,12 @@ def v1_0_comes_back_while_its_format_is_held_and_its_backup_is_restored():
     go_back_and_restore(library_of("5f9a9dd1"), format_max=5)
 
 
-def v1_1_comes_back_without_any_setting_and_its_backup_is_restored():
-    go_back_and_restore(library_of("f7ae1d43"))
+def v1_1_comes_back_while_its_format_is_held_and_its_backup_is_restored():
+    go_back_and_restore(library_of("f7ae1d43"), format_max=6)
 
 
-def v1_2_comes_back_without_any_setting_and_its_backup_is_restored():
-    go_back_and_restore(library_of("41c6272d"))
+def v1_2_comes_back_while_its_format_is_held_and_its_backup_is_restored():
+    go_back_and_restore(library_of("41c6272d"), format_max=6)
 
 
 if __name__ == "__main__":

@@ -104,6 +104,7 @@ def processes() -> Iterator[Job]:
         yield replace(job, command=load + job.command)
     yield part(test("plain", "file-systems", "test-file-systems", RELEASES.name), *CLUSTER,
                "test/cluster/file_systems.py", is_exclusive=True)
+    yield part(test("plain", "laravel", "test-laravel"), *CLUSTER, "test/cluster/level_10.py")
     for name in variable("WORKER_TESTS"):
         yield part(test("plain", f"workers-{name}", f"test-workers FILTER={name}"), *CLUSTER, "test/cluster/workers.py",
                    is_exclusive=True)

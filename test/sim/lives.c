@@ -236,11 +236,12 @@ static void node_main(void *context)
  * need FEATURE_EVICTION. */
 static uint32_t level_held(const struct sim *sim)
 {
-    static const uint32_t RELEASED[] = {FEATURE_ANSWERS, FEATURE_QUIET, FEATURE_EVICTION, FEATURE_LONG_SCRIPTS};
+    static const uint32_t RELEASED[] = {FEATURE_ANSWERS, FEATURE_QUIET, FEATURE_EVICTION, FEATURE_LONG_SCRIPTS,
+                                        FEATURE_ATOMICITY};
     uint8_t seed[8];
 
     bytes_put_u64(seed, sim->seed);
-    uint64_t lot = bytes_checksum(seed, sizeof seed) % 6;
+    uint64_t lot = bytes_checksum(seed, sizeof seed) % 7;
     uint32_t level = lot < sizeof RELEASED / sizeof *RELEASED ? RELEASED[lot] : FEATURE_HIGHEST;
     return sim->evictions != NULL && level < FEATURE_EVICTION ? FEATURE_HIGHEST : level;
 }

@@ -126,6 +126,7 @@ static struct traits draw_traits(struct sim *sim)
     has.shipped = sim->seed % 19 < 6;
     has.disconnects = sim->seed % 23 < 4;
     has.redelivers = sim->seed % 29 < 10;
+    has.script_errors = sim->seed % 37 < 12;
     has.history |= has.shipped;
     has.tenants = sim->seed % 5 == 0;
     has.old_programs |=
@@ -236,6 +237,7 @@ static void draw_clients(struct swarm *swarm)
     sim->refuses_without_leader = has->shipped;
     sim->disconnects = has->disconnects;
     sim->redelivers = has->redelivers;
+    sim->varies_script_errors = has->script_errors;
     if (has->tenants)
         swarm->tenants = tenants_new(sim, swarm->timeout_us, has->locked);
     if (has->locked) {
@@ -286,12 +288,12 @@ static void trace_traits(struct sim *sim, const struct traits *has)
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
               " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d priorities=%d library=%d "
-              "shipped=%d disconnects=%d redelivers=%d proxies=%d",
+              "shipped=%d disconnects=%d redelivers=%d proxies=%d script_errors=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
               has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
               has->tenants, has->locked, has->evictions, has->priorities, has->library, has->shipped, has->disconnects,
-              has->redelivers, has->proxies);
+              has->redelivers, has->proxies, has->script_errors);
 }
 
 static void trace_swarm(const struct swarm *swarm)

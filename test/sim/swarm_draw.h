@@ -42,10 +42,11 @@ struct traits {
     bool little_memory, little_work;                             /* limits of the stores */
     bool tenants;                                                /* clients log in, and their users change */
     bool evictions;                                              /* a client floods the store, and policies are set */
-    bool shipped;     /* as from `mailraft init` and the chart: refuse_without_leader, and a history */
-    bool disconnects; /* the nodes have disconnect_without_leader */
-    bool redelivers;  /* the nodes have redeliver_pops, and the cables of workers may be slow */
-    bool locked;      /* the default user is locked, so tenants are the only clients */
+    bool shipped;       /* as from `mailraft init` and the chart: refuse_without_leader, and a history */
+    bool disconnects;   /* the nodes have disconnect_without_leader */
+    bool redelivers;    /* the nodes have redeliver_pops, and the cables of workers may be slow */
+    bool script_errors; /* each life of a node has its own value of script_errors */
+    bool locked;        /* the default user is locked, so tenants are the only clients */
 };
 
 struct swarm {

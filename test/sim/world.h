@@ -453,6 +453,7 @@ struct sim {
     bool refuses_without_leader; /* it has only that setting, as from `mailraft init` and the chart */
     bool disconnects;            /* it has disconnect_without_leader */
     bool redelivers;             /* its config has QUEUES_PATTERN as redeliver_pops */
+    bool varies_script_errors;   /* its config has script_errors, so only rovers send scripts that raise errors */
     raft_id portless_id;         /* this node has no address for clients; 0: all have one */
     bool flushes;                /* clients flush a database */
     int64_t refused_us;          /* when a leader last had a reason to leave no entry for a command */

@@ -64,6 +64,9 @@
 {{- fail (print "queues and settings.redeliver_pops need a settings.feature_level_max of at least 9. To run with "
     "unprotected jobs until then, set settings.redeliver_pops=\"\".") }}
 {{- end }}
+{{- if and (eq ($settings.script_errors | default "undo") "keep") (lt (int ($settings.feature_level_max | default 10)) 10) }}
+{{- fail "settings.script_errors=keep needs a settings.feature_level_max of at least 10." }}
+{{- end }}
 {{- if and .Values.backup.restore (not .Values.backup.claimName) }}
 {{- fail "backup.restore needs backup.claimName." }}
 {{- end }}

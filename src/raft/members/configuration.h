@@ -44,7 +44,8 @@
 #define FORMAT_SIZES   5 /* members report their memory (repair/growth.h), and may agree on large entries */
 #define FORMAT_PAUSES  6 /* a leader that was paused takes a voter's time (requests/downtime.h) */
 #define FORMAT_JOINS   6 /* a forwarded command says whether it only joins a trial (machine/trials.h) */
-#define FORMAT_HIGHEST FORMAT_PAUSES
+#define FORMAT_LOCKOUT 7 /* changes nothing in Raft, but makes 1.2 reject a data directory that may have level 10 */
+#define FORMAT_HIGHEST FORMAT_LOCKOUT
 
 enum suffrage {
     VOTER = 0,

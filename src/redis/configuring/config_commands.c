@@ -278,7 +278,7 @@ void run_config_get(struct session *session, const struct text *arguments, size_
         wanted->list[wanted->count++] = *each;
         needs_store |= is_stored(each, session->sessions);
         needs_memory |= is_saved(each) && each->key->level == FEATURE_EVICTION;
-        if (is_stored(each, session->sessions) && SETTING_IS(each->key, first.patterns))
+        if (is_stored(each, session->sessions) && !SETTING_IS(each->key, first.events))
             op = STORE_GET_SETTINGS;
     }
     if (needs_memory && session->sessions->status.feature_level >= FEATURE_EVICTION && queue_may_ask(session)) {
@@ -316,6 +316,9 @@ static const char *refusal_of_saved(const struct config_key *key, struct text va
         return channels_are_events(value) ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
     if (SETTING_IS(key, first.patterns))
         return redelivery_check(value);
+    if (SETTING_IS(key, first.script_errors))
+        return error_policy_named(value) < SCRIPT_ERRORS_COUNT ? NULL
+                                                               : "argument(s) must be one of the following: undo, keep";
     if (SETTING_IS(key, first.caches))
         return budgets_read(value, (uint64_t[DATABASE_COUNT]){0});
     if (SETTING_IS(key, memory_bytes_max))
@@ -397,9 +400,9 @@ static bool check_words(struct session *session, const struct text *words, size_
 /* The store's part of a CONFIG SET. */
 struct stored_part {
     enum store_op op; /* 0: it has none */
-    struct text arguments[5];
+    struct text arguments[6];
     size_t count;
-    uint64_t bytes[3], policy[2], budgets[DATABASE_COUNT]; /* the arguments point here */
+    uint64_t script_errors[2], bytes[3], policy[2], budgets[DATABASE_COUNT]; /* the arguments point here */
 };
 
 /* Below the level of a setting, its first value can still be set. */
@@ -422,13 +425,21 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
     sessions->settings.first.has_maxmemory &= bytes == NULL; /* otherwise the evictor would undo this command */
     const struct text *patterns = value_in(words, count, "redeliver-pops");
     bool sets_patterns = patterns != NULL && (patterns->size > 0 || may_have(sessions, FEATURE_REDELIVERY));
+    const struct text *errors = value_in(words, count, "script-errors");
+    part->script_errors[0] = errors != NULL ? error_policy_named(*errors) : SCRIPT_ERRORS_UNDO;
+    part->script_errors[1] = sets_patterns;
+    bool sets_errors =
+        errors != NULL && (part->script_errors[0] != SCRIPT_ERRORS_UNDO || may_have(sessions, FEATURE_SCRIPT_ERRORS));
+    if (sets_errors)
+        part->arguments[part->count++] = text_from_u64s(part->script_errors, 2);
     if (sets_patterns)
         part->arguments[part->count++] = *patterns;
     bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION &&
                     budgets_sum(part->budgets) == 0;
     bool names_memory = bytes != NULL || policy != NULL || caches != NULL;
-    if (sets_patterns || (names_memory && (may_have(sessions, FEATURE_EVICTION) || !is_first))) {
-        part->op = sets_patterns                          ? STORE_SET_REDELIVERY
+    if (sets_errors || sets_patterns || (names_memory && (may_have(sessions, FEATURE_EVICTION) || !is_first))) {
+        part->op = sets_errors                            ? STORE_SET_SCRIPT_ERRORS
+                   : sets_patterns                        ? STORE_SET_REDELIVERY
                    : budgets_have_policies(part->budgets) ? STORE_SET_POLICIES
                                                           : STORE_SET_SETTINGS;
         bool may_raise = part->bytes[2] != 0 && (part->bytes[0] != 0 || !sessions->settings.first.needs_maxmemory);

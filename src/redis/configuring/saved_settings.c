@@ -29,6 +29,7 @@ struct saved_settings saved_settings_read(struct sessions *sessions, struct text
     saved.memory = evictor_settings(sessions, maxmemory_take_answer(&answer, &saved.memory) ? &saved.memory : NULL);
     saved.events = take_bulk(&answer);
     saved.patterns = take_bulk(&answer);
+    saved.script_errors = text_begins(answer, "+keep") ? SCRIPT_ERRORS_KEEP : SCRIPT_ERRORS_UNDO;
     return saved;
 }
 
@@ -38,6 +39,8 @@ const char *saved_settings_text(struct sessions *sessions, const struct saved_se
     struct text list = SETTING_IS(key, first.events) ? saved->events : saved->patterns;
     if (SETTING_IS(key, first.policy))
         return POLICY_NAMES[maxmemory_policy_in(&saved->memory, database)];
+    if (SETTING_IS(key, first.script_errors))
+        return SCRIPT_ERRORS_NAMES[saved->script_errors];
     if (SETTING_IS(key, first.caches))
         return budgets_text(saved->memory.budgets, text);
     if (SETTING_IS(key, memory_bytes_max))
@@ -86,6 +89,18 @@ static void end_patterns(struct sessions *sessions, struct text answer)
         errand_want(&sessions->errands[ERRAND_REDELIVERY], clock_now_us() + ERRAND_RENEWAL_US);
 }
 
+static void put_script_errors(struct sessions *sessions, struct store_request *request)
+{
+    uint64_t policy = sessions->settings.first.script_errors;
+    store_request_op(request, STORE_DECLARE_SCRIPT_ERRORS, (struct text[]){text_from_u64s(&policy, 1)}, 1);
+}
+
+static void end_script_errors(struct sessions *sessions, struct text answer)
+{
+    if (!text_begins(answer, "+")) /* the disks may be full */
+        errand_want(&sessions->errands[ERRAND_SCRIPT_ERRORS], clock_now_us() + ERRAND_RENEWAL_US);
+}
+
 /* ---- The values in force ---- */
 
 static void put_question(struct sessions *sessions, struct store_request *request)
@@ -110,7 +125,8 @@ static void end_question(struct sessions *sessions, struct text answer)
 {
     const struct first_settings *first = &sessions->settings.first;
     struct saved_settings saved = saved_settings_read(sessions, answer);
-    struct saved_settings own = {.memory.policy = first->policy, .patterns = text_from(first->patterns)};
+    struct saved_settings own = {
+        .memory.policy = first->policy, .patterns = text_from(first->patterns), .script_errors = first->script_errors};
     own.events = first->has_events ? saved.events : text_from(""); /* this start has overwritten the saved events */
     memcpy(own.memory.budgets, first->budgets, sizeof first->budgets);
     CONFIG_FOR_EACH (row, SESSIONS_KEYS) {
@@ -146,13 +162,16 @@ static bool is_busy(const struct errand *errand)
 void saved_settings_check(struct sessions *sessions)
 {
     struct errand *patterns = &sessions->errands[ERRAND_REDELIVERY], *question = &sessions->errands[ERRAND_SETTINGS];
+    struct errand *script_errors = &sessions->errands[ERRAND_SCRIPT_ERRORS];
     uint32_t level = sessions->status.feature_level;
     if (level <= sessions->settings_level || level < FEATURE_TYPES)
         return;
     if (level >= FEATURE_REDELIVERY && sessions->settings.first.has_patterns && patterns->put == NULL)
         *patterns = (struct errand){.put = put_patterns, .done = end_patterns, .is_wanted = true};
-    if (sessions->settings.store == NULL || !sessions->status.open || is_busy(patterns) || is_busy(question) ||
-        evictor_is_declaring(sessions))
+    if (level >= FEATURE_SCRIPT_ERRORS && sessions->settings.first.has_script_errors && script_errors->put == NULL)
+        *script_errors = (struct errand){.put = put_script_errors, .done = end_script_errors, .is_wanted = true};
+    if (sessions->settings.store == NULL || !sessions->status.open || is_busy(patterns) || is_busy(script_errors) ||
+        is_busy(question) || evictor_is_declaring(sessions))
         return;
     sessions->settings_level = level;
     errand_want(question, 0);

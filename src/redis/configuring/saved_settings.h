@@ -15,6 +15,7 @@
 struct saved_settings {
     struct maxmemory memory;
     struct text events, patterns; /* borrowed from the answer */
+    enum script_errors script_errors;
 };
 
 void saved_settings_init(struct sessions *sessions);

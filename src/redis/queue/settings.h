@@ -12,6 +12,7 @@
 #include "net/clients.h"
 #include "store/eviction/view.h"
 #include "store/feature.h"
+#include "store/scripts/error_policy.h"
 #include "store/store.h"
 #include "store/waiting/redelivery.h"
 
@@ -42,6 +43,8 @@ struct first_settings {
     char events[EVENTS_BYTES_MAX + 1];
     bool has_patterns;
     char patterns[REDELIVERY_BYTES_MAX + 1];
+    bool has_script_errors;
+    enum script_errors script_errors;
     bool has_policy;
     enum eviction_policy policy;
     bool has_budgets;

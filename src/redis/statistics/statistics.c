@@ -1,12 +1,16 @@
 #include "redis/statistics/statistics.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/line.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/throttle.h"
 #include "resp/reply.h"
+
+#define ROLLBACK_LOG_INTERVAL_US 60000000
 
 /* ---- Commands ---- */
 
@@ -115,8 +119,27 @@ void statistics_count_answer(struct sessions *sessions, const struct mailraft_bu
 
 /* ---- Within transactions and scripts ---- */
 
+/* Counts a request whose script was rolled back after an error. The log line omits the error, which may quote data. */
+static void count_rollback(struct sessions *sessions, struct text script_name)
+{
+    int64_t now_us = clock_now_us();
+    if (sessions->settings.stats != NULL)
+        sessions->settings.stats->script_rollbacks++;
+    if (now_us < sessions->statistics->next_rollback_log_us)
+        return;
+    sessions->statistics->next_rollback_log_us = now_us + ROLLBACK_LOG_INTERVAL_US;
+    char name[UINT8_MAX + 1], escaped[sizeof name];
+    snprintf(name, sizeof name, "%.*s", (int)script_name.size, (const char *)script_name.bytes);
+    log_warn(sessions->log,
+             "Rolled back the writes of a script that raised an error. If this blocks a job queue, run CONFIG SET "
+             "script-errors keep script=\"%s\"",
+             line_escape(name, escaped, sizeof escaped));
+}
+
 void statistics_count_record(struct sessions *sessions, const struct transcript_record *record)
 {
+    if (record->kind == RECORD_ROLLBACK)
+        count_rollback(sessions, record->name);
     if (record->kind == RECORD_ERRORS)
         count_errors(sessions->statistics, record->name, record->number);
     const struct command *command = record->kind <= RECORD_REJECTIONS ? command_find_whole(record->name) : NULL;

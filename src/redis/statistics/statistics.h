@@ -57,6 +57,7 @@ struct statistics {
     } codes[ERROR_CODES_MAX];
     size_t code_count;
     struct client_counts clients; /* as INFO has counted them last */
+    int64_t next_rollback_log_us; /* until then, the rollback of a script is counted but not logged */
 };
 
 void statistics_count_request(struct session *session); /* whatever becomes of it */

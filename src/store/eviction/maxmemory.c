@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "store/call.h"
 #include "store/feature.h"
+#include "store/scripts/error_policy.h"
 #include "store/waiting/redelivery.h"
 
 #define RECORD_KEY   "maxmemory"
@@ -111,6 +112,9 @@ void store_get_settings(struct store_call *call)
     struct text patterns = redelivery_patterns(call->databases);
     if (patterns.size > 0)
         reply_put_bulk(call->out, patterns.bytes, patterns.size);
+    enum script_errors script_errors = error_policy_load(call->databases);
+    if (script_errors != SCRIPT_ERRORS_UNDO)
+        reply_put_simple(call->out, SCRIPT_ERRORS_NAMES[script_errors]);
 }
 
 static bool check_bytes(uint64_t bytes, uint64_t capacity, uint64_t capacity_max, struct mailraft_buffer *error)

@@ -12,6 +12,7 @@
  *
  * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
  *                                                  If redeliver-pops has patterns, they follow as a bulk string.
+ *                                                  If script-errors is "keep", that follows as a simple string.
  * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` has up to three numbers: maxmemory, the
  *                                                  limit in the config of the client's node, and its `capacity_max`
  *                                                  (view.h). `policy` is the record's first two.

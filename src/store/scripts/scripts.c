@@ -12,6 +12,7 @@
 #include "base/memory.h"
 #include "base/cargo/tag.h"
 #include "store/feature.h"
+#include "store/scripts/error_policy.h"
 #include "store/scripts/transcript.h"
 
 #define MIB ((size_t)1024 * 1024)
@@ -78,6 +79,7 @@ struct scripts {
     unsigned database;
     bool may_write, has_written, has_long_command;
     bool has_effect;                /* one of its commands has changed data */
+    bool has_hit_limit;             /* as in struct store_call, for any of its commands */
     struct mailraft_buffer refusal; /* call.refusal, unless the script is part of a transaction */
 };
 
@@ -232,6 +234,7 @@ static bool answer_command(struct scripts *scripts, const struct text *words, si
     if (scripts->trial->op_count > op_count && out->bytes[began] != '-')
         note_effect(scripts, op);
     store_bound_answer(&call, began);
+    scripts->has_hit_limit |= call.has_hit_limit;
     return true;
 }
 
@@ -373,16 +376,32 @@ static bool check_flags(unsigned flags, bool read_only, struct store_call *call)
     return false;
 }
 
+/* Returns whether a script that has raised an error keeps its writes. It never does once it has hit one of our limits,
+ * because Redis would not have failed there, so the script does not expect it. */
+static bool keeps_writes(struct scripts *scripts, const struct mailraft_buffer *out)
+{
+    const struct script *script = &scripts->script;
+    uint32_t level = scripts->call.feature_level;
+    if (scripts->has_hit_limit || store_is_refused(&scripts->call) || out->size > script->answer_bytes_max)
+        return false;
+    if (level >= FEATURE_SCRIPT_ERRORS && error_policy_load(scripts->trial->databases) == SCRIPT_ERRORS_KEEP)
+        return true;
+    if (scripts->settings.name_of != NULL && level >= FEATURE_TRANSCRIPTS)
+        transcript_note_rollback(&scripts->transcript, script->function.size > 0 ? script->function : name_of(script));
+    return false;
+}
+
 /* Runs the script's code, and returns whether its changes stay. Scripts rely on Redis, which refuses no write after a
  * script's first one. So a refusal undoes the changes even if the script has caught it. */
 static bool interpret(struct scripts *scripts, struct mailraft_buffer *out)
 {
-    size_t began = out->size;
+    size_t began = out->size, op_count = scripts->trial->op_count;
     buffer_clear(&scripts->refusal);
     if (scripts->call.refusal == NULL && scripts->call.feature_level >= FEATURE_ATOMICITY)
         scripts->call.refusal = &scripts->refusal;
-    if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, out) != SCRIPT_RETURNED)
-        return false;
+    enum script_end end = interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, out);
+    if (end != SCRIPT_RETURNED)
+        return end == SCRIPT_RAISED && scripts->trial->op_count > op_count && keeps_writes(scripts, out);
     if (scripts->refusal.size == 0 || !scripts->has_effect)
         return true;
     out->size = began;
@@ -406,7 +425,7 @@ static void execute(struct scripts *scripts, bool read_only, struct store_call *
     scripts->call = *call;
     scripts->call.answer_bytes_max = scripts->lua_bytes_max;
     scripts->call.reserve_quarters = (flags & SCRIPT_ALLOW_OOM) != 0 ? QUARTERS_ALL : 0;
-    scripts->has_written = scripts->has_effect = scripts->has_long_command = false;
+    scripts->has_written = scripts->has_effect = scripts->has_hit_limit = scripts->has_long_command = false;
     struct trial_mark mark = trial_mark(scripts->trial);
     size_t began = call->out->size;
     if (!interpret(scripts, call->out))
@@ -650,13 +669,16 @@ static void put_denials(struct scripts *scripts, struct mailraft_buffer *answer)
 
 /* A command whose answer is too large for the log is refused (raft/machine/trial_log.h). Its transcript must never be
  * the cause. The limit is very low while the disks are short of room. */
-void scripts_put_notes(struct scripts *scripts, struct mailraft_buffer *answer)
+void scripts_put_notes(struct scripts *scripts, enum mailraft_verdict verdict, struct mailraft_buffer *answer)
 {
     const struct mailraft_trial *given = &scripts->trial->given;
     if (scripts->denials.size > 0)
         put_denials(scripts, answer);
-    if (given->room == MAILRAFT_ROOM_ENOUGH)
-        transcript_put(&scripts->transcript, answer, given->effects_bytes_max / 2);
+    if (verdict == MAILRAFT_REFUSED) /* the whole request is rolled back, whatever script-errors says */
+        buffer_clear(&scripts->transcript.rollback);
+    if (given->room != MAILRAFT_ROOM_ENOUGH)
+        transcript_drop_commands(&scripts->transcript);
+    transcript_put(&scripts->transcript, answer, given->effects_bytes_max / 2);
 }
 
 struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max)

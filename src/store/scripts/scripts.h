@@ -8,7 +8,8 @@
  *            the request is postponed, and the leader holds back other writes for the next trial
  *            (raft/machine/trials.h). This happens when any command of a trial is about to do much work, and at the
  *            start of a script whose last run had a long command.
- * Errors:    a script that fails is undone. If a script is stopped, the caller undoes the whole request.
+ * Errors:    a script that fails is undone, unless it has raised an error and error_policy.h lets it keep its writes.
+ *            If a script is stopped, the caller undoes the whole request.
  * Threads:   the machine's thread, except for scripts_kill(). */
 #ifndef STORE_SCRIPTS_H
 #define STORE_SCRIPTS_H
@@ -33,7 +34,7 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer);
 
 /* Adds to the answer of the last request what was denied to it (struct script_rights), and its transcript. */
-void scripts_put_notes(struct scripts *scripts, struct mailraft_buffer *answer);
+void scripts_put_notes(struct scripts *scripts, enum mailraft_verdict verdict, struct mailraft_buffer *answer);
 
 /* Stops the request that runs, and puts the reply to SCRIPT KILL. Any thread may call this. */
 void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out);

@@ -94,12 +94,18 @@ static void add_line(struct transcript *transcript, const struct script_command 
     bytes_put_u32(lines->bytes + head_at + NUMBER_AT, (uint32_t)(lines->size - words_at));
 }
 
-void transcript_begin(struct transcript *transcript, bool wants_lines)
+void transcript_drop_commands(struct transcript *transcript)
 {
-    transcript->wants_lines = wants_lines;
     transcript->left_out = 0;
     buffer_clear(&transcript->counts);
     buffer_clear(&transcript->lines);
+}
+
+void transcript_begin(struct transcript *transcript, bool wants_lines)
+{
+    transcript->wants_lines = wants_lines;
+    transcript_drop_commands(transcript);
+    buffer_clear(&transcript->rollback);
 }
 
 void transcript_add(struct transcript *transcript, const struct script_command *command)
@@ -117,6 +123,13 @@ void transcript_add(struct transcript *transcript, const struct script_command *
         add_line(transcript, command);
 }
 
+void transcript_note_rollback(struct transcript *transcript, struct text script_name)
+{
+    script_name.size = script_name.size < UINT8_MAX ? script_name.size : UINT8_MAX;
+    if (transcript->rollback.size == 0)
+        put_record(&transcript->rollback, RECORD_ROLLBACK, script_name, 1);
+}
+
 void transcript_end_script(struct transcript *transcript, const struct mailraft_buffer *answer, size_t began)
 {
     count_errors(transcript, answer->size > began ? text_behind(text_from_buffer(answer), began) : text_from(""));
@@ -124,13 +137,14 @@ void transcript_end_script(struct transcript *transcript, const struct mailraft_
 
 void transcript_put(const struct transcript *transcript, struct mailraft_buffer *answer, size_t answer_bytes_max)
 {
-    size_t began = answer->size, most = transcript->counts.size + transcript->lines.size + HEAD_BYTES + 1 + TAIL_BYTES;
-    if (transcript->counts.size == 0 || began + most > answer_bytes_max)
+    size_t began = answer->size, size = transcript->counts.size + transcript->lines.size + transcript->rollback.size;
+    if (size == 0 || began + size + HEAD_BYTES + 1 + TAIL_BYTES > answer_bytes_max)
         return;
     mailraft_buffer_put(answer, transcript->counts.bytes, transcript->counts.size);
     mailraft_buffer_put(answer, transcript->lines.bytes, transcript->lines.size);
     if (transcript->left_out > 0)
         put_record(answer, RECORD_LEFT_OUT, (struct text){&transcript->database, 1}, transcript->left_out);
+    mailraft_buffer_put(answer, transcript->rollback.bytes, transcript->rollback.size);
     uint8_t tail[TAIL_BYTES] = {[TAIL_BYTES - 1] = END_MARK};
     bytes_put_u32(tail, (uint32_t)(answer->size - began));
     mailraft_buffer_put(answer, tail, sizeof tail);
@@ -140,6 +154,7 @@ void transcript_fini(struct transcript *transcript)
 {
     buffer_fini(&transcript->counts);
     buffer_fini(&transcript->lines);
+    buffer_fini(&transcript->rollback);
     buffer_fini(&transcript->errors);
 }
 
@@ -168,7 +183,7 @@ static bool take(struct text *rest, size_t size, struct text *taken)
 bool transcript_take_record(struct text *records, struct transcript_record *record)
 {
     struct text head;
-    if (!take(records, HEAD_BYTES, &head) || head.bytes[0] > RECORD_LEFT_OUT)
+    if (!take(records, HEAD_BYTES, &head) || head.bytes[0] > RECORD_ROLLBACK)
         return false;
     *record = (struct transcript_record){head.bytes[0], .number = bytes_get_u32(head.bytes + NUMBER_AT)};
     return take(records, head.bytes[1], &record->name) && record->name.size > 0 &&

@@ -27,9 +27,13 @@ enum record_kind {
     RECORD_FAILURES,   /* the calls that were answered with an error */
     RECORD_REJECTIONS, /* it was not begun */
 
-    RECORD_ERRORS,  /* name: an error's code. number: how many such errors the answer does not show */
-    RECORD_LINE,    /* name: one byte, the database. number: the size of the words */
-    RECORD_LEFT_OUT /* name: likewise. number: how many calls have no line */
+    RECORD_ERRORS,   /* name: an error's code. number: how many such errors the answer does not show */
+    RECORD_LINE,     /* name: one byte, the database. number: the size of the words */
+    RECORD_LEFT_OUT, /* name: likewise. number: how many calls have no line */
+
+    /* name: the SHA-1 or function name of the request's first script whose writes were rolled back because it raised an
+     * error. This record comes last, because version 1.2 stops reading at a kind that it does not know. */
+    RECORD_ROLLBACK
 };
 
 struct transcript_record {
@@ -43,7 +47,7 @@ struct transcript_record {
 
 struct transcript { /* zeros at first */
     bool wants_lines;
-    struct mailraft_buffer counts, lines; /* the records */
+    struct mailraft_buffer counts, lines, rollback; /* the records */
     uint32_t left_out;
     uint8_t database;              /* of the last call */
     struct mailraft_buffer errors; /* that the present script has got, as records with their texts */
@@ -60,9 +64,12 @@ struct script_command {
 
 void transcript_begin(struct transcript *transcript, bool wants_lines); /* for a new request */
 void transcript_add(struct transcript *transcript, const struct script_command *command);
+void transcript_note_rollback(struct transcript *transcript, struct text script_name);
 
 /* began: where the reply of the script begins in the answer. */
 void transcript_end_script(struct transcript *transcript, const struct mailraft_buffer *answer, size_t began);
+
+void transcript_drop_commands(struct transcript *transcript); /* keeps only the RECORD_ROLLBACK */
 
 /* Appends the transcript, unless the answer would become too large. */
 void transcript_put(const struct transcript *transcript, struct mailraft_buffer *answer, size_t answer_bytes_max);

@@ -1,8 +1,17 @@
 /* scan.c - operations that walk over keys or members: KEYS, SCAN, RANDOMKEY, HSCAN, SRANDMEMBER and their like.
  *
- * SCAN's cursor is a place in the keyspace (keyspace.h). It is valid on every node and never becomes invalid. SCAN
- * returns a key exactly once if the key exists during the whole scan. The same holds for members, whose place is the
- * upper bits of their hash. A collection that is not hashed is returned in one call, as in Redis. */
+ * SCAN's cursor stands for a place in the keyspace (keyspace.h), and is valid on every node. SCAN returns a key exactly
+ * once if the key exists during the whole scan. The same holds for members, whose place is the upper bits of their
+ * hash. A collection that is not hashed is returned in one call, as in Redis.
+ *
+ * A scan stops only at places that its cursors can express:
+ *
+ *     below level 8     the cursor is the place
+ *     levels 8 and 9    the place is a multiple of 100, because Lua's tostring keeps only 14 of its 16 digits
+ *     from level 10 on  the cursor is short: the upper 30 bits of the place, followed by a 1 bit
+ *
+ * A short cursor fits into a signed 32-bit integer. It is odd, so a cursor of level 8 or 9 is never mistaken for one,
+ * and a scan can continue when the level rises. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -16,6 +25,9 @@
 
 #define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
 #define PLACE_SHIFT        (64 - KEYSPACE_PLACE_BITS)
+
+/* How many places share a short cursor. Even with 100 million keys, a step holds only a tenth of a key on average. */
+#define SHORT_CURSOR_STEP (UINT64_C(1) << (KEYSPACE_PLACE_BITS - 30))
 
 /* No sensible pattern takes more steps for each byte of the names. One that does may take STEPS_MORE beyond that, which
  * is some 20 ms. */
@@ -72,15 +84,22 @@ static bool visit_key(void *context, struct key *key)
     return goes_on(search);
 }
 
-/* Puts the names that the walk has found. cursor: NULL for KEYS. */
-static void put_found(struct store_call *call, struct search *search, const uint64_t *cursor)
+/* Returns the cursor for the place at which a scan continues. Both are 0 at the end of the scan. */
+static uint64_t cursor_of(const struct store_call *call, uint64_t place)
+{
+    return call->feature_level >= FEATURE_SHORT_CURSORS && place != 0 ? 2 * (place / SHORT_CURSOR_STEP) + 1 : place;
+}
+
+/* Puts the names that the walk has found. place: where the scan continues; NULL for KEYS. */
+static void put_found(struct store_call *call, struct search *search, const uint64_t *place)
 {
     if (search->steps == 0) {
+        call->has_hit_limit = true;
         reply_put_error(call->out, "ERR the pattern takes too long to match");
     } else {
-        if (cursor != NULL) {
+        if (place != NULL) {
             char text[24];
-            snprintf(text, sizeof text, "%" PRIu64, *cursor);
+            snprintf(text, sizeof text, "%" PRIu64, cursor_of(call, *place));
             reply_put_array(call->out, 2);
             reply_put_text(call->out, text);
         }
@@ -119,9 +138,11 @@ static bool parse_cursor(struct text argument, uint64_t *cursor)
     return !sign || at > 1;
 }
 
-/* A place has 16 digits, of which Lua's tostring keeps 14. So a cursor ends with two zeros. */
+/* Returns the distance between the places at which a scan may stop. */
 static uint64_t cursor_step(const struct store_call *call)
 {
+    if (call->feature_level >= FEATURE_SHORT_CURSORS)
+        return SHORT_CURSOR_STEP;
     return call->feature_level >= FEATURE_LUA_CURSORS ? 100 : 1;
 }
 
@@ -138,10 +159,15 @@ static bool parse_lua_cursor(struct text argument, uint64_t *cursor)
     return text_equals_string(argument, written);
 }
 
-static bool read_cursor(struct store_call *call, struct text argument, uint64_t *cursor)
+/* Reads a cursor, and sets the place that it stands for. Returns false after putting an error. */
+static bool read_cursor(struct store_call *call, struct text argument, uint64_t *place)
 {
-    return parse_cursor(argument, cursor) || (cursor_step(call) > 1 && parse_lua_cursor(argument, cursor)) ||
-           store_refuse(call, "invalid cursor");
+    uint64_t cursor;
+    if (!parse_cursor(argument, &cursor) && !(cursor_step(call) > 1 && parse_lua_cursor(argument, &cursor)))
+        return store_refuse(call, "invalid cursor");
+    bool is_short = call->feature_level >= FEATURE_SHORT_CURSORS && cursor % 2 == 1 && cursor <= INT32_MAX;
+    *place = is_short ? cursor / 2 * SHORT_CURSOR_STEP : cursor;
+    return true;
 }
 
 /* Prepares a search with the options from an argument on. Returns false after putting an error. */
@@ -172,12 +198,12 @@ static bool begin_scan(struct store_call *call, size_t i, struct search *search)
 
 void store_scan(struct store_call *call)
 {
-    uint64_t cursor;
+    uint64_t place;
     struct search search;
-    if (!read_cursor(call, call->arguments[0], &cursor) || !begin_scan(call, 1, &search))
+    if (!read_cursor(call, call->arguments[0], &place) || !begin_scan(call, 1, &search))
         return;
-    cursor = keyspace_walk_in_steps(call->keyspace, cursor, cursor_step(call), visit_key, &search);
-    put_found(call, &search, &cursor);
+    place = keyspace_walk_in_steps(call->keyspace, place, cursor_step(call), visit_key, &search);
+    put_found(call, &search, &place);
 }
 
 /* ---- HSCAN, SSCAN and ZSCAN ---- */
@@ -228,14 +254,14 @@ static uint64_t walk_members(struct search *search, const struct collection *mem
 /* Like Redis, these commands ignore their options if the key is absent. */
 void store_scan_members(struct store_call *call)
 {
-    uint64_t cursor;
+    uint64_t place;
     struct search search;
     const struct collection *members;
-    if (!read_cursor(call, call->arguments[1], &cursor) || (members = store_open_typed(call)) == NULL ||
+    if (!read_cursor(call, call->arguments[1], &place) || (members = store_open_typed(call)) == NULL ||
         !begin_scan(call, collection_is_empty(members) ? call->count : 2, &search))
         return;
-    cursor = walk_members(&search, members, cursor);
-    put_found(call, &search, &cursor);
+    place = walk_members(&search, members, place);
+    put_found(call, &search, &place);
 }
 
 /* ---- RANDOMKEY ---- */

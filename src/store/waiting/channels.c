@@ -235,6 +235,7 @@ static const struct collection *open_names(struct store_call *call, enum subscri
     call->visited += (NAMES_STEPS_MAX - survey.steps) / STEPS_PER_ITEM;
     if (survey.steps > 0)
         return survey.names;
+    call->has_hit_limit = true;
     store_refuse(call, "the pattern takes too long to match");
     return NULL;
 }

@@ -101,17 +101,23 @@ static bool check_call(struct store_call *call)
     return is_valid;
 }
 
-void store_set_redelivery(struct store_call *call)
+bool redelivery_set(struct store_call *call)
 {
     struct store_call others = *call;
     others.op = STORE_SET_POLICIES;
     others.arguments++;
     others.count--;
     if (!check_call(call) || !maxmemory_set(&others))
-        return;
+        return false;
     struct redelivery setting = load(call->databases);
     setting.patterns = call->arguments[0];
     save(call->databases, setting, call->index);
+    return true;
+}
+
+void store_set_redelivery(struct store_call *call)
+{
+    redelivery_set(call);
 }
 
 void store_declare_redelivery(struct store_call *call)

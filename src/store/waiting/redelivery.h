@@ -30,4 +30,7 @@ bool redelivery_covers(const struct databases *databases, struct text key);
 uint64_t redelivery_count(const struct databases *databases);
 void redelivery_add(struct databases *databases, uint64_t elements, uint64_t index); /* to that count */
 
+struct store_call;
+bool redelivery_set(struct store_call *call); /* runs STORE_SET_REDELIVERY, and returns false if that is rejected */
+
 #endif

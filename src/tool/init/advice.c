@@ -130,6 +130,13 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
         tool_say(tool, "They then need NO certificate. To go on requiring one, see tls.client_certificates.");
 }
 
+static void advise_queues(struct tool *tool)
+{
+    tool_say(tool, "\nFor job queues, we recommend that you run CONFIG SET script-errors keep once the cluster is up.");
+    tool_say(tool, "Otherwise a script that raises an error is rolled back, so one malformed job can block a queue.");
+    tool_say(tool, "With keep, that job is lost, as in Redis. See job-queues.md in the manual.");
+}
+
 static void advise_renewal(struct advice *advice)
 {
     const struct layout *layout = &advice->setup->layout;
@@ -219,6 +226,8 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
         advise_renewal(advice);
         return;
     }
+    if (tool_flag(tool, "queues"))
+        advise_queues(tool);
     tool_say(tool, "\nKeep %s for --renew and --add. Its " SETUP_CA_KEY " can make members, so give it to nobody.",
              setup->folder);
 }

@@ -3,8 +3,13 @@
 # that takes over, and its level. One of the two is today's.
 
 # A crashed node of the first program must go on with the second. The caller defines `start`, which runs a mailraftd.
+# For a downgrade, `start` also gets the level at which it must hold today's program.
 carry_over() {
-    start "$1" &
+    if [[ $1 == "$(realpath "$(command -v mailraftd)")" ]]; then
+        start "$1" "$2" &
+    else
+        start "$1" &
+    fi
     await says "raft_feature_level:$2" cli INFO raft
     printf '%s\n' 'RPUSH list saved' SAVE 'RPUSH list logged' 'ACL SETUSER shop on >k3 ~l* +@read' | cli
     for count in 1 2; do
@@ -18,7 +23,7 @@ carry_over() {
 
 # The dump stays beside the folder. If it were taken over again, the later writes would be lost.
 open_a_lone_node() {
-    start() { exec "$1" --port "${PORT[1]}"; }
+    start() { exec "$1" --port "${PORT[1]}" ${2:+--feature-level-max "$2"}; }
     ln -s "$(command -v redis-check-rdb)" redis-server
     start ./redis-server &
     await cli -e SET dumped yes
@@ -30,7 +35,11 @@ open_a_lone_node() {
 
 run_and_grow_the_folders_of_init() {
     cli() { REDISCLI_AUTH=$(<c/client/password) redis-cli --tls --cacert c/client/ca.crt -p "${PORT[1]}" "$@"; }
-    start() { exec "$1" c/node1/mailraft.json; }
+    start() {
+        sed -i '/feature_level_max/d' c/node1/mailraft.json
+        [[ -z ${2:-} ]] || sed -i "1a \"feature_level_max\": $2," c/node1/mailraft.json
+        exec "$1" c/node1/mailraft.json
+    }
     "${1%/*}/mailraft" init "127.0.0.1:${PORT[1]}" --dir c
     sed -Ei "/peer/s/:[0-9]+/:${PORT[2]}/; /operator/s/:[0-9]+/:${PORT[3]}/; /admin/s/:[0-9]+/:${PORT[4]}/" \
         c/node1/mailraft.json
@@ -53,7 +62,7 @@ check_the_configs_of_init() {
 }
 
 restore_a_backup() {
-    "$1" --port "${PORT[1]}" &
+    "$1" --port "${PORT[1]}" --feature-level-max "$2" &
     await cli -e RPUSH list saved
     "$1" --backup file --node "127.0.0.1:${PORT[1]}"
     kill $!

@@ -247,8 +247,20 @@ Test(release, v1_0_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     upgrade(&V1_0);
 }
 
-static void replace_all_twice(struct cluster *cluster)
+Test(release, v1_1_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
 {
+    upgrade(&V1_1);
+}
+
+Test(release, v1_2_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
+{
+    upgrade(&V1_2);
+}
+
+static void upgrade_and_go_back(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    hold_level(cluster);
     struct load *load = start_clients(cluster);
     for (int id = 1; id <= NODES; id++)
         replace(cluster, load, id, NEW);
@@ -258,13 +270,6 @@ static void replace_all_twice(struct cluster *cluster)
         replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
-}
-
-static void upgrade_and_go_back(const struct release *release)
-{
-    struct cluster *cluster = start_old_cluster(release);
-    hold_level(cluster);
-    replace_all_twice(cluster);
 }
 
 Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
@@ -292,14 +297,14 @@ Test(release, v1_0_comes_back_node_by_node_while_one_node_holds_its_level)
     upgrade_and_go_back(&V1_0);
 }
 
-Test(release, v1_1_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
+Test(release, v1_1_comes_back_node_by_node_while_one_node_holds_its_level)
 {
-    replace_all_twice(start_old_cluster(&V1_1));
+    upgrade_and_go_back(&V1_1);
 }
 
-Test(release, v1_2_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
+Test(release, v1_2_comes_back_node_by_node_while_one_node_holds_its_level)
 {
-    replace_all_twice(start_old_cluster(&V1_2));
+    upgrade_and_go_back(&V1_2);
 }
 
 /* A node sends only a few files at once, so each backup must free its place. */
@@ -349,6 +354,7 @@ Test(release, v1_2_makes_backups_in_a_row_from_a_node_of_today)
 /* ---- Folders that the programs have laid out ---- */
 
 static const struct release TODAY = {NEW, FEATURE_HIGHEST, true};
+static const struct release TODAY_AT_LEVEL_9 = {NEW, FEATURE_ATOMICITY, true};
 
 static void carry_between(const struct release *from, const struct release *to, const char *function)
 {
@@ -418,12 +424,12 @@ Test(release, v1_2_has_made_folders_with_init_that_run_and_grow)
 
 Test(release, v1_2_opens_the_folder_of_a_lone_node_of_today)
 {
-    carry_between(&TODAY, &V1_2, "open_a_lone_node");
+    carry_between(&TODAY_AT_LEVEL_9, &V1_2, "open_a_lone_node");
 }
 
 Test(release, v1_2_runs_and_grows_the_folders_of_todays_init)
 {
-    carry_between(&TODAY, &V1_2, "run_and_grow_the_folders_of_init");
+    carry_between(&TODAY_AT_LEVEL_9, &V1_2, "run_and_grow_the_folders_of_init");
 }
 
 Test(release, v1_2_knows_each_setting_that_todays_init_writes)
@@ -433,7 +439,7 @@ Test(release, v1_2_knows_each_setting_that_todays_init_writes)
 
 Test(release, v1_2_restores_a_backup_of_today)
 {
-    carry_between(&TODAY, &V1_2, "restore_a_backup");
+    carry_between(&TODAY_AT_LEVEL_9, &V1_2, "restore_a_backup");
 }
 
 /* ---- Formats ---- */
@@ -545,6 +551,16 @@ Test(release, v0_4_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_i
 Test(release, v1_0_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
 {
     refuse_a_higher_level(&V1_0);
+}
+
+Test(release, v1_1_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V1_1);
+}
+
+Test(release, v1_2_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V1_2);
 }
 
 /* ---- Users ---- */
@@ -710,12 +726,12 @@ Test(release, v1_0_has_stored_users_that_survive_the_upgrade_the_way_back_and_th
     carry_users(&V1_0);
 }
 
-Test(release, v1_1_has_stored_users_that_survive_the_upgrade_and_the_way_back)
+Test(release, v1_1_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V1_1);
 }
 
-Test(release, v1_2_has_stored_users_that_survive_the_upgrade_and_the_way_back)
+Test(release, v1_2_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V1_2);
 }

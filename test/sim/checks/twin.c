@@ -14,6 +14,7 @@
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
+#include "store/scripts/error_policy.h"
 #include "store/scripts/transcript.h"
 #include "store/users/user_bulletin.h"
 
@@ -96,6 +97,7 @@ static uint64_t hash_request(struct store_contents contents)
         enum store_op op = store_contents_take_op(&contents, arguments, &count);
 
         hash = twin_hash(hash, op, arguments, count);
+        is_followed = is_followed || op == STORE_DECLARE_SCRIPT_ERRORS;
         for (size_t j = 0; j < count; j++)
             is_followed = is_followed || text_begins(arguments[j], TWIN_PREFIX);
     }
@@ -168,7 +170,8 @@ static void check_growth(const struct twin *twin, size_t memory_bytes, uint64_t 
                  memory_bytes, limit);
 }
 
-/* Blocked clients and subscribers get room even in a full store, and so do users and an element that is given back. */
+/* Blocked clients and subscribers get room even in a full store. So do users, settings, and an element that is given
+ * back. */
 static bool is_spared(const struct mailraft_entry *entry, struct store_contents contents)
 {
     struct text news = {entry->news->bytes, entry->news->size}, arguments[ARGUMENTS_MAX];
@@ -183,7 +186,7 @@ static bool is_spared(const struct mailraft_entry *entry, struct store_contents 
     enum store_op op = store_contents_take_op(&contents, arguments, &count);
 
     return op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_TIME_OUT || op == STORE_REGISTER ||
-           op == STORE_END_LEASE;
+           op == STORE_END_LEASE || op == STORE_DECLARE_REDELIVERY || op == STORE_DECLARE_SCRIPT_ERRORS;
 }
 
 static bool take_eviction(struct text *news, struct text *name)
@@ -328,6 +331,7 @@ struct replay {
     const char *rest;       /* of the act's answer; it is not compared yet */
     uint64_t worked;        /* by the act so far, without its scripts */
     bool must_be_whole;     /* the act is a transaction, of which a limit must not refuse a part */
+    bool has_no_replies;    /* the commands that run belong to a script that has raised an error */
     struct mailraft_buffer out;
 };
 
@@ -406,6 +410,8 @@ static void run_op(struct replay *replay, enum store_op op, const struct text *a
         sim_fail("%s in entry %" PRIu64 " is too much work, but its request is not refused", call.name, act->index);
     if (!by_script)
         replay->worked = call.worked;
+    if (replay->has_no_replies)
+        return;
     struct text own = {replay->out.bytes, replay->out.size};
 
     if (by_script && text_begins(own, "*-1")) /* Lua has only one kind of null */
@@ -459,6 +465,12 @@ static void run_script(struct replay *replay, const struct text *arguments, size
     size_t commands = 0;
 
     if (text_equals_string(arguments[3], "fail")) {
+        replay->has_no_replies = cable_begins(replay->rest, "-UNDONE on purpose") &&
+                                 replay->feature_level >= FEATURE_SCRIPT_ERRORS &&
+                                 error_policy_load(replay->databases) == SCRIPT_ERRORS_KEEP;
+        for (const struct text *at = first; replay->has_no_replies && at < end; at += 1 + count_words(*at))
+            run_op(replay, command_of(at + 1, count_words(*at), &replay->out)->op, at + 2, count_words(*at) - 1, true);
+        replay->has_no_replies = false;
         expect(replay, "a script", text_from("-UNDONE "));
         replay->rest = strchr(replay->rest, '\n') + 1;
         return;

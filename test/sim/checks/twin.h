@@ -13,6 +13,8 @@
  *           later answers show it if a part of the command took effect. From FEATURE_ATOMICITY on, a lack of room must
  *           refuse a whole transaction. A script that catches the error must change nothing, unless its first change
  *           comes after the error, and deletes something or takes a job.
+ * Scripts:  the twin follows the setting script-errors. With "keep", a script that raises an error keeps its writes,
+ *           unless a limit was the cause.
  * Work:     the twin also leaves out a request that is refused as too much work. It counts the work of all other
  *           requests, which must stay within the limit. So a transaction must not go on behind a write that is refused.
  * Memory:   no entry of any client may grow the data beyond the limit and its reserve. A single command that Redis
@@ -31,11 +33,14 @@
 
 /* The only script that the twin understands. ARGV[1] is a mode. Commands follow, each behind the number of its words.
  * The script runs them, and returns their answers. Mode "absent" returns 0 instead if KEYS[1] exists. Mode "fail"
- * raises an error after the commands. */
+ * raises an error after the commands, or another one as soon as a limit rejects a command. */
 #define TWIN_SCRIPT                                                                                                    \
     "if ARGV[1] == 'absent' and redis.call('EXISTS', KEYS[1]) == 1 then return 0 end "                                 \
     "local all, i = {}, 2 "                                                                                            \
-    "while ARGV[i] do all[#all + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 end "          \
+    "while ARGV[i] do local r = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) "                                        \
+    "local e = ARGV[1] == 'fail' and type(r) == 'table' and r.err or '' "                                              \
+    "if e:find('^OOM') or e:find('^MISCONF') or e:find('too many keys') then error({err = 'UNDONE by a limit'}) end "  \
+    "all[#all + 1] = r i = i + ARGV[i] + 1 end "                                                                       \
     "return ARGV[1] == 'fail' and error({err = 'UNDONE on purpose'}) or all"
 
 struct twin;

@@ -390,6 +390,8 @@ static struct asked put_publishing(struct client *client, enum verb verb, struct
                                         [EVALUATE] = ("EVAL \"" SCRIPT "return n\" 0"),
                                         [EVALUATE_AND_FAIL] =
                                             ("EVAL \"" SCRIPT "error({err = 'UNDONE on purpose'})\" 0")};
+    if (verb == EVALUATE_AND_FAIL && the_sim->varies_script_errors)
+        verb = EVALUATE;
     struct asked request = {.verb = verb, .sent_us = the_sim->now_us};
 
     put_message(client, &request, HEADS[verb], out);

@@ -181,7 +181,7 @@ static bool draw_has_script(const struct users *users)
 /* Chooses a script for a deed, and notes in the deed what the script adds to it. */
 static enum script_kind draw_script(const struct users *users, int group, struct model_deed *deed)
 {
-    if (sim_chance(users->sim, 0.1)) {
+    if (sim_chance(users->sim, 0.1) && !users->sim->varies_script_errors) {
         deed->fails = true;
         return FAIL;
     }

@@ -107,7 +107,8 @@ static long looks_of(const char *body)
 static void assert_failure(const char *body, const char *reason)
 {
     const char *reply = run(body);
-    cr_assert(end == SCRIPT_FAILED && reply[0] == '-' && strstr(reply, reason) != NULL, "%s: %s", body, reply);
+    enum script_end wanted = strstr(reply, ", on @user_script") != NULL ? SCRIPT_RAISED : SCRIPT_FAILED;
+    cr_assert(end == wanted && reply[0] == '-' && strstr(reply, reason) != NULL, "%s: %s", body, reply);
     assert_reply("return 1", ":1\r\n");
 }
 

@@ -383,6 +383,7 @@ Test(config, the_level_of_a_release_holds_the_format_of_that_release)
     cr_assert_eq(read_good(WITH(",'feature_level_max':7"), 0)->node.format_allowed, 4);
     cr_assert_eq(read_good(WITH(",'feature_level_max':8"), 0)->node.format_allowed, 5);
     cr_assert_eq(read_good(WITH(",'feature_level_max':9"), 0)->node.format_allowed, 6);
+    cr_assert_eq(read_good(WITH(",'feature_level_max':10"), 0)->node.format_allowed, 7);
 }
 
 Test(config, a_request_may_fill_half_an_entry_and_buffers_hold_four_requests)

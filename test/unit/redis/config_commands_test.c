@@ -35,7 +35,7 @@ Test(config_commands, patterns_match_in_any_case_and_each_setting_is_reported_on
           "*4\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n$16\r\nmaxmemory-policy\r\n$10\r\nnoeviction\r\n");
     check("CONFIG GET save s?ve sav*\r\n", "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
     check("CONFIG GET nosuch\r\n", "*0\r\n");
-    cr_assert_eq(strncmp(strstr(desk_answers("HELLO 3\r\nCONFIG GET *\r\n"), "*0\r\n") + 4, "%29\r\n", 5), 0);
+    cr_assert_eq(strncmp(strstr(desk_answers("HELLO 3\r\nCONFIG GET *\r\n"), "*0\r\n") + 4, "%30\r\n", 5), 0);
 }
 
 /* ---- SET ---- */

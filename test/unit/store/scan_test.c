@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/drawn.h"
 
@@ -203,17 +204,60 @@ Test(scan, every_key_has_the_type_string)
     assert_answer("scan 0 type what", "*2 $1 0 *0");
 }
 
-Test(scan, a_cursor_fits_into_a_double)
+/* Scans for `old_steps` steps at level 9, and then at level 10. format: writes a cursor as a double. */
+static void scan_across_levels(int old_steps, const char *format)
+{
+    int times[MANY] = {0};
+    uint64_t cursor = 0;
+    for (int step = 0; step == 0 || cursor != 0; step++) {
+        char line[60];
+        bare.feature_level = step < old_steps ? FEATURE_SHORT_CURSORS - 1 : FEATURE_SHORT_CURSORS;
+        snprintf(line, sizeof line, format, (double)cursor);
+        const char *answer = bare_ask(line);
+        cr_assert_gt(count_names(answer, times), 0, "%s", answer);
+        cursor = strtoull(cursor_of(answer), NULL, 10);
+        if (step < old_steps)
+            cr_assert(cursor % 100 == 0 && cursor < 1ull << 53, "%s", answer);
+        else
+            cr_assert(cursor == 0 || (cursor % 2 == 1 && cursor <= INT32_MAX), "%s", answer);
+    }
+    for (int i = 0; i < MANY; i++)
+        cr_assert_eq(times[i], 1);
+}
+
+Test(scan, a_cursor_fits_into_an_int_from_level_10_on_and_older_ones_stay_valid)
 {
     put_many();
-    for (unsigned long long cursor = 0;;) {
-        char line[40];
-        snprintf(line, sizeof line, "scan %llu", cursor);
-        cursor = strtoull(cursor_of(bare_ask(line)), NULL, 10);
-        cr_assert_lt(cursor, 1ull << 53);
-        if (cursor == 0)
-            break;
+    for (int old_steps = 0; old_steps <= MANY / 10; old_steps += 25) {
+        scan_across_levels(old_steps, "scan %.0f");
+        scan_across_levels(old_steps, "scan %.14g"); /* as Lua's tostring writes it */
     }
+}
+
+/* All these keys have places below 2^31, so only its last digit tells an old cursor from a short one. */
+Test(scan, a_small_cursor_of_level_9_is_not_mistaken_for_a_short_one)
+{
+    int times[MANY] = {0};
+    bare_hash_mask = (UINT64_C(1) << (31 + 64 - KEYSPACE_PLACE_BITS)) - 1;
+    put_many();
+    bare.feature_level = FEATURE_SHORT_CURSORS - 1;
+    const char *answer = bare_ask("scan 0 count 400");
+    char line[60];
+    snprintf(line, sizeof line, "scan %s count 1000", cursor_of(answer));
+    cr_assert_eq(count_names(answer, times), 400);
+    bare.feature_level = FEATURE_SHORT_CURSORS;
+    cr_assert_eq(count_names(bare_ask(line), times), MANY - 400);
+}
+
+/* These keys lie as close together as those of a database with 131 million keys. */
+Test(scan, count_is_meaningful_in_a_huge_database)
+{
+    static int times[MANY];
+    bare_hash_mask = UINT64_MAX >> 17;
+    put_many();
+    cr_assert_geq(scan_all("", times), MANY / 11);
+    for (int i = 0; i < MANY; i++)
+        cr_assert_eq(times[i], 1);
 }
 
 Test(scan, any_number_is_a_cursor)
