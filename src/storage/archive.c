@@ -397,11 +397,14 @@ static bool fits(const struct trimming *work)
            left - work->needed_bytes >= work->bytes;
 }
 
-/* Decides which pins stay in an archive that is too large. The padding of their files still takes space on the disk. */
+/* Decides which pins stay in an archive that is too large. The padding of their files still takes space on the disk.
+ * Oversized pins go first. Otherwise their files would use up DISCOUNTED_PINNED_MAX, and the padding of an older pin
+ * would count against it. */
 static void share_room(struct trimming *work)
 {
     uint64_t space = disk_space(work->archive->data_dir), pinned_padding = 0;
     space += MIN(work->bytes, UINT64_MAX - space);
+    archive_drop_oversized_pins(work->archive, work->limits, (space - MIN(space, work->needed_bytes)) / 2);
     work->bytes -= discount_padding(work->archive, &pinned_padding) + discount_snapshots(work->archive);
     space -= pinned_padding;
     work->exempt_bytes = archive_limit_pins(work->archive, work->limits, (space - MIN(space, work->needed_bytes)) / 2);

@@ -239,17 +239,31 @@ static void unmark_all(const struct archive_files *files)
         files->list[i].is_pinned = false;
 }
 
-/* A pin whose files are in use may take twice disk_bytes, because disk_bytes grows by half of each file that
- * retires. */
-uint64_t archive_limit_pins(const struct archive *archive, struct archive_limits limits, uint64_t disk_bytes)
+/* Unmarks all files, removes the pins that can never fit, and returns the others. A pin whose files are in use may take
+ * twice disk_bytes, because disk_bytes grows by half of each file that retires. */
+static struct pin_files fitting_pins(const struct archive *archive, struct archive_limits limits, uint64_t disk_bytes)
 {
     struct pin_files pins = valid_pins(archive, limits.age_us);
-    uint64_t bytes_max = limits.is_soft ? UINT64_MAX : limits.bytes, whole = MIN(bytes_max, disk_bytes), left = whole;
     unmark_all(&archive->snapshots);
     unmark_all(&archive->segments);
     for (size_t i = pins.count; i > 0; i--)
-        if (is_too_large(archive, &pins.list[i - 1], MIN(bytes_max, 2 * disk_bytes)))
+        if (is_too_large(archive, &pins.list[i - 1], MIN(limits.is_soft ? UINT64_MAX : limits.bytes, 2 * disk_bytes)))
             unpin(&pins, &pins.list[i - 1]);
+    return pins;
+}
+
+void archive_drop_oversized_pins(const struct archive *archive, struct archive_limits limits, uint64_t disk_bytes)
+{
+    struct pin_files pins = fitting_pins(archive, limits, disk_bytes);
+    for (size_t i = 0; i < pins.count; i++)
+        mark(archive, &pins.list[i]);
+    pins_fini(&pins);
+}
+
+uint64_t archive_limit_pins(const struct archive *archive, struct archive_limits limits, uint64_t disk_bytes)
+{
+    struct pin_files pins = fitting_pins(archive, limits, disk_bytes);
+    uint64_t whole = MIN(limits.is_soft ? UINT64_MAX : limits.bytes, disk_bytes), left = whole;
     for (size_t i = 0; i < pins.count; i++)
         if (pins.list[i].lacks_size) /* its files take up to twice the data, and it may have removed all */
             pins.list[i].pin.bytes = cost_of(archive, &pins.list[i]) / 2;

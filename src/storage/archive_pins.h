@@ -30,6 +30,9 @@ void archive_mark_pinned(const struct archive *archive, int64_t age_us);
  * disk_bytes: the archive's share of the disk. Returns how many bytes do not count against limits.bytes. */
 uint64_t archive_limit_pins(const struct archive *archive, struct archive_limits limits, uint64_t disk_bytes);
 
+/* Does what archive_mark_pinned() does, but also removes each pin that would not fit even if it were the only one. */
+void archive_drop_oversized_pins(const struct archive *archive, struct archive_limits limits, uint64_t disk_bytes);
+
 void archive_unpin_all(const char *data_dir);
 
 #endif

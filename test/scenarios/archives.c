@@ -20,9 +20,9 @@
 
 TestSuite(archives, .timeout = 120);
 
-static struct sim *open_limited(int count, struct archive_limits limits)
+static struct sim *open_seeded(uint64_t seed, int count, struct archive_limits limits)
 {
-    struct sim *sim = sim_new(1);
+    struct sim *sim = sim_new(seed);
     sim_log_keep(sim);
     sim_serve(sim, 10 * SECOND);
     for (raft_id id = 1; id <= count; id++) {
@@ -37,6 +37,11 @@ static struct sim *open_limited(int count, struct archive_limits limits)
     }
     served_settle(sim);
     return sim;
+}
+
+static struct sim *open_limited(int count, struct archive_limits limits)
+{
+    return open_seeded(1, count, limits);
 }
 
 static struct sim *open_cluster(int count, int64_t history_us, uint64_t history_bytes)
@@ -753,9 +758,9 @@ Test(archives, snapshots_come_early_enough_for_the_users_limit, IS_SLOW)
     sim_free(sim);
 }
 
-Test(archives, neither_padding_nor_a_later_flush_that_cannot_fit_pushes_out_a_flush)
+static void check_oversized_flush(uint64_t seed)
 {
-    struct sim *sim = open_limited(1, (struct archive_limits){HOUR, (uint64_t)8 * SEGMENT, .is_soft = true});
+    struct sim *sim = open_seeded(seed, 1, (struct archive_limits){HOUR, (uint64_t)8 * SEGMENT, .is_soft = true});
     sim_machine(sim, 1)->settings.snapshot_log_bytes = (uint64_t)1000 * SEGMENT;
     can_undo(sim, 0);
     write_many(sim, WRITES);
@@ -770,6 +775,13 @@ Test(archives, neither_padding_nor_a_later_flush_that_cannot_fit_pushes_out_a_fl
     cr_assert(can_undo(sim, early));
     cr_assert_not(can_undo(sim, late));
     sim_free(sim);
+}
+
+/* The seed decides how many segments are repacked before the archive is trimmed. */
+Test(archives, neither_padding_nor_a_later_flush_that_cannot_fit_pushes_out_a_flush)
+{
+    for (uint64_t seed = 1; seed <= 6; seed++)
+        check_oversized_flush(seed);
 }
 
 Test(archives, the_reach_ends_at_a_snapshot_from_the_leader)
