@@ -228,7 +228,7 @@ void outcomes_take_reply(struct sessions *sessions, struct letter *letter)
     }
     note_answer(session, answer.size);
     if (letter->reply.outcome == OUTCOME_APPLIED)
-        convoy_answered(session, &letter->reply.stopwatch.laps);
+        convoy_answered(exchange, &letter->reply.stopwatch.laps);
     laps_add(&exchange->laps, &letter->reply.stopwatch.laps);
     exchange->laps.run_us += letter->reply.stopwatch.laps.run_us;
     take_outcome(exchange, letter);

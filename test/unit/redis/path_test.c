@@ -137,6 +137,27 @@ Test(path, only_a_fast_query_joins_the_trial_of_a_shared_connections_last_script
     cr_assert_eq(client_session(client)->queue.hold, HOLD_TRIAL);
 }
 
+/* Returns the path of a query that follows a script, when nothing is in flight any more. */
+static enum request_path path_behind_script(size_t callers, const char *query)
+{
+    struct client *client = client_open();
+    struct session *session = client_session(client);
+    session->outcomes.answer_bytes = 10;
+    session->queue.last_number = session->pipeline.sent_number = session->pipeline.shared_number = 50;
+    session->pipeline.script_number = 1;
+    session->convoy.callers = callers;
+    client_says(client, query);
+    return STAILQ_FIRST(&session->queue.exchanges)->path;
+}
+
+Test(path, fast_queries_of_gathered_callers_stay_in_trials_after_a_script)
+{
+    allow_mixing(true);
+    cr_assert_eq(path_behind_script(50, "GET a\r\n"), PATH_JOINED);
+    cr_assert_neq(path_behind_script(50, "LRANGE a 0 -1\r\n"), PATH_JOINED);
+    cr_assert_neq(path_behind_script(1, "GET a\r\n"), PATH_JOINED);
+}
+
 Test(path, a_long_pipeline_of_writes_and_reads_of_a_whole_hash_takes_few_commits)
 {
     allow_mixing(false);
