@@ -152,7 +152,8 @@ static enum request_path path_behind_script(size_t callers, const char *query)
 
 Test(path, fast_queries_of_gathered_callers_stay_in_trials_after_a_script)
 {
-    allow_mixing(true);
+    allow_mixing(false);
+    desk_sessions()->status.leader_id = desk_sessions()->settings.id;
     cr_assert_eq(path_behind_script(50, "GET a\r\n"), PATH_JOINED);
     cr_assert_neq(path_behind_script(50, "LRANGE a 0 -1\r\n"), PATH_JOINED);
     cr_assert_neq(path_behind_script(1, "GET a\r\n"), PATH_JOINED);
