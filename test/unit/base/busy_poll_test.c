@@ -19,6 +19,8 @@ Test(busy_poll, pays_only_while_the_waits_are_short)
     wait_often(&poll, 100, 2000);
     cr_assert_not(busy_poll_pays(&poll, clock_now_us()));
     wait_often(&poll, 50, 500);
+    cr_assert_not(busy_poll_pays(&poll, clock_now_us()), "as at 1,000 writes per second");
+    wait_often(&poll, 50, 300);
     cr_assert(busy_poll_pays(&poll, clock_now_us()));
 }
 
