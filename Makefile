@@ -125,7 +125,7 @@ endif
 
 run:
 	@bin/install-packages $(RUN_PACKAGES) redis-tools
-	@$(MAKE_ALL) $(JOBS) HASTY=1 programs PROGRAMS='$(B)/mailraftd $(B)/mailraft-relay'
+	@$(MAKE_ALL) $(JOBS) HASTY=1 programs PROGRAMS='$(B)/mailraftd $(B)/mailraft $(B)/mailraft-relay'
 	@MAILRAFTD=$(B)/mailraftd exec bin/cluster --conf conf
 
 $(B)/libmailraft.a: $(call objects,$(RAFT_C)) $(PROTO_O)

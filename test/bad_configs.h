@@ -97,19 +97,16 @@ static const struct bad_config {
     {"[]", "the file must be one object: {...}"},
     {"null", "the file must be one object: {...}"},
     {"{}", "cluster: is missing; write {'name': ..., 'members': [...]}"},
-    {WITH(",'colour':'red'"),
-     "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, priority, zone, "
-     "election_timeout_ms, "
-     "heartbeat_ms, fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, "
-     "snapshot_log_bytes, "
-     "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, busy_poll_us, "
-     "script_timeout_ms, lua_time_limit_ms, client_timeout_ms, timeout, tracking_bytes, tracking_keys, "
-     "max_request_bytes, max_clients, max_memory_bytes, max_memory_policy, cache_databases, present_as, "
-     "refuse_without_leader, disconnect_without_leader, list_all_clients, debug_commands, keyspace_events, "
-     "redeliver_pops, script_errors, slowlog, latency_threshold_ms, acllog_max_len, unlock_default_user, "
-     "count_downtime, "
-     "feature_level_max, client_stall_ms, client_output_bytes, take_over, disabled_commands, trusted_network, "
-     "protected_mode, requirepass, tls, log"},
+    {WITH(",'colour':1"), "colour: unknown setting; see settings.md in the manual"},
+    {WITH(",'maxmemory':1"), "maxmemory: unknown setting; did you mean 'max_memory_bytes'?"},
+    {WITH(",'maxmemory_policy':1"), "maxmemory_policy: unknown setting; did you mean 'max_memory_policy'?"},
+    {WITH(",'notify-keyspace-events':1"), "notify-keyspace-events: unknown setting; did you mean 'keyspace_events'?"},
+    {WITH(",'busy-reply-threshold':1"), "busy-reply-threshold: unknown setting; did you mean 'lua_time_limit_ms'?"},
+    {WITH(",'hearbeat_ms':1"), "hearbeat_ms: unknown setting; did you mean 'heartbeat_ms'?"},
+    {WITH(",'Max-Clients':1"), "Max-Clients: unknown setting; did you mean 'max_clients'?"},
+    {WITH(",'loglevel':1"), "loglevel: unknown setting; did you mean 'log.level'?"},
+    {WITH(",'members':1"), "members: unknown setting; did you mean 'cluster.members'?"},
+    {WITH(",'dir':1"), "dir: unknown setting; did you mean 'data_dir'?"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",
@@ -147,9 +144,9 @@ static const struct bad_config {
     {"{'cluster':{'name':'" SIXTEEN SIXTEEN SIXTEEN SIXTEEN "a','members':[]}}",
      "cluster.name: '" SIXTEEN SIXTEEN SIXTEEN SIXTEEN "a' " NAME_RIGHT},
     {"{'cluster':{'name':'c','size':3}}",
-     "cluster.size: 3 is not known; the keys here are name, members, birth, secret"},
+     "cluster.size: unknown setting; the settings here are name, members, birth, secret"},
     {"{'cluster':{'name':'c','a\\nb\\u007f':3}}",
-     "cluster.a\\u000ab\\u007f: 3 is not known; the keys here are name, members, birth, secret"},
+     "cluster.a\\u000ab\\u007f: unknown setting; the settings here are name, members, birth, secret"},
     {"{'cluster':{'name':'c'}}", "cluster.members: is missing; write a list of {'id': 1, 'peer': 'host:port'}"},
     {"{'cluster':{'name':'c','members':{}}}",
      "cluster.members: {} must be a list: [{'id': 1, 'peer': 'host:port'}, ...]"},
@@ -161,8 +158,8 @@ static const struct bad_config {
      "cluster.members[0].id: 2147483648 is not right; write a whole number from 1 to 2147483647"},
     {WITH_MEMBERS("{'id':-1,'peer':'a:1'}"),
      "cluster.members[0].id: -1 is not right; write a whole number from 1 to 2147483647"},
-    {WITH_MEMBERS("{'id':1,'peer':'a:1','port':1}"),
-     "cluster.members[0].port: 1 is not known; the keys here are id, peer, client, admin, sentinel, priority, zone"},
+    {WITH_MEMBERS("{'id':1,'peer':'a:1','port':1}"), "cluster.members[0].port: unknown setting; the settings here are "
+                                                     "id, peer, client, admin, sentinel, priority, zone"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1'},{'id':2,'peer':'foo'}"), "cluster.members[1].peer: 'foo' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:0'}"), "cluster.members[0].peer: 'a:0' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:99999'}"), "cluster.members[0].peer: 'a:99999' " ADDRESS_RIGHT},
@@ -196,9 +193,7 @@ static const struct bad_config {
 
     /* listen */
     {WITH(",'listen':'127.0.0.1:1'"), "listen: '127.0.0.1:1' must be an object: {...}"},
-    {WITH(",'listen':{'peers':'127.0.0.1:1'}"), "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, "
-                                                "client, admin, operator, sentinel, unix, unix_mode, also, "
-                                                "ipv6_only"},
+    {WITH(",'listen':{'peers':'127.0.0.1:1'}"), "listen.peers: unknown setting; did you mean 'listen.peer'?"},
     {WITH(",'listen':{'unix_mode':770}"),
      "listen.unix_mode: 770 is not right; write the permissions as an octal text, such as '770'"},
     {WITH(",'listen':{'unix_mode':'780'}"),
@@ -214,7 +209,7 @@ static const struct bad_config {
     /* Times. */
     {WITH(",'election_timeout_ms':150"), "election_timeout_ms: 150 must be an object: {...}"},
     {WITH(",'election_timeout_ms':{'mean':150}"),
-     "election_timeout_ms.mean: 150 is not known; the keys here are min, max"},
+     "election_timeout_ms.mean: unknown setting; the settings here are min, max"},
     {WITH(",'election_timeout_ms':{'min':150.0}"),
      "election_timeout_ms.min: 150.0 is not right; write a whole number from 5 to 60000"},
     {WITH(",'election_timeout_ms':{'max':1e2}"),
@@ -313,12 +308,12 @@ static const struct bad_config {
     /* TLS and passwords. No error shows a password. */
     {WITH(",'requirepass':''"), "requirepass: " SECRET_RIGHT("1")},
     {WITH(",'requirepass':1234"), "requirepass: " SECRET_RIGHT("1")},
-    {WITH(",'requirepass':{'text':'sesame'}"), "requirepass.text: the value is not known; the keys here are file, env"},
+    {WITH(",'requirepass':{'text':'sesame'}"), "requirepass.text: unknown setting; the settings here are file, env"},
     {WITH(",'requirepass':{}"), "requirepass: needs exactly one of the keys file and env"},
     {WITH(",'requirepass':{'file':'p','env':'P'}"), "requirepass: needs exactly one of the keys file and env"},
     {WITH(",'requirepass':{'env':'${P}'}"),
      "requirepass.env: the value is no name of a variable; write letters, digits and _, without $ and braces"},
-    {WITH(",'log':{'password':'sesame'}"), "log.password: the value is not known; the keys here are level"},
+    {WITH(",'log':{'password':'sesame'}"), "log.password: unknown setting; the settings here are level"},
     {"{'cluster':[{'secret':'sesame'}]}", "cluster: the value must be an object: {...}"},
     {"{'cluster':{'name':'c','members':[" THREE_MEMBERS "],'secret':'sesame'}}", "cluster.secret: " SECRET_RIGHT("16")},
     {WITH(",'tls':{'cert_file':'c'}"), "tls.key_file: is missing; write the path of the certificate`s key"},
@@ -344,8 +339,8 @@ static const struct bad_config {
      "cluster.members[0].client: '192.0.2.1:2' " NO_PASSWORD},
     {WITH(",'listen':{'client':'0.0.0.0:2'}"), "listen.client: '0.0.0.0:2' " NO_PASSWORD},
     {WITH(",'log':'debug'"), "log: 'debug' must be an object: {...}"},
-    {WITH(",'log':{'masterauth':'x'}"), "log.masterauth: the value is not known; the keys here are level"},
-    {WITH(",'log':{'file':'x'}"), "log.file: 'x' is not known; the keys here are level"},
+    {WITH(",'log':{'masterauth':'x'}"), "log.masterauth: unknown setting; the settings here are level"},
+    {WITH(",'log':{'file':'x'}"), "log.file: unknown setting; the settings here are level"},
     {WITH(",'log':{'level':'loud'}"),
      "log.level: 'loud' is no level; write 'error', 'warn', 'info', 'debug' or 'trace'"},
     {WITH(",'log':{'level':2}"), "log.level: 2 is no level; write 'error', 'warn', 'info', 'debug' or 'trace'"},

@@ -272,6 +272,20 @@ function showCaches(cluster) {
 
 // ---- The timeline ----
 
+/** Splits a leader's stretch at the next election. A leader that is paused or cut off learns of that election only
+ * later, but it can commit nothing meanwhile.
+ * @type {(stretch: Stretch, id: number, sorted: Election[]) => Stretch[]} */
+function splitAtSuccessor(stretch, id, sorted) {
+    const {from, to, role} = stretch;
+    const own = sorted.filter(({leader}) => leader === id)
+        .sort((one, other) => Math.abs(one.at - from) - Math.abs(other.at - from))[0];
+    const next = role === 'leader' && own ? sorted.filter(({term}) => term > own.term).pop() : undefined;
+    if (next === undefined || next.leader === id || next.at >= to)
+        return [stretch];
+    const at = Math.max(from, next.at);
+    return [{from, to: at, role}, {from: at, to, role: 'deposed'}];
+}
+
 /** Returns the stretches of a member's lane. Later ones cover earlier ones.
  * @type {(cluster: Cluster, member: Member, sorted: Election[]) => Stretch[]} */
 function stretchesOf(cluster, member, sorted) {
@@ -280,7 +294,9 @@ function stretchesOf(cluster, member, sorted) {
     const known = changes[0]?.at ?? Infinity; // before that, only the other members remember its terms as leader
     const terms = sorted.flatMap(({leader, at}, i) => leader === member.id && at < known ?
         {from: at, to: Math.min(sorted[i - 1]?.at ?? at, known), role: 'leader'} : []);
-    return [...terms, ...changes.map(({at, role}, i) => ({from: at, to: changes[i + 1]?.at ?? end, role})), ...gaps];
+    const roles = changes.flatMap(({at, role}, i) =>
+        splitAtSuccessor({from: at, to: changes[i + 1]?.at ?? end, role}, member.id, sorted));
+    return [...terms, ...roles, ...gaps];
 }
 
 /** Makes the children of an element one button for each term. Buttons stay, so that they keep the focus.
@@ -296,6 +312,22 @@ function showButtons(id, terms, dress) {
         dress(button, term);
         if (parent.children[i] !== button)
             parent.insertBefore(button, parent.children[i] ?? null);
+    });
+}
+
+/** Shrinks each flag that would overlap another to a tick. The chosen term keeps its number, and then newer ones do. */
+function thinOutFlags() {
+    const flags = Array.from(byId('flags').children).reverse();
+    const chosen = flags.filter(flag => flag.getAttribute('aria-pressed') === 'true');
+    flags.forEach(flag => flag.classList.remove('tick'));
+    const boxes = new Map([...chosen, ...flags].map(flag => [flag, flag.getBoundingClientRect()]));
+    /** @type {DOMRect[]} */
+    const taken = [];
+    boxes.forEach((box, flag) => {
+        if (taken.some(other => box.left < other.right + 2 && other.left < box.right + 2))
+            flag.classList.add('tick');
+        else
+            taken.push(box);
     });
 }
 
@@ -322,6 +354,7 @@ function showTimeline(cluster) {
         button.setAttribute('aria-label', `The election of term ${term}`);
         button.style.left = `${percent(elections.get(term)?.at ?? 0)}%`;
     });
+    thinOutFlags();
     showButtons('elections', [0, ...sorted.map(({term}) => term)], (button, term) => {
         button.textContent = term === 0 ? 'Latest' : `Term ${term}`;
     });
@@ -364,7 +397,7 @@ function showWhy(cluster) {
 
 /** @type {(cluster: Cluster) => void} */
 function show(cluster) {
-    byId('cluster').textContent = cluster.cluster;
+    byId('cluster').textContent = cluster.cluster === 'mailraft' ? '' : cluster.cluster; // follows the brand
     if (cluster.gathering && !cluster.members.every(member => member.answers))
         return showSummary('', 'Asking the members', [['This takes two seconds if one of them does not answer.']]);
     document.body.classList.remove('lost');

@@ -347,8 +347,10 @@ static void log_in(struct remote *remote, const struct client_settings *settings
     if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && is_past_login(answer)))
         return;
     struct text reason = answer.type == '-' ? without_arguments(answer.text) : answer.text;
-    remote->failed = !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,
-                                  reason.size < 200 ? (int)reason.size : 200, (const char *)reason.bytes);
+    remote->failed =
+        !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s%s", remote->name,
+                     reason.size < 200 ? (int)reason.size : 200, (const char *)reason.bytes,
+                     text_begins(reason, TRANSPORT_NEEDS_TLS) ? ". Use a URL that begins with rediss://" : "");
     if (text_begins(answer.text, "NOAUTH") || text_begins(answer.text, "WRONGPASS") ||
         text_begins(answer.text, "ERR AUTH"))
         remote->err->os_errno = EACCES;

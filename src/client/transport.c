@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "net/resolve.h"
+#include "resp/text.h"
 
 #define CONNECT_S 10 /* for each step until the node has accepted the password */
 
@@ -23,6 +24,7 @@ struct transport {
     BIO *io;               /* reads and writes that stream, with or without TLS */
     SSL *session;          /* belongs to `io`; NULL: none */
     int wait_s;            /* the present limit of silence */
+    bool may_need_tls;     /* this is a plain TCP connection, and the server has not shown that it accepts one */
 };
 
 /* ---- Errors ---- */
@@ -51,7 +53,9 @@ static bool fail(const struct transport *transport, struct mailraft_error *err)
     if (ERR_peek_error() != 0)
         return error_raise(err, &PROTOCOL_ERROR, "TLS with %s failed: %s", transport->name, tls_reason());
     if (cause != EAGAIN)
-        return error_raise(err, &NETWORK_ERROR, "%s has closed the connection", transport->name);
+        return error_raise(err, &NETWORK_ERROR, "%s has closed the connection%s", transport->name,
+                           transport->may_need_tls ? ". If this port requires TLS, use a URL that begins with rediss://"
+                                                   : "");
     error_raise(err, &NETWORK_ERROR, "%s has not answered within %d seconds", transport->name, transport->wait_s);
     err->os_errno = EAGAIN;
     return false;
@@ -76,7 +80,11 @@ bool transport_read(struct transport *transport, void *bytes, size_t size, size_
 {
     errno = 0;
     *got = 0;
-    return BIO_read_ex(transport->io, bytes, size, got) == 1 || errno == EINTR || fail(transport, err);
+    if (BIO_read_ex(transport->io, bytes, size, got) != 1)
+        return errno == EINTR || fail(transport, err);
+    transport->may_need_tls =
+        transport->may_need_tls && text_begins((struct text){bytes, *got}, "-" TRANSPORT_NEEDS_TLS);
+    return true;
 }
 
 bool transport_has_input(struct transport *transport, int wait_ms)
@@ -171,6 +179,7 @@ bool transport_open(struct transport *transport, bool skips_first, struct mailra
     if (!call_either(transport, skips_first, (int64_t)wait_s * 1000000, err))
         return false;
     limit_silence(transport, wait_s);
+    transport->may_need_tls = transport->tls == NULL && transport->settings.address.port != 0;
     transport->io = BIO_new_socket(stream_fd(transport->stream), BIO_NOCLOSE);
     return transport->tls == NULL || shake_hands(transport, err);
 }

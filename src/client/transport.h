@@ -12,6 +12,8 @@
 
 #define CLIENT_SYSTEM_AUTHORITIES "" /* in place of a file */
 
+#define TRANSPORT_NEEDS_TLS "ERR this port needs TLS" /* a node's reply to a client without TLS */
+
 struct client_settings {    /* the texts are borrowed */
     struct address address; /* with port 0, the host is the path of a Unix socket, which has no TLS */
     uint16_t second_port;   /* of the same host, which is tried if `address` is not reached; 0: none */

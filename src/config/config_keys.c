@@ -14,10 +14,12 @@
 #include "base/memory.h"
 #include "config/address.h"
 #include "config/json_strict.h"
+#include "config/suggestion.h"
 
 #define PATH_TEXT_MAX   160 /* bytes of a path such as "cluster.members[1].peer"; a longer one is cut */
 #define KEY_SHOWN_MAX   40  /* bytes of an unknown key that an error shows */
 #define VALUE_SHOWN_MAX 80  /* bytes of a value that an error shows */
+#define KEYS_LISTED_MAX 12  /* valid keys that an error lists */
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf" /* Windows editors begin a file in UTF-8 with it */
 
@@ -97,19 +99,27 @@ __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struc
     return error_raise(err, &CONFIG_ERROR, "%s: %s %s", path, text, reason);
 }
 
-static bool refuse_unknown(const char *parent, const char *name, struct json_object *value,
-                           const struct config_key *table, struct mailraft_error *err)
+/* Suggests the closest setting. Without one, lists the settings of a small table. */
+static bool refuse_unknown(const char *parent, const char *name, const struct config_key *table,
+                           struct mailraft_error *err)
 {
-    char path[PATH_TEXT_MAX], known[900] = "";
-    size_t length = (size_t)snprintf(path, sizeof path, "%s%s", parent, parent[0] != '\0' ? "." : "");
+    char path[PATH_TEXT_MAX], closest[SUGGESTION_MAX], known[900] = "";
+    const char *dot = parent[0] != '\0' ? "." : "";
+    size_t length = (size_t)snprintf(path, sizeof path, "%s%s", parent, dot);
     for (size_t i = 0; i < KEY_SHOWN_MAX && name[i] != '\0' && length < sizeof path; i++) {
         unsigned char byte = (unsigned char)name[i];
         const char *format = byte < ' ' || byte == 0x7f ? "\\u%04x" : "%c"; /* an error is one line */
         length += (size_t)snprintf(path + length, sizeof path - length, format, byte);
     }
-    for (const struct config_key *key = table; key->name != NULL; key++)
+    if (suggestion_find(name, table, closest))
+        return error_raise(err, &CONFIG_ERROR, "%s: unknown setting; did you mean \"%s%s%s\"?", path, parent, dot,
+                           closest);
+    for (const struct config_key *key = table; key->name != NULL; key++) {
+        if (key == table + KEYS_LISTED_MAX)
+            return error_raise(err, &CONFIG_ERROR, "%s: unknown setting; see settings.md in the manual", path);
         snprintf(known + strlen(known), sizeof known - strlen(known), "%s%s", key > table ? ", " : "", key->name);
-    return refuse(path, value, err, "is not known; the keys here are %s", known);
+    }
+    return error_raise(err, &CONFIG_ERROR, "%s: unknown setting; the settings here are %s", path, known);
 }
 
 /* ---- Reading by the tables ---- */
@@ -330,7 +340,7 @@ static bool read_object(const char *path, struct json_object *object, const stru
         while (key->name != NULL && strcmp(key->name, lh_entry_k(entry)) != 0)
             key++;
         if (key->name == NULL)
-            return refuse_unknown(path, lh_entry_k(entry), lh_entry_v(entry), table, err);
+            return refuse_unknown(path, lh_entry_k(entry), table, err);
     }
     for (const struct config_key *key = table; key->name != NULL; key++) {
         char key_path[PATH_TEXT_MAX];

@@ -32,8 +32,7 @@ static bool read_log(struct server *server, const struct snapshot *snapshot, str
         return error_raise(err, &DAMAGED_ERROR,
                            "data_dir %s: the log ends in term %" PRIu64
                            ", but the ballot knows of no term above %" PRIu64
-                           ": it is an older one, and votes may have been forgotten; restore the folder as a whole, or "
-                           "empty it and start with --rejoin-empty",
+                           ": it is an older one, and votes may have been forgotten; " DATA_DIR_ADVICE,
                            server->settings.data_dir, raft_log_last_term(log), server->current_term);
     if (!membership_read(server, err)) {
         err->class = &DAMAGED_ERROR;

@@ -102,8 +102,8 @@
  * It does not suggest an older copy of the whole folder, because a node with such a copy has forgotten votes and
  * entries that it promised to keep. */
 #define DATA_DIR_ADVICE                                                                                                \
-    "restore that file, or, while the other members have a leader, remove the data_dir and start this node with "      \
-    "--rejoin-empty"
+    "if the original file was moved, put it back, but never use an older copy. Otherwise, while the other members "    \
+    "have a leader, empty the data_dir and start this node with --rejoin-empty"
 
 /* Returns the length of a message about damage without DATA_DIR_ADVICE, for a case to which that does not apply. */
 int segment_finding_length(const struct mailraft_error *damage);

@@ -77,7 +77,8 @@ static struct config *find_config(struct tool *tool)
     static struct memory_limit memory; /* static, because it is large */
     struct config *config = tool_flag(tool, "dir") ? lone_config(tool) : contact_local_config(tool);
     if (config == NULL && !tool_flag(tool, "dir") && !tool_flag(tool, "config") && tool->contact->config == NULL)
-        error_prefix(&tool->err, "Without --dir, the folder comes from a config");
+        error_raise(&tool->err, &CONFIG_ERROR,
+                    "No restore target. Use --config FILE for a cluster node, or --dir DIR for a standalone node");
     if (config == NULL)
         return NULL;
     memory_limit_find("", &memory);

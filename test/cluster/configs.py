@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from lib.daemon import MAILRAFTD, SOURCE, client, error_of, main, port_of, run, start, stop
+from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, error_of, main, port_of, run, start, stop
 from lib.tool import config, init, run_nodes, start_alone, tool
 from processes import WAIT_S, kill, spawn, wait_for
 
@@ -28,12 +28,11 @@ def log():
 # ---- Beside the last release ----
 
 def outcome(program, *arguments):
-    """Returns what a program makes of a config, without the port for peers and the order of the known keys."""
+    """Returns the exit status, the config without its peer port, and the setting that each error or warning names."""
     done = subprocess.run([program, "--print-config", *arguments], capture_output=True, text=True, timeout=WAIT_S)
-    error = re.sub(r"(?<=the keys here are ).*", lambda keys: str(sorted(set(keys[0].split(", ")) - NEW_NAMES)),
-                   done.stderr.replace("from 1 to 10", "from 1 to 9") if "feature_level_max" in done.stderr
-                   else done.stderr)
-    return done.returncode, json.loads(re.sub(r'"peer": "127.0.0.1:\d+"', '"peer": ""', done.stdout) or "0"), error
+    named = [re.match(r"mailraftd: (?:warning: )?(?:(?:node\.json|redis\.conf(?::\d+)?): )?([^\s:]*)", line)[1]
+             for line in done.stderr.splitlines()]
+    return done.returncode, json.loads(re.sub(r'"peer": "127.0.0.1:\d+"', '"peer": ""', done.stdout) or "0"), named
 
 
 def assert_alike(*arguments):
@@ -273,6 +272,28 @@ def mistakes_in_the_patterns_are_warned_of():
     assert log().count("has a comma") == 1
     assert client().config_set("redeliver-pops", "c,d")
     wait_for("the warning", lambda: log().count("has a comma") == 2)
+
+
+def init_warns_of_an_even_number_of_voters():
+    warnings = {count: str(tool("init", "--dir", str(count), *["127.0.0.1"] * count).get("warnings"))
+                for count in range(1, 6)}
+    assert "tolerates no node failure" in warnings[2] and "than a cluster of 3" in warnings[4], warnings
+    assert not any("tolerate" in warnings[count] for count in (1, 3, 5)), warnings
+    assert "tolerate" not in str(tool("init", "--dir", "3", "--replace", "2", "127.0.0.1").get("warnings"))
+
+
+def likely_mix_ups_get_a_pointer():
+    def moved(url):
+        return subprocess.run([MOVER, url, "copy.rdb"], capture_output=True, text=True, timeout=WAIT_S).stderr
+
+    Path("my backup").touch()
+    assert "mailraftd --verify 'my backup'" in tool("verify", "my backup", status=2)["error"]
+    assert "Use --config FILE for a cluster node, or --dir DIR" in tool("restore", "my backup", status=2)["error"]
+    run_nodes(*init("127.0.0.1"))
+    tool("status", "--wait", "100", *config(1))
+    for login in "", ":password@":
+        error = moved(f"redis://{login}127.0.0.1:{port_of(6379)}")
+        assert "URL that begins with rediss://" in error, error
 
 
 def a_password_that_acl_cannot_remove_is_warned_of():

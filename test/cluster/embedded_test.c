@@ -796,7 +796,7 @@ Test(embedded, opening_returns_what_is_wrong)
     assert_refused(OPTIONS(.config_text = good, .log_fd = -1), "log_fd");
     assert_refused(OPTIONS(.config_text = "[]"), "config_text: the file must be one object");
     assert_refused(OPTIONS(.config_text = good, .id = 2), "id: 2 (from options.id) is no member");
-    assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"max_clients\":1")), "max_clients: 1 is not known");
+    assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"max_clients\":1")), "max_clients: unknown setting");
     assert_refused(OPTIONS(.config_text = TEXT("node.invalid", ""), .id = 1), "cluster.secret: is missing");
     assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"feature_level_max\":2"), .id = 1), "level 1");
     cr_assert_null(mailraft_node_open(&OPTIONS(.config_text = good, .id = 1), &err));

@@ -4,6 +4,7 @@ With a folder, it takes more time between the steps, and saves screenshots there
 """
 import base64
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -258,6 +259,36 @@ def show_markup_as_text(browser):
     assert browser.value("document.querySelectorAll('img, #injected').length") == 0
 
 
+def draw_a_deposed_leader(browser):
+    """Node 1 learns of term 123402 only 20 seconds later. Terms 123403 and 123404 begin almost together."""
+    browser.look(1040, "light")
+    browser.value("""(() => {
+        const now = newest.now + 1e7, at = seconds => now - 1000 * seconds;
+        const roles = [[{at: at(50), role: 'leader'}, {at: at(20), role: 'follower'}],
+                       [{at: at(50), role: 'follower'}, {at: at(40), role: 'leader'}, {at: at(10), role: 'follower'}],
+                       [{at: at(50), role: 'follower'}, {at: at(10), role: 'leader'}]];
+        const terms = [[3, 9.5], [3, 10], [2, 40], [1, 50]];
+        const answer = {...newest, now, cluster: 'mailraft', gathering: false,
+                        elections: terms.map(([leader, age], i) => ({term: 123404 - i, leader, at: at(age)})),
+                        members: newest.members.map((each, i) => ({...each, answers: true, heard: now, roles: roles[i]}))};
+        pasts.clear();
+        elections.clear();
+        window.fetch = async () => new Response(JSON.stringify(answer));
+    })()""")
+    browser.expect(".lane .deposed", "^deposed$")
+    assert browser.value("document.querySelector('h1').textContent.trim()") == "mailraft"
+
+    def edges(selector):
+        return sorted(browser.value(f"[...document.querySelectorAll({selector!r})].map(each => "
+                                    "each.getBoundingClientRect()).map(box => [box.left, box.right])"))
+
+    for selector, count in (".lane .leader", 3), ("#flags :not(.tick)", 3):
+        boxes = edges(selector)
+        assert len(boxes) == count and all(one[1] <= other[0] + 1 for one, other in itertools.pairwise(boxes)), boxes
+    browser.expect("#flags .tick", "^123403$")
+    browser.picture("deposed")
+
+
 def admit_trouble(browser: Browser) -> None:
     """Changes the answers again. test/unit/admin/attention_test.c has the rules for the summary."""
     warning = {"tone": "warn", "headline": "Look", "lines": ["One.", "Two."]}
@@ -291,6 +322,7 @@ def main():
         lose_the_node(browser, cluster, home)
         show_markup_as_text(browser)
         check_conduct(browser, cluster.members[home]["admin"])
+        draw_a_deposed_leader(browser)
         admit_trouble(browser)
     if PICTURES:
         from PIL import Image

@@ -131,8 +131,9 @@ static void warn_empty_folder(struct server *server, int position)
     struct data_id listed = quorum_data_id(server, position);
     char theirs[ID_TEXT_MAX], known[ID_TEXT_MAX];
     log_warn(server->log,
-             "Node %d came back with an empty folder: its votes and acknowledgements do not count; restore the folder, "
-             "or start it with --rejoin-empty data_id=%s known=%s rejoin_empty=%d",
+             "Node %d came back with an empty folder: its votes and acknowledgements do not count. Mount its "
+             "original volume, never an older copy. If that is lost for good, start the node with --rejoin-empty "
+             "data_id=%s known=%s rejoin_empty=%d",
              peer->id, id_format(peer->hello.data_id.bytes, theirs), id_format(listed.bytes, known),
              peer->hello.rejoin_empty);
 }

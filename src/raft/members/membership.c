@@ -260,8 +260,9 @@ static void warn_lost(const struct server *server, const char *ours, const char 
                  ours, known);
     else
         log_error(server->log,
-                  "We came back with an empty folder: the cluster knows us by another, so we do not vote; restore it, "
-                  "or start with --rejoin-empty to join anew data_id=%s known=%s",
+                  "We came back with an empty folder: the cluster knows us by another, so we do not vote. Mount the "
+                  "original volume, never an older copy. If it is lost for good, start with --rejoin-empty "
+                  "data_id=%s known=%s",
                   ours, known);
 }
 

@@ -61,7 +61,7 @@ local_command run_slowlog_get, run_slowlog_len, run_slowlog_reset, run_latency_d
 
 /* raft_commands.c: RAFT */
 local_command run_sentinel_failover, run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, run_raft_survey,
-    run_raft_transfer, run_raft_why;
+    run_raft_help, run_raft_transfer, run_raft_why;
 
 /* saving.c: snapshots */
 local_command run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch, run_replconf, run_sync;

@@ -200,11 +200,25 @@ static void report_nodes(struct advice *advice, enum init_mode mode)
                  "Nodes that share a machine get a max_memory_bytes of " SETUP_SHARED_MEMORY ", unless they have one.");
 }
 
+/* An even number of voters tolerates as many failures as one voter less. */
+static void warn_of_even_count(struct tool *tool, int count)
+{
+    if (count == 2)
+        tool_warn(tool, "a cluster of 2 voters tolerates no node failure, because every write needs both. Use 3 nodes "
+                        "for high availability");
+    else if (count % 2 == 0)
+        tool_warn(tool,
+                  "a cluster of %d voters tolerates no more node failures than a cluster of %d. Use %d or %d nodes",
+                  count, count - 1, count - 1, count + 1);
+}
+
 void advice_print(struct tool *tool, enum init_mode mode, const struct setup *setup, const struct lone_node *lone)
 {
     struct advice *advice = &(struct advice){.tool = tool, .setup = setup};
     quote(setup->folder, advice->quoted);
     report_nodes(advice, mode);
+    if (mode != MODE_RENEW && setup->replaced_id == 0)
+        warn_of_even_count(tool, setup->layout.count);
     tool_say(tool, "A certificate cannot be revoked. If a key is stolen, the cluster needs a new CA: see security.md "
                    "in the manual.");
     add_list(tool->result, "next");

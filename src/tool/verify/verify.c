@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -334,13 +335,26 @@ static int run_workload(struct tool *tool, struct workload *workload, int64_t du
     return status;
 }
 
+/* Rejects an argument that is a file or a directory, because that is meant for mailraftd --verify. */
+static bool check_no_files(struct tool *tool)
+{
+    char word[TOOL_QUOTED_MAX];
+    for (int i = 0; i < tool->count; i++)
+        if (access(tool->arguments[i], F_OK) == 0)
+            return error_raise(&tool->err, &CONFIG_ERROR,
+                               "verify tests a running cluster, and takes URLs. To check a backup or a data "
+                               "directory, run mailraftd --verify %s",
+                               tool_quote(tool->arguments[i], word));
+    return true;
+}
+
 static int run_verify(struct tool *tool)
 {
     struct workload *workload = memory_new(sizeof *workload);
     int64_t duration_s = DURATION_S;
     workload->rate = RATE;
     add_list(tool->result, "doubts");
-    bool good = tool_option_number(tool, "duration", 1, INT32_MAX, &duration_s) &&
+    bool good = check_no_files(tool) && tool_option_number(tool, "duration", 1, INT32_MAX, &duration_s) &&
                 tool_option_number(tool, "rate", 1, 10000, &workload->rate) &&
                 (tool->count > 0 ? add_urls : add_cluster)(tool, workload) && open_calls(tool, workload);
     int status = good ? run_workload(tool, workload, duration_s) : fail_to_begin(tool);

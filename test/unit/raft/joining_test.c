@@ -186,6 +186,7 @@ Test(joining, warns_once_if_a_folder_came_back_empty)
         sim_log_count(sim, 1, "Node 3 came back with an empty folder: its votes and acknowledgements do not count"), 1);
     sim_connect_peer(sim, 1, 3, 99, 2);
     cr_assert_eq(sim_log_count(sim, 1, "Node 3 came back with an empty folder"), 1);
+    cr_assert(sim_log_has(sim, 1, "Mount its original volume, never an older copy"));
     stage_close(sim);
 }
 

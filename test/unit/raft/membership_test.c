@@ -99,6 +99,7 @@ Test(membership, warns_a_node_whose_folder_came_back_empty)
     stage_append(sim, stage_message(REQUEST_APPEND_ENTRIES, 2, 1), config_batch(1, 1, configuration));
     cr_assert(
         sim_log_has(sim, 1, "We came back with an empty folder: the cluster knows us by another, so we do not vote"));
+    cr_assert(sim_log_has(sim, 1, "Mount the original volume, never an older copy"));
     cr_assert(sim_log_has(sim, 1, "known=abababab"));
     cr_assert_eq(stage_expect(sim, 2, RESPONSE_APPEND_ENTRIES).match_index, 1, "it follows nevertheless");
     sim_run_us(sim, 3000 * US);

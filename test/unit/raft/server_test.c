@@ -126,6 +126,7 @@ Test(server, does_not_start_with_a_log_that_is_newer_than_the_ballot)
     cr_assert_not(start.good);
     cr_assert(error_is(&start.err, &DAMAGED_ERROR));
     cr_assert_not_null(strstr(start.err.message, "the log ends in term 4, but the ballot knows of no term above 3"));
+    cr_assert_not_null(strstr(start.err.message, "never use an older copy"));
     sim_free(start.sim);
 }
 

@@ -280,6 +280,17 @@ Test(command_commands, the_keys_of_every_command_are_those_of_redis, NEEDS("Redi
 
 /* ---- HELP ---- */
 
+Test(command_commands, raft_help_describes_each_subcommand)
+{
+    const char *help = desk_answers("RAFT HELP\r\n");
+    for (const struct command *each = command_find(text_from("raft"))->subcommands; each->name != NULL; each++) {
+        char start[32];
+        snprintf(start, sizeof start, "\n+%s", subcommand_name(each));
+        const char *line = strcasestr(help, start);
+        cr_assert(line != NULL && text_begins(text_from(strchr(line + 1, '\n')), "\n+    "), "%s", each->name);
+    }
+}
+
 Test(command_commands, help_lists_the_subcommands_of_a_container)
 {
     check("CONFIG HELP\r\n", "*6\r\n+CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n+GET\r\n"

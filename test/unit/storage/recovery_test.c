@@ -245,8 +245,8 @@ Test(recovery, a_refusal_names_place_and_index_and_says_what_to_do)
         life.err.message,
         "/data/log/00000001.seg is damaged at offset 10240, after entry 4: frame 5, at offset 8192 of file 2, "
         "builds on frame 4, but the last readable one before it is frame 3; "
-        "restore that file, or, while the other members have a leader, remove the data_dir and start this "
-        "node with --rejoin-empty");
+        "if the original file was moved, put it back, but never use an older copy. Otherwise, while the other "
+        "members have a leader, empty the data_dir and start this node with --rejoin-empty");
     sim_free(sim);
 }
 
@@ -281,7 +281,7 @@ Test(recovery, one_copy_of_a_header_is_enough_and_the_other_is_written_again)
         expect_found(sim, SMALL_TEXT);
         sim_disk_flip(sim, 1, path_of(file), 30);
         sim_disk_flip(sim, 1, path_of(file), SEGMENT_HEADER_COPY + 30);
-        expect_refused(sim, path_of(file), "its header is damaged; restore that file");
+        expect_refused(sim, path_of(file), "its header is damaged; " DATA_DIR_ADVICE);
         sim_free(sim);
     }
 }
