@@ -270,13 +270,12 @@ def draw_a_deposed_leader(browser):
         const terms = [[3, 9.5], [3, 10], [2, 40], [1, 50]];
         const answer = {...newest, now, cluster: 'mailraft', gathering: false,
                         elections: terms.map(([leader, age], i) => ({term: 123404 - i, leader, at: at(age)})),
-                        members: newest.members.map((each, i) => ({...each, answers: true, heard: now, roles: roles[i]}))};
-        pasts.clear();
-        elections.clear();
-        window.fetch = async () => new Response(JSON.stringify(answer));
+                        members: newest.members.map((each, i) =>
+                            ({...each, answers: true, heard: now, roles: roles[i]}))};
+        window.fetch = async () => (pasts.clear(), elections.clear(), new Response(JSON.stringify(answer)));
     })()""")
+    browser.expect("h1", "^mailraft $")
     browser.expect(".lane .deposed", "^deposed$")
-    assert browser.value("document.querySelector('h1').textContent.trim()") == "mailraft"
 
     def edges(selector):
         return sorted(browser.value(f"[...document.querySelectorAll({selector!r})].map(each => "
