@@ -107,6 +107,10 @@ static const struct bad_config {
     {WITH(",'loglevel':1"), "loglevel: unknown setting; did you mean 'log.level'?"},
     {WITH(",'members':1"), "members: unknown setting; did you mean 'cluster.members'?"},
     {WITH(",'dir':1"), "dir: unknown setting; did you mean 'data_dir'?"},
+    {WITH(",'port':1"), "port: unknown setting; did you mean 'listen.client'?"},
+    {WITH(",'appendonly':1"), "appendonly: unknown setting; see settings.md in the manual"},
+    {WITH(",'databases':1"), "databases: unknown setting; see settings.md in the manual"},
+    {WITH(",'timeout_ms':1"), "timeout_ms: unknown setting; see settings.md in the manual"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",

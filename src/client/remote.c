@@ -350,7 +350,7 @@ static void log_in(struct remote *remote, const struct client_settings *settings
     remote->failed =
         !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s%s", remote->name,
                      reason.size < 200 ? (int)reason.size : 200, (const char *)reason.bytes,
-                     text_begins(reason, TRANSPORT_NEEDS_TLS) ? ". Use a URL that begins with rediss://" : "");
+                     text_begins(reason, TRANSPORT_NEEDS_TLS) ? ". Connect with TLS, as with a rediss:// URL" : "");
     if (text_begins(answer.text, "NOAUTH") || text_begins(answer.text, "WRONGPASS") ||
         text_begins(answer.text, "ERR AUTH"))
         remote->err->os_errno = EACCES;

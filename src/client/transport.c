@@ -53,9 +53,9 @@ static bool fail(const struct transport *transport, struct mailraft_error *err)
     if (ERR_peek_error() != 0)
         return error_raise(err, &PROTOCOL_ERROR, "TLS with %s failed: %s", transport->name, tls_reason());
     if (cause != EAGAIN)
-        return error_raise(err, &NETWORK_ERROR, "%s has closed the connection%s", transport->name,
-                           transport->may_need_tls ? ". If this port requires TLS, use a URL that begins with rediss://"
-                                                   : "");
+        return error_raise(
+            err, &NETWORK_ERROR, "%s has closed the connection%s", transport->name,
+            transport->may_need_tls ? ". If this port requires TLS, connect with TLS, as with a rediss:// URL" : "");
     error_raise(err, &NETWORK_ERROR, "%s has not answered within %d seconds", transport->name, transport->wait_s);
     err->os_errno = EAGAIN;
     return false;

@@ -5,7 +5,14 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define PART_BYTES_MIN 3 /* a shorter name is a part of too many settings */
+/* Common names that no setting has as a name in Redis, because they have no exact equivalent. */
+static const struct {
+    const char *names, *path;
+} ALIASES[] = {{"port tls-port bind", "listen.client"},
+               {"dir", "data_dir"},
+               {"password", "requirepass"},
+               {"members peers nodes", "cluster.members"},
+               {"max_connections", "max_clients"}};
 
 struct search {
     char name[SUGGESTION_MAX]; /* normalized */
@@ -38,7 +45,7 @@ static size_t edit_distance(const char *one, const char *other)
 }
 
 /* Compares the unknown name with some names of the setting at `path`. names: separated by spaces; may be NULL.
- * A name is similar if few of its characters differ, or if it contains the unknown name, as data_dir does "dir". */
+ * A name is similar if at most a quarter of its characters differ. */
 static void compare(struct search *search, const char *names, const char *path)
 {
     for (const char *at = names; at != NULL && *at != '\0'; at += strspn(at, " ")) {
@@ -47,12 +54,19 @@ static void compare(struct search *search, const char *names, const char *path)
         normalize(at, length, known);
         at += length;
         size_t distance = edit_distance(search->name, known);
-        bool is_part = own_length >= PART_BYTES_MIN && strstr(known, search->name) != NULL;
-        if (distance < search->distance && (is_part || distance <= MAX(own_length, length) / 3)) {
+        if (distance < search->distance && distance <= MAX(own_length, length) / 4) {
             search->distance = distance;
             snprintf(search->closest, SUGGESTION_MAX, "%s", path);
         }
     }
+}
+
+static void compare_setting(struct search *search, const char *path)
+{
+    compare(search, path, path);
+    for (size_t i = 0; i < sizeof ALIASES / sizeof *ALIASES; i++)
+        if (strcmp(ALIASES[i].path, path) == 0)
+            compare(search, ALIASES[i].names, path);
 }
 
 bool suggestion_find(const char *name, const struct config_key *table, char closest[SUGGESTION_MAX])
@@ -60,10 +74,11 @@ bool suggestion_find(const char *name, const struct config_key *table, char clos
     struct search search = {.distance = SIZE_MAX, .closest = closest};
     normalize(name, strnlen(name, SUGGESTION_MAX), search.name);
     for (const struct config_key *key = table; key->name != NULL; key++)
-        compare(&search, key->name, key->name);
+        compare_setting(&search, key->name);
     CONFIG_FOR_EACH (row, table) {
-        compare(&search, row->path, row->path);
-        compare(&search, row->key->name, row->path);
+        compare_setting(&search, row->path);
+        if (row->scope == SCOPE_LONE) /* these import the files of a Redis, and only share its names for them */
+            continue;
         compare(&search, row->key->redis, row->path);
         compare(&search, row->key->valkey, row->path);
     }

@@ -1,7 +1,7 @@
 /* suggestion.h - finds the setting that a user probably meant by an unknown name.
  *
- * The name is compared with each setting's own name, with its path if it is nested, and with its names in Redis. Case
- * is ignored, and so is the difference between '-', '_' and '.'.
+ * The name is compared with each setting's path, with its names in Redis, and with a few common aliases. Case is
+ * ignored, and so is the difference between '-', '_' and '.'.
  *
  * Threads:   any. */
 #ifndef CONFIG_SUGGESTION_H

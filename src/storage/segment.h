@@ -103,7 +103,8 @@
  * entries that it promised to keep. */
 #define DATA_DIR_ADVICE                                                                                                \
     "if the original file was moved, put it back, but never use an older copy. Otherwise, while the other members "    \
-    "have a leader, empty the data_dir and start this node with --rejoin-empty"
+    "have a leader, empty the data_dir and start this node with --rejoin-empty. Never empty the data_dir of a "        \
+    "standalone node"
 
 /* Returns the length of a message about damage without DATA_DIR_ADVICE, for a case to which that does not apply. */
 int segment_finding_length(const struct mailraft_error *damage);

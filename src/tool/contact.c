@@ -147,7 +147,7 @@ struct config *contact_local_config(struct tool *tool)
         return NULL;
     struct config *config = tool->contact->config;
     if (config == NULL)
-        error_raise(&tool->err, &CONFIG_ERROR, "this needs the config of a node; name it with --config");
+        error_raise(&tool->err, &CONFIG_ERROR, CONTACT_NO_CONFIG);
     else if (!tool->contact->knows_id)
         error_raise(&tool->err, &CONFIG_ERROR, "%s does not say which node this is; use --id", config->path);
     return tool->contact->knows_id ? config : NULL;

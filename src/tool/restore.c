@@ -76,7 +76,7 @@ static struct config *find_config(struct tool *tool)
 {
     static struct memory_limit memory; /* static, because it is large */
     struct config *config = tool_flag(tool, "dir") ? lone_config(tool) : contact_local_config(tool);
-    if (config == NULL && !tool_flag(tool, "dir") && !tool_flag(tool, "config") && tool->contact->config == NULL)
+    if (config == NULL && strcmp(tool->err.message, CONTACT_NO_CONFIG) == 0)
         error_raise(&tool->err, &CONFIG_ERROR,
                     "No restore target. Use --config FILE for a cluster node, or --dir DIR for a standalone node");
     if (config == NULL)

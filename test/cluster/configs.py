@@ -279,7 +279,7 @@ def init_warns_of_an_even_number_of_voters():
                 for count in range(1, 6)}
     assert "tolerates no node failure" in warnings[2] and "than a cluster of 3" in warnings[4], warnings
     assert not any("tolerate" in warnings[count] for count in (1, 3, 5)), warnings
-    assert "tolerate" not in str(tool("init", "--dir", "3", "--replace", "2", "127.0.0.1").get("warnings"))
+    assert "tolerate" not in str(tool("init", "--dir", "3", "--add", "127.0.0.1").get("warnings"))
 
 
 def likely_mix_ups_get_a_pointer():
@@ -289,11 +289,14 @@ def likely_mix_ups_get_a_pointer():
     Path("my backup").touch()
     assert "mailraftd --verify 'my backup'" in tool("verify", "my backup", status=2)["error"]
     assert "Use --config FILE for a cluster node, or --dir DIR" in tool("restore", "my backup", status=2)["error"]
+    Path("mailraft.json").write_text('{"id": 1,')
+    assert "mailraft.json: line 1" in tool("restore", "my backup", status=2)["error"]
+    Path("mailraft.json").unlink()
     run_nodes(*init("127.0.0.1"))
     tool("status", "--wait", "100", *config(1))
     for login in "", ":password@":
         error = moved(f"redis://{login}127.0.0.1:{port_of(6379)}")
-        assert "URL that begins with rediss://" in error, error
+        assert "rediss:// URL" in error, error
 
 
 def a_password_that_acl_cannot_remove_is_warned_of():

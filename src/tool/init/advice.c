@@ -217,7 +217,7 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
     struct advice *advice = &(struct advice){.tool = tool, .setup = setup};
     quote(setup->folder, advice->quoted);
     report_nodes(advice, mode);
-    if (mode != MODE_RENEW && setup->replaced_id == 0)
+    if (mode == MODE_FOUND || mode == MODE_GROW) /* added nodes may be learners, or take the place of others */
         warn_of_even_count(tool, setup->layout.count);
     tool_say(tool, "A certificate cannot be revoked. If a key is stolen, the cluster needs a new CA: see security.md "
                    "in the manual.");

@@ -246,7 +246,8 @@ Test(recovery, a_refusal_names_place_and_index_and_says_what_to_do)
         "/data/log/00000001.seg is damaged at offset 10240, after entry 4: frame 5, at offset 8192 of file 2, "
         "builds on frame 4, but the last readable one before it is frame 3; "
         "if the original file was moved, put it back, but never use an older copy. Otherwise, while the other "
-        "members have a leader, empty the data_dir and start this node with --rejoin-empty");
+        "members have a leader, empty the data_dir and start this node with --rejoin-empty. Never empty the data_dir "
+        "of a standalone node");
     sim_free(sim);
 }
 
