@@ -102,5 +102,9 @@ def await_agreement():
         raft = member(id).info("raft")
         return str(raft["raft_state_digest"]), raft["raft_applied_index"], metric(id, "mailraft_evicted_keys_total")
 
-    member(leader()).set("barrier", 1)
-    wait_for("equal data", lambda: len({state(id) for id in nodes}) == 1)
+    # A node computes its digest only at the first entry of each second, and has none after it has loaded a snapshot.
+    user = member(leader())
+    last_index = user.info("raft")["raft_last_index"]
+    wait_for("a new digest", lambda: user.set("barrier", 1) and
+             user.info("raft")["raft_state_digest"]["index"] > last_index)
+    wait_for(lambda: f"equal data, not {[state(id) for id in nodes]}", lambda: len({state(id) for id in nodes}) == 1)
