@@ -322,33 +322,30 @@ void run_raft_survey(struct session *session, const struct text *arguments, size
 
 void run_raft_help(struct session *session, const struct text *arguments, size_t count)
 {
-    static const char *const LINES[] = {
-        "RAFT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        "ADD <id> [LEARNER]",
-        "    Add a running node to the cluster, as a voter or as a non-voting learner.",
-        "BACKUP [PROGRESS]",
-        "    Write a snapshot on this node that contains all acknowledged writes.",
-        "CANCEL",
-        "    Cancel the remaining steps of a membership change.",
-        "FETCH <number> <offset>",
-        "    Return up to 1 MiB of the newest snapshot. Any number identifies the download.",
-        "MEMBERS",
-        "    List the members, with their roles, addresses, states and replication lag.",
-        "REMOVE <id>",
-        "    Remove a node from the cluster.",
-        "REPLACE <old-id> <new-id>",
-        "    Add the new node, and remove the old one once the new one has caught up.",
-        "SURVEY",
-        "    Return the data behind mailraft status, as JSON. The format may change between versions.",
-        "TRANSFER [<id>]",
-        "    Transfer leadership to the given node, or to another voter.",
-        "WHY [<term>]",
-        "    Explain the latest change of leader, or the one that began the given term.",
-        "HELP",
-        "    Print this help.",
-    };
+    static const char HELP[] =
+        "RAFT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\n"
+        "ADD <id> [LEARNER]\n"
+        "    Add a running node to the cluster, as a voter or as a non-voting learner.\n"
+        "BACKUP [PROGRESS]\n"
+        "    Write a snapshot on this node that contains all acknowledged writes.\n"
+        "CANCEL\n"
+        "    Cancel the remaining steps of a membership change.\n"
+        "FETCH <number> <offset>\n"
+        "    Return up to 1 MiB of the newest snapshot. Any number identifies the download.\n"
+        "MEMBERS\n"
+        "    List the members, with their roles, addresses, states and replication lag.\n"
+        "REMOVE <id>\n"
+        "    Remove a node from the cluster.\n"
+        "REPLACE <old-id> <new-id>\n"
+        "    Add the new node, and remove the old one once the new one has caught up.\n"
+        "SURVEY\n"
+        "    Return the data behind mailraft status, as JSON. The format may change between versions.\n"
+        "TRANSFER [<id>]\n"
+        "    Transfer leadership to the given node, or to another voter.\n"
+        "WHY [<term>]\n"
+        "    Explain the latest change of leader, or the one that began the given term.\n"
+        "HELP\n"
+        "    Print this help.\n";
     (void)arguments, (void)count;
-    reply_put_array(session_reply(session), sizeof LINES / sizeof *LINES);
-    for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++)
-        reply_put_simple(session_reply(session), LINES[i]);
+    put_lines(session_reply(session), text_from(HELP));
 }
