@@ -82,8 +82,8 @@ choose_folder() {
     if has_node $VOLUME || ! folder=$(first_place has_node); then
         folder=$(first_place has_files || first_place is_free_volume || echo $VOLUME)
         if has_files $VOLUME && [ "$folder" != $VOLUME ] && ! has_files /data && ! is_in_volume /data; then
-            say "warning: $folder is not used, because $VOLUME has files already." \
-                "Move them there to keep the node's data, or remove them to take over what $folder has"
+            say "warning: $folder is not used, because $VOLUME already has files." \
+                "Move them to $folder to keep the node's data, or remove them to use the data in $folder"
             folder=$VOLUME
         fi
     fi
@@ -94,8 +94,8 @@ choose_folder() {
 }
 
 refuse_unwritable() {
-    say "the user $(id -u) cannot write to $1. Give it that folder with chown, or run as its owner with --user"
-    [ -n "${MAILRAFT_RUN_AS:-}" ] || say "the image of --target drop-in runs chown by itself"
+    say "the user $(id -u) cannot write to $1. Make that user the owner with chown, or run as the owner with --user"
+    [ -n "${MAILRAFT_RUN_AS:-}" ] || say "the image built with --target drop-in runs chown automatically"
     case $1 in /bitnami/*) say "the volumes of Bitnami's images need --user 1001" ;; esac
     exit 3
 }
@@ -107,11 +107,11 @@ check_folder() { # check_folder FOLDER: checks the folder in which a lone node m
             exit 3
         elif [ "$other" != "$1" ] && [ "$other" != $VOLUME ] && ! has_node "$1" && has_files "$other"; then
             [ "$1" != $VOLUME ] || ! is_closed "$other" || refuse_unwritable "$other"
-            say "warning: the node does not read the files in $other. To use that folder, add --dir $other"
+            say "warning: the node does not read the files in $other. To use that directory, add --dir $other"
         fi
     done
     [ -w "$1" ] || has_node "$1" || refuse_unwritable "$1"
-    is_in_volume "$1" || say "warning: $1 is no volume, so the data is lost with this container"
+    is_in_volume "$1" || say "warning: $1 is not on a volume, so the data will be lost when this container is removed"
 }
 
 # ---- The owners of files ----
@@ -201,7 +201,7 @@ prepare_lone_node() { # prepare_lone_node [ARGUMENT]...
         take_bitnami_password
         warn_if_set REPLICATION_MODE
         for setting in $(unread_protection "$@"); do
-            say "warning: $setting is ignored, and so is ALLOW_EMPTY_PASSWORD. Give the node flags, or name its config"
+            say "warning: $setting is ignored, and so is ALLOW_EMPTY_PASSWORD. Pass flags, or the path of a config"
             mode=${mode:-yes}
         done
         ! is_yes "${ALLOW_EMPTY_PASSWORD:-}" || mode=${mode:-no}
@@ -247,10 +247,10 @@ check_lone_node() {
     if drops_root && is_in_volume "$folder"; then # the image's own files stay root's, whatever a config names
         give_lone_files
     fi
-    printf '%s\n' "$json" >$LONE_CONFIG || say "warning: the tool mailraft will need --url"
+    printf '%s\n' "$json" >$LONE_CONFIG || say "warning: the mailraft command will need --url"
     case $json in *'"requirepass"'*) exit 0 ;; esac
     [ -z "$(bitnami PASSWORD)$(bitnami PASSWORD_FILE)" ] ||
-        say "warning: REDIS_PASSWORD and VALKEY_PASSWORD are not used. The node takes MAILRAFT_PASSWORD"
+        say "warning: REDIS_PASSWORD and VALKEY_PASSWORD are not used. Set MAILRAFT_PASSWORD instead"
     exit 0
 }
 
@@ -304,7 +304,8 @@ redis-server | valkey-server | run.sh) ;;
 esac
 
 if is_member "$@"; then
-    [ -e $CONFIG ] || say "--id, a mount at ${CONFIG%/*} or a member's data in $VOLUME allow no lone node"
+    [ -e $CONFIG ] ||
+        say "a cluster config is required if there is --id, a mount at ${CONFIG%/*}, or cluster data in $VOLUME"
     [ "$PWD" != /data ] || cd /
     ! drops_root || give $VOLUME -maxdepth 0
     export MAILRAFT_CHECK_PROGRAM

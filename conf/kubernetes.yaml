@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/version: 1.3.0
     helm.sh/chart: mailraft-1.3.0
 data:
-  # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
+  # An extra argument for mailraftd, or "--" for none. Unlike a change to `args`, a change here does not restart pods.
   option: "--"
   mailraft.json: |
     {
@@ -146,7 +146,7 @@ metadata:
   annotations:
     checksum/pod: c464ced641e14b8d
 spec:
-  replicas: 3 # another number also needs another config, and RAFT ADD or RAFT REMOVE
+  replicas: 3 # to change this, also update the config, and add or remove members
   ordinals: {start: 1}
   podManagementPolicy: Parallel # the first pod cannot become ready alone
   serviceName: mailraft-nodes

@@ -12,21 +12,23 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'No node of {{ or $labels.job "mailraft" }} reports a leader. Most or all are dead, or cut off.'
+          summary: >-
+            No node of {{ or $labels.job "mailraft" }} reports a leader, so the cluster is unavailable. Check that a
+            majority of the nodes are running and can reach each other.
 
       - alert: MailraftUnreachable
         expr: up{job=~"mailraft.*"} == 0 or (up == 0 and on (job, instance) max_over_time(mailraft_has_leader[1d]))
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus."
+          summary: "Prometheus cannot scrape {{ $labels.instance }}. Check that the node is running."
 
       - alert: MailraftNoLeader
         expr: mailraft_has_leader == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no leader, and serves no clients."
+          summary: "{{ $labels.instance }} cannot reach a leader, so it is not serving clients. Run mailraft status."
 
       # The rule drops the instance, so that it outlasts a change of the leader.
       - alert: MailraftWritesStall
@@ -34,7 +36,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The leader of {{ $labels.job }} has not applied writes that are a minute old. Ask RAFT MEMBERS."
+          summary: "Writes to {{ $labels.job }} have been waiting for over a minute. Run mailraft status."
 
       - alert: MailraftLinkStuck
         expr: mailraft_link_stuck == 1
@@ -50,14 +52,17 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The link of {{ $labels.instance }} to node {{ $labels.peer }} loses packets. Check the cables."
+          summary: >-
+            The link from {{ $labels.instance }} to node {{ $labels.peer }} is losing packets. Check the network between
+            them.
 
       # A node that comes back within seconds is never down for long enough to raise another alert.
       - alert: MailraftRestartsOften
         expr: changes(process_start_time_seconds[30m]) > 3 and max_over_time(mailraft_has_leader[30m])
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} restarts often. Read its log, and the kernel's for a lack of memory."
+          summary: >-
+            {{ $labels.instance }} is restarting repeatedly. Check its log, and the kernel log for out-of-memory kills.
 
       # Nodes report another cluster only if they reach it. The uuids show one in any case.
       - alert: MailraftTwoClusters
@@ -68,20 +73,26 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Two clusters have the name of {{ $labels.job }}. Keep one of them."
+          summary: >-
+            The nodes of {{ $labels.job }} form two separate clusters with the same name. See "Two clusters" in the
+            manual.
 
       - alert: MailraftMemberCloned
         expr: max by (job, member, connected, refused) (mailraft_duplicate_member) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Both {{ $labels.connected }} and {{ $labels.refused }} run as node {{ $labels.member }}."
+          summary: >-
+            Both {{ $labels.connected }} and {{ $labels.refused }} are running as node {{ $labels.member }}. Stop
+            whichever is the clone.
 
       - alert: MailraftRolledBack
         expr: mailraft_log_contradicted == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has writes that the cluster has lost in a rollback. Keep its data."
+          summary: >-
+            {{ $labels.instance }} has writes that the cluster lost when machines were rolled back to older data. Do not
+            delete its data. See "A rolled-back machine" in the manual.
 
       # Each node counts the changes that it sees, so the counts of the nodes must not be added.
       - alert: MailraftLeaderChangesOften
@@ -89,7 +100,7 @@ groups:
           max by (job) (sum by (job, instance) (increase(mailraft_leader_changes_total{cause!="handover"}[15m]))) > 3
         labels: {severity: warning}
         annotations:
-          summary: "The leader of {{ $labels.job }} changes often. Ask RAFT WHY."
+          summary: "The leader of {{ $labels.job }} is changing frequently. Run mailraft why to find the cause."
 
       # This rule and the next one drop the instance, so that they outlast a change of the leader.
       - alert: MailraftMemberDown
@@ -97,21 +108,25 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Member {{ $labels.member }} of {{ $labels.job }} does not answer the leader."
+          summary: >-
+            Node {{ $labels.member }} of {{ $labels.job }} is not responding to the leader. Check that it is running.
 
       - alert: MailraftToleranceLow
         expr: min by (job) (mailraft_failure_tolerance < mailraft_failure_tolerance_wanted)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The failure tolerance of {{ $labels.job }} is only {{ $value }}. mailraft status says why."
+          summary: >-
+            {{ $labels.job }} can tolerate fewer node failures than usual (now {{ $value }}). Run mailraft status to see
+            why.
 
       - alert: MailraftMemberBehind
         expr: max by (job, member) (mailraft_member_state{state!~"ok|down"})
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Member {{ $labels.member }} of {{ $labels.job }} does not keep up. Ask RAFT MEMBERS."
+          summary: >-
+            Node {{ $labels.member }} of {{ $labels.job }} is not keeping up with the leader. Run mailraft status.
 
       # All nodes hold the same data under the same limit, so one alert stands for the cluster. Keys that may be
       # evicted do not count, because a cache is full by design. A node's real memory may set a lower limit. Nodes of
@@ -124,7 +139,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Data that cannot be evicted fill {{ $value | humanizePercentage }} of {{ $labels.job }}'s memory."
+          summary: >-
+            Data that cannot be evicted uses {{ $value | humanizePercentage }} of the memory limit of {{ $labels.job }}.
+            Delete keys or add memory.
 
       - alert: MailraftMemoryFull
         expr: >
@@ -134,7 +151,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The memory of {{ $labels.job }} is nearly full. At the limit, writes get -OOM."
+          summary: >-
+            {{ $labels.job }} is almost at its memory limit, where writes fail with -OOM. Delete keys or add memory.
 
       - alert: MailraftMemoryShort
         expr: >
@@ -143,14 +161,16 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is short of real memory, so the data cannot grow."
+          summary: >-
+            {{ $labels.instance }} is low on memory, so writes that add data are rejected. Give the node more memory.
 
       - alert: MailraftTooManyClients
         expr: mailraft_connected_clients / mailraft_max_clients > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has nearly max_clients connections, and will soon refuse new ones."
+          summary: >-
+            {{ $labels.instance }} is close to max_clients, where it rejects new connections. Check CLIENT LIST.
 
       # A sync that never ends is in no bucket.
       - alert: MailraftDiskSlow
@@ -160,7 +180,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is slow."
+          summary: >-
+            The disk of {{ $labels.instance }} is slow to sync, which can delay writes. Check its load and its limits.
 
       # The log grows and shrinks between snapshots, so the trend needs hours. Versions up to 1.0 report no surplus.
       - alert: MailraftDiskFills
@@ -172,14 +193,15 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} will soon be full."
+          summary: >-
+            The disk of {{ $labels.instance }} will soon be full. Enlarge it, or free space outside the data directory.
 
       - alert: MailraftDiskFull
         expr: mailraft_disk_full == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The log of {{ $labels.instance }} has no room to grow."
+          summary: "The disk of {{ $labels.instance }} is full. Enlarge it, or free space outside the data directory."
 
       # mailraftd --backup writes this metric for the node exporter.
       - alert: MailraftBackupOld
@@ -187,7 +209,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "No backup was reported in the last 26 hours."
+          summary: "No successful backup was reported in the last 26 hours. Check the backup job."
 
       # The history of a young node is short, too, but was not cut.
       - alert: MailraftHistoryShort
@@ -195,19 +217,23 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The history of {{ $labels.instance }} lacks space, and holds only {{ $value | humanizeDuration }}."
+          summary: >-
+            The point-in-time history of {{ $labels.instance }} is short of space, and covers only
+            {{ $value | humanizeDuration }}. Raise history_bytes, or free disk space.
 
       - alert: MailraftFolderReplaced
         expr: increase(mailraft_folders_replaced_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A member has lost its data folder. The log of {{ $labels.instance }} names it."
+          summary: >-
+            A node lost its data directory and rejoined the cluster. See the log of {{ $labels.instance }} for its id,
+            and check that its volume is mounted.
 
       - alert: MailraftWrongData
         expr: increase(mailraft_digest_mismatches_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has found wrong data. Read its log."
+          summary: "{{ $labels.instance }} found a checksum mismatch between the datasets of the nodes. Check its log."
 
       # Damage that is found at a start shows no increase, because the counter begins with it.
       - alert: MailraftDamageFound
@@ -216,27 +242,30 @@ groups:
           or (mailraft_damage_found_total > 0 and time() - process_start_time_seconds < 3600)
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has found damage on its disk. Read its log, and check the disk."
+          summary: "{{ $labels.instance }} found corruption in its files. Check its log and its disk."
 
       - alert: MailraftDamageNotHealed
         expr: mailraft_damaged == 1
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has not healed the damage on its disk. Read its log."
+          summary: >-
+            {{ $labels.instance }} has corruption in its files that it has not been able to repair. Check its log.
 
       - alert: MailraftScrubOverdue
         expr: time() - mailraft_scrub_timestamp_seconds > 24 * 3600 and time() - process_start_time_seconds > 24 * 3600
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has completed no scrub in the last 24 hours."
+          summary: >-
+            {{ $labels.instance }} has not finished its background integrity check (scrub) in the last 24 hours. Check
+            its log.
 
       - alert: MailraftReloadFailed
         expr: mailraft_credentials_reload_failed == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could not load its changed credentials. Read its log."
+          summary: "{{ $labels.instance }} could not reload its config, certificates or passwords. Check its log."
 
       - alert: MailraftCertificateExpires
         expr: >-
@@ -244,4 +273,4 @@ groups:
           unless mailraft_certificate_expiry_timestamp_seconds - time() > mailraft_certificate_lifetime_seconds / 6
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires within 14 days."
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days. Renew it."

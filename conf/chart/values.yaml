@@ -1,74 +1,84 @@
-# conf/manual/kubernetes.md explains these values.
+# See conf/manual/kubernetes.md for a guide to these values.
 
-# The objects are named after the release. A dependency with the value `enabled` adds its own name, or its alias.
-nameOverride: "" # names them RELEASE-THIS
-fullnameOverride: "" # names them THIS
+# Objects are named after the release. If this chart is a dependency and you set `enabled`, the chart's name or alias
+# is appended.
+nameOverride: "" # if set, objects are named <release>-<nameOverride>
+fullnameOverride: "" # if set, objects get exactly this name
 
-image: mailraft # your build of conf/Dockerfile
+image: mailraft # the image that you built from conf/Dockerfile
 imagePullPolicy: ""
 imagePullSecrets: []
 replicas: 3 # 1, 3, 5 or 7
-resources: {requests: {cpu: 500m}, limits: {memory: 1Gi}} # max_memory_bytes follows this limit
-storage: {size: 2Gi, className: ""} # for each pod. Kubernetes refuses a later change here: enlarge the claims instead.
+resources: {requests: {cpu: 500m}, limits: {memory: 1Gi}} # the default max_memory_bytes is derived from this limit
+# The volume of each pod. Kubernetes rejects later changes to this value, so to grow a volume, edit its claim.
+storage: {size: 2Gi, className: ""}
 
-# Any setting of conf/manual/settings.md, except for the addresses, the members, data_dir, and the credentials.
+# Any setting from conf/manual/settings.md, except addresses, members, data_dir and credentials.
 settings:
   history_ms: 86400000
   refuse_without_leader: true
-  # election_timeout_ms is {min: 600, max: 1200}, unless you set it, heartbeat_ms or `reads: lease` here.
-  # cache_databases: "1=128mb" # makes database 1 a cache of that size: conf/manual/caches.md
-queues: false # the settings of `mailraft init --queues`: conf/manual/job-queues.md
+  # election_timeout_ms defaults to {min: 600, max: 1200}, unless you set heartbeat_ms or `reads: lease` here.
+  # cache_databases: "1=128mb" # makes database 1 a cache of 128 MiB; see conf/manual/caches.md
+queues: false # use the job queue settings of `mailraft init --queues`; see conf/manual/job-queues.md
 
-secretName: "" # a Secret with the keys "password" and "secret". Default: the name of the objects.
+# An existing Secret with the keys "password" (for clients) and "secret" (for the nodes to authenticate each other).
+# Defaults to the name of the objects.
+secretName: ""
 tls:
-  secretName: "" # turns TLS on: a Secret with the keys tls.crt, tls.key and ca.crt
+  secretName: "" # enables TLS: a Secret with the keys tls.crt, tls.key and ca.crt
 
 service:
-  type: ClusterIP # of the address for clients
+  type: ClusterIP # the type of the Service that clients connect to
   annotations: {}
-  ipFamilies: [] # [IPv6] in a cluster without IPv4
-  ipFamilyPolicy: "" # PreferDualStack or RequireDualStack for both families
+  ipFamilies: [] # use [IPv6] in a Kubernetes cluster without IPv4
+  ipFamilyPolicy: "" # PreferDualStack or RequireDualStack to use both IPv4 and IPv6
 sentinel:
-  enabled: false # each node is also a Sentinel, at port 26379, and settings.present_as defaults to "replicas"
-clusterDomain: "" # such as cluster.local: Sentinel and Cluster clients then get names that work in other namespaces
+  enabled: false # makes each node a Sentinel too, on port 26379; settings.present_as then defaults to "replicas"
+# Set this, for example to cluster.local, if Sentinel or Redis Cluster clients run in other namespaces. The nodes then
+# announce fully qualified host names.
+clusterDomain: ""
 
-commonLabels: {} # for all objects and pods
-commonAnnotations: {} # for all objects
-podLabels: {} # for all pods, also those of jobs
+commonLabels: {} # added to all objects and pods
+commonAnnotations: {} # added to all objects
+podLabels: {} # added to all pods, including those of jobs
 podAnnotations: {}
-jobs: {podLabels: {}, podAnnotations: {}} # replace single ones of these for the pods of jobs
+jobs: {podLabels: {}, podAnnotations: {}} # overrides individual podLabels and podAnnotations for the pods of jobs
 
-spreadOver: [kubernetes.io/hostname] # labels of machines. Add topology.kubernetes.io/zone if you have zones.
-priorities: [] # of pod 1, 2, ..., from 0 to 100: the fit pod with the highest leads. See conf/manual/zones.md.
-zones: [] # of pod 1, 2, ... This only names the zones, and moves no pod.
-zoneLabel: "" # takes each pod's zone from this label of the pod, such as topology.kubernetes.io/zone
+# The Kubernetes node labels to spread the pods over. Add topology.kubernetes.io/zone if you have availability zones.
+spreadOver: [kubernetes.io/hostname]
+# The leader priority of pod 1, 2, and so on, from 0 to 100. The healthy pod with the highest priority becomes the
+# leader; see conf/manual/zones.md.
+priorities: []
+zones: [] # the zone name of pod 1, 2, and so on. This tells mailraft where the pods are, and does not schedule them.
+zoneLabel: "" # read each pod's zone from this pod label, such as topology.kubernetes.io/zone
 nodeSelector: {}
 tolerations: []
-affinity: {} # of the nodes, and not of jobs
+affinity: {} # applies to the mailraft pods, but not to jobs
 priorityClassName: ""
 serviceAccountName: ""
 
-openshift: auto # true leaves the user and the group of the volumes to the platform. auto asks the cluster.
-podSecurityContext: {} # replaces single fields of the chart's own, such as fsGroup
+openshift: auto # true lets OpenShift assign the user and the volumes' group; auto detects OpenShift
+podSecurityContext: {} # overrides individual fields of the chart's default, such as fsGroup
 containerSecurityContext: {}
 
 monitoring:
-  enabled: false # a ServiceMonitor and a PrometheusRule, for the Prometheus operator
-  labels: {} # those by which your Prometheus selects them
+  enabled: false # creates a ServiceMonitor and a PrometheusRule for the Prometheus operator
+  labels: {} # the labels by which your Prometheus selects those two objects
 
 backup:
-  claimName: "" # turns backups on: the PersistentVolumeClaim that gets them
+  claimName: "" # enables scheduled backups, which are written to this PersistentVolumeClaim
   schedule: "15 3 * * *" # in UTC
-  keep: 14
-  user: "" # logs in as this user, and not as the default one
-  secretName: "" # a Secret with that user's password, in the key "password"
-  restore: "" # the name of a backup: the release then only restores it
+  keep: 14 # the number of backups to keep
+  user: "" # log in as this user instead of the default user
+  secretName: "" # a Secret with that user's password in the key "password"
+  restore: "" # the name of a backup to restore. While this is set, the release runs only the restore job.
 
+# Recovery from a single surviving volume, after a majority of the volumes have been lost.
 survivor:
-  id: 0 # the only pod whose volume is left: the release then stops all pods, and prints a plan to go on from that one
-  confirmed: false # carries the plan out
+  id: 0 # the number of the pod whose volume survived. Setting this stops all pods and prints a recovery plan.
+  confirmed: false # set to true to apply that plan
 
-autoRejoin: true # a pod that starts with an empty volume comes back by itself
-rejoinEmpty: false # lets such a pod back in if autoRejoin is off
-resizeTo: 0 # confirms a new number of replicas
-allowOutage: false # allows a rolling update that would take the majority away
+autoRejoin: true # a pod that starts with an empty volume rejoins the cluster automatically
+rejoinEmpty: false # if autoRejoin is false, set this temporarily to let such a pod rejoin
+resizeTo: 0 # when you change replicas, set this to the same number to confirm the change
+allowOutage: false # allow a rolling update even if it would cause a loss of quorum

@@ -20,26 +20,27 @@ static const struct trouble {
     const char *state, *words;
     bool is_lost; /* the member does not count for the majority */
 } TROUBLES[] = {
-    {"down", "does not answer the leader", true},
-    {"stuck", "has a link that half works", true},
+    {"down", "is not responding to the leader", true},
+    {"stuck", "has a stuck network link: heartbeats get through, but data does not", true},
     {"behind", "is catching up, or its disk is slow", false},
-    {"snapshot", "is fetching a snapshot", false},
-    {"damaged", "has damage in its log or snapshot", false},
+    {"snapshot", "is receiving a snapshot to catch up", false},
+    {"damaged", "has a corrupt log or snapshot", false},
     {"disk-full", "has a full disk", false},
-    {"lost-folder", "has lost its data folder, so its vote does not count", true},
-    {"rejoining", "has a new data folder, and is being taken back", true},
-    {"wrong-data", "has wrong data", false},
-    {"other-cluster", "belongs to another cluster of the same name", true},
+    {"lost-folder", "has lost its data directory, so it does not count toward the quorum", true},
+    {"rejoining", "has a new data directory, and is rejoining the cluster", true},
+    {"wrong-data", "has a dataset that does not match the cluster's checksum", false},
+    {"other-cluster", "belongs to a different cluster that has the same name", true},
 };
 
 /* The flags among a member's figures that need attention. */
 static const struct {
     const char *flag, *words;
 } ALARMS[] = {
-    {"snapshot_failed", "could not write its last snapshot"},
-    {"disk_hangs", "has waited for its disk for longer than disk_stall_ms"},
-    {"reload_failed", "could not load its changed config, certificates or passwords"},
-    {"has_placeholder", "has a password or secret that looks like a placeholder"},
+    {"snapshot_failed", "failed to write its last snapshot; see its log"},
+    {"disk_hangs", "has a stalled disk: a write has taken longer than disk_stall_ms"},
+    {"reload_failed", "could not reload its config, certificates or passwords; see its log"},
+    {"has_placeholder",
+     "has a password or cluster secret that looks like a placeholder; replace it with a random value"},
 };
 
 struct review {
@@ -166,10 +167,11 @@ static void add_state(const struct review *review, struct json_object *member)
     const struct trouble *trouble = trouble_of(state);
     bool answers = flag_at(member, "answers");
     if (!answers && strcmp(state, "ok") == 0)
-        say(review->troubles, "Node %" PRId64 " does not answer node %" PRId64 ", but the leader still reaches it.", id,
+        say(review->troubles,
+            "Node %" PRId64 " is unreachable from node %" PRId64 ", but the leader can still reach it.", id,
             review->home_id);
     else if (!answers && strcmp(state, "other-cluster") != 0 && strcmp(state, "stuck") != 0)
-        say(review->troubles, "Node %" PRId64 " does not answer.", id);
+        say(review->troubles, "Node %" PRId64 " is not responding.", id);
     else if (trouble != NULL && (strcmp(state, "down") != 0 || review->has_leaders_view))
         say(review->troubles, "Node %" PRId64 " %s.", id, trouble->words);
 }
@@ -211,14 +213,14 @@ static void add_alarms(const struct review *review, struct json_object *member)
         say(review->troubles, "Node %" PRId64 " has an expired certificate.", id);
     double used = (double)number_at(figures, "memory_bytes"), limit = (double)number_at(figures, "memory_bytes_max");
     if (lacks_memory(figures, used))
-        say(review->troubles, "Node %" PRId64 " is short of memory, so the data cannot grow.", id);
+        say(review->troubles, "Node %" PRId64 " is low on memory, so writes that add data are rejected.", id);
     int64_t free_bytes = number_at(figures, "free_bytes");
     if (lacks_disk(figures, used))
-        say(review->troubles, "Node %" PRId64 " has only %s free on its disk.", id,
+        say(review->troubles, "Node %" PRId64 " is low on disk space: only %s is free.", id,
             size_text((uint64_t)free_bytes, text));
     if (member == review->leader && limit > 0 && used - (double)number_at(figures, "evictable_bytes") > 0.9 * limit)
         say(review->troubles,
-            "The data takes more than 90%% of the memory that it may use. At the limit, writes are refused.");
+            "The dataset uses more than 90%% of its memory limit. At the limit, writes are rejected.");
 }
 
 static void add_duplicate(const struct review *review, struct json_object *member)
@@ -226,7 +228,8 @@ static void add_duplicate(const struct review *review, struct json_object *membe
     struct json_object *duplicate = field_at(figures_of(member), "duplicate");
     if (duplicate != NULL)
         say(review->troubles,
-            "Two processes run as node %" PRId64 ": %s is connected, and %s is refused. Stop the one that is a copy.",
+            "Two processes are running as node %" PRId64
+            ": %s is connected, and %s is being rejected. Stop whichever is the clone.",
             number_at(duplicate, "id"), text_at(duplicate, "connected"), text_at(duplicate, "refused"));
 }
 
@@ -236,8 +239,9 @@ static bool add_rollback(const struct review *review, struct json_object *member
     if (!flag_at(figures_of(member), "contradicted"))
         return false;
     say(review->troubles,
-        "Node %" PRId64 " has committed writes that the leader lacked, so machines were rolled back. It keeps its "
-        "data, and serves nobody. See \"A rolled-back machine\" in the manual.",
+        "Node %" PRId64
+        " has committed writes that the leader was missing, which means that machines were rolled back to older data. "
+        "It keeps its data and serves no clients. See \"A rolled-back machine\" in the manual.",
         number_at(member, "id"));
     return true;
 }
@@ -247,7 +251,9 @@ static void add_stuck_links(const struct review *review, struct json_object *mem
 {
     JSON_FOR_EACH (link, field_at(figures_of(member), "stuck"))
         JSON_FOR_EACH (channel, field_at(link, "channels"))
-            say(review->troubles, "The %s link from node %" PRId64 " to node %" PRId64 " is stuck.",
+            say(review->troubles,
+                "The %s link from node %" PRId64 " to node %" PRId64
+                " is stuck. Check the MTU and firewalls between them.",
                 json_object_get_string(channel), number_at(link, "from"), number_at(link, "to"));
 }
 
@@ -264,12 +270,14 @@ static void add_refusals(const struct review *review, struct json_object *member
         int64_t other_id = number_at(other, "id");
         if (flag_at(other, "secret"))
             say(review->troubles,
-                "Nodes %" PRId64 " and %" PRId64 " share no cluster.secret, so they could not connect again.",
+                "Nodes %" PRId64 " and %" PRId64
+                " have different values of cluster.secret, so they could not reconnect.",
                 MIN(id, other_id), MAX(id, other_id));
         if (flag_at(other, "certificate"))
             say(review->troubles,
-                "Node %" PRId64 " would refuse the certificate of node %" PRId64 " at the next connection.", id,
-                other_id);
+                "Node %" PRId64 " does not trust the certificate of node %" PRId64
+                ", and would reject its next connection.",
+                id, other_id);
     }
 }
 
@@ -295,7 +303,7 @@ static void add_broken_links(const struct review *review)
             int64_t id = number_at(view, "id"), other_id = number_at(item_at(views, place), "id");
             if (id < other_id && ((uint64_t)number_at(view, "broken_links") >> place & 1U) != 0 &&
                 !is_explained(review, id, other_id) && !is_explained(review, other_id, id))
-                say(review->troubles, "The link between nodes %" PRId64 " and %" PRId64 " does not work.", id,
+                say(review->troubles, "The network link between nodes %" PRId64 " and %" PRId64 " is not working.", id,
                     other_id);
         }
 }
@@ -305,11 +313,11 @@ static void list_expected(const struct review *review, struct json_object *list)
     JSON_FOR_EACH (node, field_at(figures_of(review->leader), "expected")) {
         int64_t id = number_at(node, "id");
         if (flag_at(node, "waits"))
-            say(list, "Node %" PRId64 " waits to be added: run `mailraft add %" PRId64 "`.", id, id);
+            say(list, "Node %" PRId64 " is waiting to join the cluster: run `mailraft add %" PRId64 "`.", id, id);
         else
             say(list,
-                "Node %" PRId64
-                " is in the config, but is no member: start and add it, or take it out of all configs and restart.",
+                "Node %" PRId64 " is listed in the config but is not a member. Either start and add it, or remove it "
+                "from all configs and restart the nodes.",
                 id);
     }
 }
@@ -324,7 +332,7 @@ static void add_tolerance(const struct review *review, int voters)
         list_expected(review, review->troubles);
     if (json_object_array_length(review->troubles) == 0 &&
         number_at(figures, "failure_tolerance") < number_at(figures, "failure_tolerance_wanted"))
-        say(review->troubles, "A voter or a link between voters is not in order.");
+        say(review->troubles, "A voter, or a network link between voters, is unhealthy.");
 }
 
 static void tell_tolerance(const struct review *review, int voters)
@@ -332,13 +340,13 @@ static void tell_tolerance(const struct review *review, int voters)
     struct json_object *lines = field_at(field_at(review->survey, "summary"), "lines");
     int64_t failures = number_at(review->survey, "failure_tolerance");
     if (field_at(review->survey, "failure_tolerance") == NULL)
-        say(lines, "How many voters may fail is unknown.");
+        say(lines, "It is not known how many node failures the cluster can tolerate.");
     else if (json_object_array_length(review->members) == 1)
-        say(lines, "It has the only copy of the data.");
+        say(lines, "This node has the only copy of the data.");
     else if (failures == 0)
-        say(lines, "The next failure of a voter can stop the cluster.");
+        say(lines, "The cluster cannot tolerate another node failure.");
     else
-        say(lines, "%" PRId64 " more voter%s may fail.", failures, failures == 1 ? "" : "s");
+        say(lines, "The cluster can tolerate %" PRId64 " node failure%s.", failures, failures == 1 ? "" : "s");
     if (number_at(figures_of(review->leader), "failure_tolerance_wanted") <= (voters - 1) / 2)
         list_expected(review, lines);
 }
@@ -349,8 +357,7 @@ static void tell_refused_clients(const struct review *review, struct json_object
     int64_t count = number_at(figures_of(member), "refused_clients");
     if (count > 0)
         say(field_at(field_at(review->survey, "summary"), "lines"),
-            "Node %" PRId64 " has refused %" PRId64
-            " connection%s since its start, because it had reached max_clients.",
+            "Node %" PRId64 " has rejected %" PRId64 " connection%s since startup, because it had reached max_clients.",
             number_at(member, "id"), count, count == 1 ? "" : "s");
 }
 
@@ -386,8 +393,8 @@ static struct tally count_voters(const struct review *review)
         tally.up += flag_at(member, "voter") && is_up(review, member);
     }
     tally.majority = tally.voters / 2 + 1;
-    snprintf(tally.text, sizeof tally.text, "%d of %d voters %s", tally.up, tally.voters,
-             tally.up == 1 ? "answers" : "answer");
+    snprintf(tally.text, sizeof tally.text, "%d of %d voters %s responding", tally.up, tally.voters,
+             tally.up == 1 ? "is" : "are");
     return tally;
 }
 
@@ -417,19 +424,22 @@ static void sum_up_without_leader(const struct review *review, const struct tall
     int64_t home_id = review->home_id, heard = number_at(figures_of(item_of(review->members, home_id)), "leader_id");
     if (heard != 0 && heard != home_id) {
         list_troubles(review,
-                      headline(review, "warn", "Node %" PRId64 " follows node %" PRId64 ", but has no report from it",
+                      headline(review, "warn",
+                               "Node %" PRId64 " follows node %" PRId64 ", but has received no status report from it",
                                home_id, heard));
         return;
     }
-    struct json_object *lines = headline(review, "bad", "Node %" PRId64 " reaches no leader", home_id), *served = NULL;
+    struct json_object *lines = headline(review, "bad", "Node %" PRId64 " cannot reach a leader", home_id),
+                       *served = NULL;
     JSON_FOR_EACH (member, review->members)
         if (served == NULL && number_at(member, "id") != home_id && number_at(figures_of(member), "leader_id") != 0)
             served = member;
     if (served != NULL)
-        say(lines, "Node %" PRId64 " still hears node %" PRId64 " as its leader.", number_at(served, "id"),
+        say(lines, "Node %" PRId64 " is still in contact with node %" PRId64 " as its leader.", number_at(served, "id"),
             number_at(figures_of(served), "leader_id"));
     else if (tally->up > 0 && newest_term(review->members) == 0)
-        say(lines, "%s, and none has seen an election. By default, the first one needs all of them.", tally->text);
+        say(lines, "%s, and the cluster has not held its first election. By default, that election needs all voters.",
+            tally->text);
     else if (tally->voters > 0)
         say(lines, "%s, and an election needs %d.", tally->text, tally->majority);
     list_troubles(review, lines);
@@ -441,14 +451,14 @@ static void sum_up(const struct review *review, const struct tally *tally)
     size_t count = json_object_array_length(review->troubles);
     struct json_object *lines;
     if (tally->up < tally->majority) {
-        lines = headline(review, "bad", "Node %" PRId64 " has lost its majority", id);
+        lines = headline(review, "bad", "The leader, node %" PRId64 ", cannot reach a majority", id);
         say(lines, "%s, and a write needs %d.", tally->text, tally->majority);
         list_troubles(review, lines);
         return;
     }
     if (count == 0) {
         say(headline(review, "good", "All is well"),
-            "Node %" PRId64 " leads term %" PRId64 ", and every member answers.", id, term);
+            "Node %" PRId64 " is the leader (term %" PRId64 "), and all nodes are responding.", id, term);
         return;
     }
     if (count == 1) {
@@ -458,9 +468,9 @@ static void sum_up(const struct review *review, const struct tally *tally)
         lines = headline(review, "warn", "Several things need attention");
         list_troubles(review, lines);
     }
-    say(lines, "Node %" PRId64 " leads term %" PRId64 ". %s%s.", id, term, tally->text,
+    say(lines, "Node %" PRId64 " is the leader (term %" PRId64 "). %s%s.", id, term, tally->text,
         tally->up == tally->majority && field_at(review->survey, "failure_tolerance") == NULL
-            ? ", so one more failure would stop the cluster"
+            ? ", so one more failure would make the cluster unavailable"
             : "");
 }
 

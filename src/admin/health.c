@@ -53,27 +53,27 @@ static struct checks check(const struct facts *facts)
     int64_t published_us = facts->board->published_us;
     struct checks checks = {{
         {"loop", LIVE | READY | HEALTHY, published_us == 0 || clock_now_us() - published_us < LOOP_STALL_US,
-         "the server's loop stands still"},
+         "the main loop is stalled"},
         {"machine", LIVE | READY | HEALTHY, !status->vitals.machine_hangs,
          "a command has made no progress for machine_stall_ms"},
-        {"disk", LIVE | READY | HEALTHY, status->vitals.disk_owes_us < DISK_STALL_US, "the disk does not answer"},
-        {"started", READY | HEALTHY, published_us != 0, "the node still reads its log"},
-        {"port", READY, facts->clients_max > 0, "the node has no address for clients"},
+        {"disk", LIVE | READY | HEALTHY, status->vitals.disk_owes_us < DISK_STALL_US, "the disk is not responding"},
+        {"started", READY | HEALTHY, published_us != 0, "the node is still reading its log"},
+        {"port", READY, facts->clients_max > 0, "the node has no client address"},
         {"drain", READY, !status->stops && clock_now_us() >= status->drain_deadline_us,
-         "the node is about to stop or to be removed"},
+         "the node is shutting down or being removed"},
         {"member", READY | HEALTHY, !status->excluded, "the node is not a member of the cluster"},
         {"data", READY | HEALTHY, !status->parted && !status->is_contradicted,
-         status->is_contradicted ? "the node has writes that a leader lacked after a rollback"
-                                 : "the node's data is wrong, and is being replaced"},
-        {"leader", READY, health_has_leader(facts), "no leader answers this node"},
-        {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a link with the leader is stuck"},
+         status->is_contradicted ? "the node has writes that the leader lost in a rollback"
+                                 : "the node's dataset does not match the cluster's checksum, and is being replaced"},
+        {"leader", READY, health_has_leader(facts), "the node cannot reach a leader"},
+        {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a network link to or from the leader is stuck"},
         {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},
         {"vote", HEALTHY, status->vitals.is_counted,
          cluster_uuid_is_none(&status->vitals.cluster_uuid)
-             ? "the node waits for the cluster's first election, or to join one that runs"
-             : "the node's data folder is new or lost, or its log is damaged"},
+             ? "the node is waiting for the cluster's first election, or to join an existing cluster"
+             : "the node's data directory is new or was lost, or its log is corrupt"},
         {"log", HEALTHY, clock_now_us() < status->vitals.caught_up_until_us,
-         "the node has not caught up with a leader"},
+         "the node has not caught up with the leader"},
     }};
     return checks;
 }
@@ -101,7 +101,7 @@ int page_leader(const struct facts *facts, struct mailraft_buffer *body)
 
 int page_replica(const struct facts *facts, struct mailraft_buffer *body)
 {
-    return put_verdict(follows(facts), "this node is not a follower that hears its leader", body);
+    return put_verdict(follows(facts), "this node is not a follower in contact with its leader", body);
 }
 
 /* Lists the checks in the format of Kubernetes and etcd. */

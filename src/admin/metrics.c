@@ -105,21 +105,24 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
 {
     int64_t user_us, system_us;
     clock_cpu_us(&user_us, &system_us);
-    put_head(out, "mailraft_build_info", "The version of the program.");
+    put_head(out, "mailraft_build_info", "The mailraft version.");
     put_sample(out, "mailraft_build_info", LABELS("version", MAILRAFT_VERSION), 1);
     put(out, "mailraft_node_id", (uint64_t)facts->id, "The id of this node.");
-    put_seconds(out, "process_start_time_seconds", facts->started_us, "When the process was started.");
-    put_seconds(out, "process_cpu_seconds_total", user_us + system_us, "Processor time of the process.");
+    put_seconds(out, "process_start_time_seconds", facts->started_us,
+                "Start time of the process, as a Unix timestamp.");
+    put_seconds(out, "process_cpu_seconds_total", user_us + system_us, "CPU time used by the process.");
     if (facts->certificate_expiry_s != NULL)
         put_seconds(out, "mailraft_certificate_expiry_timestamp_seconds", *facts->certificate_expiry_s * 1000000,
-                    "When the first certificate in this node's chain expires.");
+                    "Earliest expiry time of a certificate in this node's chain, as a Unix timestamp.");
     if (facts->certificate_lifetime_s != NULL)
         put_seconds(out, "mailraft_certificate_lifetime_seconds", *facts->certificate_lifetime_s * 1000000,
-                    "For how long that certificate is valid in all.");
+                    "Total validity period of the certificate that expires first in this node's chain.");
     put(out, "mailraft_credentials_reload_failed", facts->board->reload_failed,
-        "1 if the changed config, certificates or passwords could not be loaded.");
-    put(out, "mailraft_passwords", facts->board->passwords, "Passwords that clients may use: 2 during a change.");
-    put(out, "mailraft_cluster_secrets", facts->board->secrets, "Secrets that peers may use: 2 during a change.");
+        "1 if the last reload of the config, certificates or passwords failed.");
+    put(out, "mailraft_passwords", facts->board->passwords,
+        "Number of client passwords that this node accepts: 2 during a rotation.");
+    put(out, "mailraft_cluster_secrets", facts->board->secrets,
+        "Number of cluster secrets that this node accepts: 2 during a rotation.");
     uint64_t resident_bytes = footprint_resident_bytes();
     if (resident_bytes > 0)
         put(out, "process_resident_memory_bytes", resident_bytes, "Resident memory of the process.");
@@ -128,36 +131,37 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
 static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
-    put(out, "mailraft_term", status->term, "The current term.");
-    put(out, "mailraft_last_index", status->last_index, "The last entry of this node's log.");
-    put(out, "mailraft_commit_index", status->commit_index, "The last entry that is known to be committed.");
-    put(out, "mailraft_applied_index", status->applied_index, "The last entry that this node has applied.");
+    put(out, "mailraft_term", status->term, "The current Raft term, which increases with each election.");
+    put(out, "mailraft_last_index", status->last_index, "Index of the last entry in this node's log.");
+    put(out, "mailraft_commit_index", status->commit_index,
+        "Index of the last log entry that this node knows to be committed.");
+    put(out, "mailraft_applied_index", status->applied_index,
+        "Index of the last log entry that this node has applied.");
     if (status->vitals.tolerance.is_known && health_has_leader(facts)) {
         put(out, "mailraft_failure_tolerance", status->vitals.tolerance.failures,
-            "How many more voters may fail. Missing while that is unknown.");
+            "Number of additional voter failures that the cluster can tolerate. Absent while unknown.");
         put(out, "mailraft_failure_tolerance_wanted", status->vitals.tolerance.wanted,
-            "How many could fail if all were well.");
+            "Number of voter failures that the cluster could tolerate if all nodes were healthy.");
     }
     put(out, "mailraft_folders_replaced_total", status->vitals.replaced_folders,
-        "Lost data folders of members that this node has replaced as the leader.");
+        "Times that this node, as the leader, readmitted a member that had lost its data directory.");
     put(out, "mailraft_digest_mismatches_total", status->vitals.digest_mismatches,
-        "How often this node's data was wrong, or no majority held the same data.");
+        "Times that this node's dataset failed a checksum comparison, or no majority agreed on the checksum.");
     put(out, "mailraft_log_contradicted", status->is_contradicted,
-        "1 if this node serves nobody, because a leader lacked its committed writes after a rollback.");
-    put_seconds(
-        out, "mailraft_letter_wait_max_seconds", status->vitals.letter_wait_us,
-        "The longest time that a message or request has waited for the server's loop, in the last minute or two.");
+        "1 if this node has stopped serving, because the leader lost its committed writes in a rollback.");
+    put_seconds(out, "mailraft_letter_wait_max_seconds", status->vitals.letter_wait_us,
+                "Longest time that a message or request waited for the main loop, over the last one to two minutes.");
     put_histogram(out, "mailraft_round_trip_duration_seconds", &facts->board->round_trips,
-                  "Time from a heartbeat of this node to a follower's answer.");
+                  "Round-trip time from a heartbeat sent by this node to a follower's response.");
 }
 
 static void put_cluster(struct mailraft_buffer *out, const struct vitals *vitals)
 {
     char uuid[ID_TEXT_MAX];
     put(out, "mailraft_other_cluster_serves", vitals->namesake_serves,
-        "1 if this node meets another cluster that has the same name, and serves clients.");
+        "1 if this node has detected another cluster that has the same name and is serving clients.");
     const struct duplicate *duplicate = &vitals->duplicate;
-    put_head(out, "mailraft_duplicate_member", "1 while two processes run with the id of another member.");
+    put_head(out, "mailraft_duplicate_member", "1 while this node sees two processes running with the same member id.");
     if (duplicate->id != 0)
         put_sample(
             out, "mailraft_duplicate_member",
@@ -167,14 +171,14 @@ static void put_cluster(struct mailraft_buffer *out, const struct vitals *vitals
         buffer_print(out, "mailraft_duplicate_member 0\n");
     if (cluster_uuid_is_none(&vitals->cluster_uuid))
         return;
-    put_head(out, "mailraft_cluster_info", "The uuid of this node's cluster.");
+    put_head(out, "mailraft_cluster_info", "The UUID of this node's cluster.");
     put_sample(out, "mailraft_cluster_info", LABELS("uuid", id_format(vitals->cluster_uuid.bytes, uuid)), 1);
 }
 
 static void put_leader_changes(struct mailraft_buffer *out, const struct board *board)
 {
     static const char *const CAUSES[CHANGE_CAUSE_COUNT] = {"handover", "connection_closed", "silence", "stepped_down"};
-    put_head(out, "mailraft_leader_changes_total", "Changes of leader, as this node saw them. RAFT WHY says more.");
+    put_head(out, "mailraft_leader_changes_total", "Leader changes seen by this node. Run mailraft why for details.");
     for (int i = 0; i < CHANGE_CAUSE_COUNT; i++)
         put_sample(out, "mailraft_leader_changes_total", LABELS("cause", CAUSES[i]), board->leader_changes[i]);
 }
@@ -188,7 +192,7 @@ static void put_states(struct mailraft_buffer *out, const struct status *status,
             continue;
         if (!has_head)
             put_head(out, "mailraft_member_state",
-                     "The member's state, as in RAFT MEMBERS. A node without a leader lists only unfit members.");
+                     "The member's state, as in RAFT MEMBERS. A node without a leader lists only unhealthy members.");
         has_head = true;
         put_sample(out, "mailraft_member_state", LABELS("member", DIGITS(each->id), "state", each->state), 1);
     }
@@ -198,11 +202,12 @@ static void put_members(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
     const struct member_status *end = status->members + status->member_count;
-    put_head(out, "mailraft_member_up", "1 if the member answers heartbeats. Only the leader reports this.");
+    put_head(out, "mailraft_member_up", "1 if the member responds to heartbeats. Only the leader reports this.");
     for (const struct member_status *each = status->members; each < end; each++)
         put_sample(out, "mailraft_member_up", LABELS("member", DIGITS(each->id)), each->connected);
     put_states(out, status, true);
-    put_head(out, "mailraft_member_lag_entries", "How many entries the member lacks. Only the leader reports this.");
+    put_head(out, "mailraft_member_lag_entries",
+             "Number of log entries by which the member is behind. Only the leader reports this.");
     for (const struct member_status *each = status->members; each < end; each++)
         put_sample(out, "mailraft_member_lag_entries", LABELS("member", DIGITS(each->id)),
                    each->id == facts->id ? 0 : status->last_index - each->match_index);
@@ -218,12 +223,12 @@ static void put_stuck(struct mailraft_buffer *out, raft_id peer, const char *dir
 
 static void put_links(struct mailraft_buffer *out, const struct status *status)
 {
-    put_head(out, "mailraft_link_stuck", "1 if this link to or from the peer is stuck. Other links are not listed.");
+    put_head(out, "mailraft_link_stuck", "1 if this link to or from the peer is stuck. Healthy links are not listed.");
     for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
         put_stuck(out, each->id, "to", each->stuck_to);
         put_stuck(out, each->id, "from", each->stuck_from);
     }
-    put_head(out, "mailraft_link_lossy", "1 if the link to the peer loses packets. Other links are not listed.");
+    put_head(out, "mailraft_link_lossy", "1 if the link to the peer is losing packets. Healthy links are not listed.");
     for (const struct member_status *each = status->members; each < status->members + status->member_count; each++)
         if (each->is_lossy)
             put_sample(out, "mailraft_link_lossy", LABELS("peer", DIGITS(each->id)), 1);
@@ -233,24 +238,27 @@ static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
     put_histogram(out, "mailraft_sync_duration_seconds", &facts->board->syncs,
-                  "Time to write and sync entries or a vote.");
+                  "Time taken to write and sync log entries or a vote.");
     put_seconds(out, "mailraft_disk_wait_seconds", status->vitals.disk_owes_us,
-                "For how long the disk has owed an answer.");
-    put(out, "mailraft_disk_full", status->vitals.room != MAILRAFT_ROOM_ENOUGH, "1 if the log has no room to grow.");
+                "How long the node has been waiting for an unfinished disk operation.");
+    put(out, "mailraft_disk_full", status->vitals.room != MAILRAFT_ROOM_ENOUGH,
+        "1 if the disk has no free space for the log.");
     put(out, "mailraft_memory_short", status->vitals.lacks_memory,
-        "1 if this node's real memory stops the data's growth.");
+        "1 if this node is so low on memory that writes which add data are rejected.");
     put(out, "mailraft_memory_critical", status->vitals.is_memory_critical,
-        "1 if this node's real memory stops even the writes to a cache.");
+        "1 if this node is so low on memory that even writes to a cache are rejected.");
     uint64_t surplus = space_surplus(facts->space, status, facts->setup.least_segment_bytes);
     if (surplus != UINT64_MAX)
-        put(out, "mailraft_disk_surplus_bytes", surplus, "How much more the disk can fill before writes stop.");
+        put(out, "mailraft_disk_surplus_bytes", surplus,
+            "Additional disk space that can be used before writes are rejected.");
     if (facts->free_bytes != UINT64_MAX)
-        put(out, "mailraft_disk_available_bytes", facts->free_bytes, "Free space on the disk of data_dir.");
-    put(out, "mailraft_log_size_bytes", status->vitals.log_bytes, "Size of the entries in the log's files.");
+        put(out, "mailraft_disk_available_bytes", facts->free_bytes,
+            "Free space on the file system of the data directory.");
+    put(out, "mailraft_log_size_bytes", status->vitals.log_bytes, "Total size of the entries in the log files.");
     put(out, "mailraft_snapshot_size_bytes", status->snapshot.file_bytes, "Size of the newest snapshot.");
     put_seconds(out, "mailraft_snapshot_timestamp_seconds", status->snapshot.saved_us,
-                "When the newest snapshot was begun. 0 if there is none.");
-    put(out, "mailraft_snapshot_failed", status->snapshot.failed, "1 if the last snapshot was given up.");
+                "Start time of the newest snapshot, as a Unix timestamp. 0 if there is none.");
+    put(out, "mailraft_snapshot_failed", status->snapshot.failed, "1 if the last snapshot failed.");
 }
 
 static void put_history(struct mailraft_buffer *out, const struct history_status *history)
@@ -258,23 +266,27 @@ static void put_history(struct mailraft_buffer *out, const struct history_status
     if (history->wanted_us == 0)
         return;
     put_seconds(out, "mailraft_history_seconds", history_reach_us(history, clock_wall_us()),
-                "Age of the oldest moment that this node's history can restore.");
-    put_seconds(out, "mailraft_history_wanted_seconds", history->wanted_us, "The setting history_ms.");
+                "How far back this node's point-in-time history goes.");
+    put_seconds(out, "mailraft_history_wanted_seconds", history->wanted_us,
+                "The configured length of the point-in-time history (history_ms).");
     put(out, "mailraft_history_cut_short", history->is_cut_short,
-        "1 if the history reaches less far than wanted, because files had to go for lack of space.");
+        "1 if the point-in-time history is shorter than configured, because it ran out of space.");
     put(out, "mailraft_history_size_bytes", history->bytes, "Size of the files in data_dir/history.");
 }
 
 static void put_damage(struct mailraft_buffer *out, const struct vitals *vitals)
 {
     put(out, "mailraft_damage_found_total", vitals->damage_found,
-        "How often damage was found in the log or a snapshot.");
-    put(out, "mailraft_damaged", vitals->is_damaged, "1 if damage to the log or a snapshot is not healed yet.");
+        "Times that corruption was found in the log or a snapshot.");
+    put(out, "mailraft_damaged", vitals->is_damaged,
+        "1 if the log or a snapshot has corruption that has not been repaired yet.");
     if (!vitals->scrubs)
         return;
-    put_seconds(out, "mailraft_scrub_timestamp_seconds", vitals->scrubbed_us,
-                "When the last pass of the scrub ended. 0 if none has since the start.");
-    put_seconds(out, "mailraft_scrub_pass_seconds", vitals->scrub_took_us, "How long that pass took.");
+    put_seconds(
+        out, "mailraft_scrub_timestamp_seconds", vitals->scrubbed_us,
+        "End time of the last background integrity check (scrub), as a Unix timestamp. 0 if none since startup.");
+    put_seconds(out, "mailraft_scrub_pass_seconds", vitals->scrub_took_us,
+                "Duration of the last background integrity check (scrub).");
 }
 
 static const struct cache_metric {
@@ -282,15 +294,17 @@ static const struct cache_metric {
     size_t offset; /* in struct cache_stats */
     const char *help;
 } CACHE_METRICS[] = {
-    {"mailraft_cache_budget_bytes", offsetof(struct cache_stats, budget_bytes), "The budget of the cache."},
-    {"mailraft_cache_used_bytes", offsetof(struct cache_stats, bytes), "Memory of the cache's keys."},
-    {"mailraft_cache_keys", offsetof(struct cache_stats, keys), "Keys in the cache."},
+    {"mailraft_cache_budget_bytes", offsetof(struct cache_stats, budget_bytes),
+     "Configured maximum size of the cache database."},
+    {"mailraft_cache_used_bytes", offsetof(struct cache_stats, bytes),
+     "Memory used by the keys in the cache database."},
+    {"mailraft_cache_keys", offsetof(struct cache_stats, keys), "Number of keys in the cache database."},
     {"mailraft_cache_hits_total", offsetof(struct cache_stats, hits),
-     "Reads that found their key while this node led. Add up all nodes."},
+     "Cache hits while this node was the leader. Sum over all nodes for the cluster's total."},
     {"mailraft_cache_misses_total", offsetof(struct cache_stats, misses),
-     "Reads that found no key while this node led. Add up all nodes."},
+     "Cache misses while this node was the leader. Sum over all nodes for the cluster's total."},
     {"mailraft_cache_evicted_keys_total", offsetof(struct cache_stats, evicted_keys),
-     "Keys that the cluster has evicted from the cache."},
+     "Keys that the cluster has evicted from the cache database."},
 };
 
 /* Lists the databases that have a budget. Without one, even the head is left out. */
@@ -313,26 +327,28 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
 {
     static const char COMMANDS[] = "mailraft_command_duration_seconds";
     const struct client_stats *stats = facts->stats;
-    put(out, "mailraft_memory_used_bytes", facts->status->memory_bytes, "Memory of the data.");
+    put(out, "mailraft_memory_used_bytes", facts->status->memory_bytes, "Memory used by the dataset.");
     put(out, "mailraft_memory_max_bytes", client_stats_limit(stats, facts->status->memory_bytes_max),
-        "How much memory the data may take.");
+        "Memory limit for the dataset.");
     if (facts->status->vitals.growth_bytes != 0)
         put(out, "mailraft_memory_growth_limit_bytes",
             MAX(facts->status->vitals.growth_bytes, facts->status->memory_bytes),
-            "Size to which this node's real memory lets the data grow.");
-    put(out, "mailraft_memory_evictable_bytes", stats->evictable_bytes, "Memory of the keys that may be evicted.");
+            "Size to which the dataset can grow with the memory that is actually available to this node.");
+    put(out, "mailraft_memory_evictable_bytes", stats->evictable_bytes, "Memory used by keys that may be evicted.");
     put(out, "mailraft_evicted_keys_total", stats->evicted_keys, "Keys that the cluster has evicted.");
     for (size_t i = 0; i < sizeof CACHE_METRICS / sizeof *CACHE_METRICS; i++)
         put_caches(out, stats, &CACHE_METRICS[i]);
     put(out, "mailraft_returned_elements_total", stats->returned_elements,
-        "Popped elements that the cluster has returned to keys of redeliver-pops.");
+        "Popped elements that the cluster has put back into queues that match redeliver-pops.");
     put(out, "mailraft_script_rollbacks_total", stats->script_rollbacks,
         "Requests to this node in which a script raised an error and its writes were rolled back.");
-    put(out, "mailraft_connected_clients", stats->clients, "Clients that are connected to this node.");
-    put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config and ulimit -n allow.");
-    put(out, "mailraft_connections_received_total", stats->connections, "Connections that clients have opened.");
-    put(out, "mailraft_failed_logins_total", stats->failed_logins, "Logins with a wrong user or password.");
-    put_head(out, COMMANDS, "Time from the arrival of a command at this node to its answer.");
+    put(out, "mailraft_connected_clients", stats->clients, "Number of clients connected to this node.");
+    put(out, "mailraft_max_clients", facts->clients_max,
+        "Maximum number of clients, as limited by the config and by ulimit -n.");
+    put(out, "mailraft_connections_received_total", stats->connections, "Client connections accepted.");
+    put(out, "mailraft_failed_logins_total", stats->failed_logins,
+        "Failed logins, with a wrong user name or password.");
+    put_head(out, COMMANDS, "Time from the arrival of a command at this node to its reply.");
     for (const struct command_times *each = stats->commands; each < stats->commands + STATS_COMMANDS_MAX; each++) {
         const char *name = each->name;
         if (name != NULL)
@@ -344,9 +360,10 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
 {
     bool has_leader = health_has_leader(facts), leads = health_leads(facts);
     put_process(body, facts);
-    put(body, "mailraft_has_leader", has_leader, "1 if this node reaches a leader, or is one.");
-    put(body, "mailraft_is_leader", leads, "1 if this node leads, and holds its majority.");
-    put(body, "mailraft_leader_id", has_leader ? (uint64_t)facts->status->leader_id : 0, "The leader's id, or 0.");
+    put(body, "mailraft_has_leader", has_leader, "1 if this node is the leader, or is in contact with the leader.");
+    put(body, "mailraft_is_leader", leads, "1 if this node is the leader and is in contact with a majority.");
+    put(body, "mailraft_leader_id", has_leader ? (uint64_t)facts->status->leader_id : 0,
+        "The id of the leader, or 0 if there is none.");
     put_leader_changes(body, facts->board);
     if (facts->status->view == 0)
         return 200; /* the node is still starting, and zeros would raise false alerts */

@@ -166,9 +166,9 @@ function showLost() {
     });
     document.body.classList.add('lost');
     byId('link').textContent = 'Not connected';
-    showSummary('bad', `This page has lost ${newest ? `node ${newest.id}` : 'its node'}`, [[
-        newest ? `It shows the cluster as of ${clock(newest.now)}, and keeps trying.` : 'It keeps trying.',
-        ...others.length > 0 ? [' Or watch from', ...others] : [],
+    showSummary('bad', `This page cannot reach ${newest ? `node ${newest.id}` : 'its node'}`, [[
+        newest ? `Showing the cluster as of ${clock(newest.now)}. Trying to reconnect.` : 'Trying to reconnect.',
+        ...others.length > 0 ? [' You can also open this page on', ...others] : [],
     ]]);
 }
 
@@ -213,12 +213,12 @@ function showTiles(cluster) {
         keep(charts.latency, median ?? 0, CHART_POINTS);
     }
     fill('tiles', [
-        tile('Writes a second', writes === undefined ? '–' : rounded(Math.round(writes)), 'committed log entries',
+        tile('Writes per second', writes === undefined ? '–' : rounded(Math.round(writes)), 'committed log entries',
              chart(charts.writes)),
         tile('Median latency', duration(median),
-             median === undefined ? 'no commands lately' : `99% within ${duration(quantile(times, 0.99))}`,
+             median === undefined ? 'no recent commands' : `99% within ${duration(quantile(times, 0.99))}`,
              chart(charts.latency)),
-        tile('Memory', size(data?.memory_bytes), limit ? `of ${size(limit)}` : 'of the data',
+        tile('Memory', size(data?.memory_bytes), limit ? `of ${size(limit)}` : 'used by the dataset',
              gauge(data?.memory_bytes, limit)),
         tile('Disk', size(disk?.disk_bytes), free === undefined ? 'log and snapshot' : `at least ${size(free)} free`,
              gauge(disk?.disk_bytes, free === undefined ? undefined : disk.disk_bytes + free)),
@@ -399,7 +399,7 @@ function showWhy(cluster) {
 function show(cluster) {
     byId('cluster').textContent = cluster.cluster === 'mailraft' ? '' : cluster.cluster; // follows the brand
     if (cluster.gathering && !cluster.members.every(member => member.answers))
-        return showSummary('', 'Asking the members', [['This takes two seconds if one of them does not answer.']]);
+        return showSummary('', 'Querying the nodes', [['This takes two seconds if a node is not responding.']]);
     document.body.classList.remove('lost');
     byId('link').textContent = `Live, from node ${cluster.id}`;
     newest = cluster;
@@ -438,7 +438,7 @@ async function poll() {
     } catch (error) {
         document.body.classList.add('lost');
         byId('link').textContent = 'Not live';
-        showSummary('bad', 'This page cannot read the answers of its node', [['After an upgrade, load it again.']]);
+        showSummary('bad', 'This page cannot read the data from its node', [['Reload the page after an upgrade.']]);
         throw error;
     } finally {
         clearTimeout(timer);

@@ -118,7 +118,9 @@ bool remote_has_input(struct remote *remote, int wait_ms)
 
 static void refuse_protocol(struct remote *remote)
 {
-    remote->failed = remote->failed || !error_raise(remote->err, &SERVER_ERROR, "%s does not speak RESP", remote->name);
+    remote->failed = remote->failed ||
+                     !error_raise(remote->err, &SERVER_ERROR,
+                                  "%s does not speak the Redis protocol (RESP); check the host and port", remote->name);
 }
 
 struct text remote_take_line(struct remote *remote)
@@ -227,10 +229,10 @@ struct answer remote_ask(struct remote *remote, const char *const *words)
     remote_put_words(remote, words);
     struct text first = remote_peek(remote, 1); /* another protocol may never end a line */
     if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$\n", first.bytes[0]) == NULL)
-        return refuse_reply(remote, "is not a port for clients of mailraft");
+        return refuse_reply(remote, "is not a mailraft client port");
     struct answer head = take_head(remote);
     if (head.type == '$' && (uint64_t)head.number > SNAPSHOT_PART_BYTES)
-        return refuse_reply(remote, "has sent a reply that is too long");
+        return refuse_reply(remote, "sent a reply that is too long");
     return take_rest(remote, head);
 }
 
@@ -242,7 +244,7 @@ void remote_refuse(struct remote *remote, const char *about, struct text error)
         class = text_begins(error, PASSING[i]) ? &NETWORK_ERROR : class;
     if (remote->failed)
         return;
-    remote->failed = !error_raise(remote->err, class, "%s has refused %s: %.*s", remote->name, about, (int)error.size,
+    remote->failed = !error_raise(remote->err, class, "%s rejected %s: %.*s", remote->name, about, (int)error.size,
                                   (const char *)error.bytes);
     remote->err->os_errno = text_begins(error, "BUSY ") ? EBUSY : 0;
 }
@@ -347,10 +349,10 @@ static void log_in(struct remote *remote, const struct client_settings *settings
     if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && is_past_login(answer)))
         return;
     struct text reason = answer.type == '-' ? without_arguments(answer.text) : answer.text;
-    remote->failed =
-        !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s%s", remote->name,
-                     reason.size < 200 ? (int)reason.size : 200, (const char *)reason.bytes,
-                     text_begins(reason, TRANSPORT_NEEDS_TLS) ? ". Connect with TLS, as with a rediss:// URL" : "");
+    remote->failed = !error_raise(
+        remote->err, &NETWORK_ERROR, "%s rejected the login: %.*s%s", remote->name,
+        reason.size < 200 ? (int)reason.size : 200, (const char *)reason.bytes,
+        text_begins(reason, TRANSPORT_NEEDS_TLS) ? ". Connect with TLS, for example with a rediss:// URL" : "");
     if (text_begins(answer.text, "NOAUTH") || text_begins(answer.text, "WRONGPASS") ||
         text_begins(answer.text, "ERR AUTH"))
         remote->err->os_errno = EACCES;

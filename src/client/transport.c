@@ -42,21 +42,22 @@ static bool fail(const struct transport *transport, struct mailraft_error *err)
     int cause = errno;
     long verdict = transport->session != NULL ? SSL_get_verify_result(transport->session) : X509_V_OK;
     if (verdict != X509_V_OK)
-        return error_raise(err, &PROTOCOL_ERROR, "The certificate of %s was refused: %s", transport->name,
+        return error_raise(err, &PROTOCOL_ERROR, "The certificate of %s was rejected: %s", transport->name,
                            X509_verify_cert_error_string(verdict));
     bool is_closed = ERR_peek_error() != 0 ? ERR_GET_REASON(ERR_peek_error()) == SSL_R_UNEXPECTED_EOF_WHILE_READING
                                            : cause != EAGAIN;
     if (is_closed && transport->session != NULL && BIO_number_read(SSL_get_rbio(transport->session)) == 0)
         return error_raise(err, &NETWORK_ERROR,
-                           "%s has closed the connection before TLS began; it may have reached max_clients",
+                           "%s closed the connection before the TLS handshake; it may have reached max_clients",
                            transport->name);
     if (ERR_peek_error() != 0)
-        return error_raise(err, &PROTOCOL_ERROR, "TLS with %s failed: %s", transport->name, tls_reason());
+        return error_raise(err, &PROTOCOL_ERROR, "The TLS connection to %s failed: %s", transport->name, tls_reason());
     if (cause != EAGAIN)
-        return error_raise(
-            err, &NETWORK_ERROR, "%s has closed the connection%s", transport->name,
-            transport->may_need_tls ? ". If this port requires TLS, connect with TLS, as with a rediss:// URL" : "");
-    error_raise(err, &NETWORK_ERROR, "%s has not answered within %d seconds", transport->name, transport->wait_s);
+        return error_raise(err, &NETWORK_ERROR, "%s closed the connection%s", transport->name,
+                           transport->may_need_tls
+                               ? ". If this port requires TLS, connect with TLS, for example with a rediss:// URL"
+                               : "");
+    error_raise(err, &NETWORK_ERROR, "%s did not reply within %d seconds", transport->name, transport->wait_s);
     err->os_errno = EAGAIN;
     return false;
 }

@@ -35,7 +35,7 @@ static bool read_address(struct url *url, const char *text, struct mailraft_erro
     url->path = text + length + (text[length] == '/');
     snprintf(whole, sizeof whole, "%.*s%s", length, text, colon != NULL && colon > bracket ? "" : ":6379");
     return address_parse(whole, &url->address) ||
-           error_raise(err, &CONFIG_ERROR, "a URL needs a host, and may have a port from 1 to 65535");
+           error_raise(err, &CONFIG_ERROR, "the URL needs a host, optionally followed by a port from 1 to 65535");
 }
 
 static bool read_socket(struct url *url, const char *text, struct mailraft_error *err)
@@ -60,7 +60,7 @@ bool url_parse(const char *text, struct url *url, struct mailraft_error *err)
         return error_raise(err, &CONFIG_ERROR, "a URL must begin with redis://, rediss:// or unix://");
     const char *rest = strchr(text, '/') + 2, *at = end_of_login(rest);
     if (at != NULL && !read_login(url, rest, at))
-        return error_raise(err, &CONFIG_ERROR, "the user or the password in a URL is too long");
+        return error_raise(err, &CONFIG_ERROR, "the user name or password in the URL is too long");
     rest = at != NULL ? at + 1 : rest;
     return is_socket ? read_socket(url, rest, err) : read_address(url, rest, err);
 }

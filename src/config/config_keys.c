@@ -25,31 +25,32 @@
 
 /* Errors continue like this after a wrong value. The conversions get the setting's min and max. */
 static const char *const WRONG[] = {
-    [KEY_WHOLE] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
-    [KEY_SIZE] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
-    [KEY_MILLISECONDS] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
+    [KEY_WHOLE] = "is invalid; expected a whole number from %" PRId64 " to %" PRId64,
+    [KEY_SIZE] = "is invalid; expected a whole number from %" PRId64 " to %" PRId64,
+    [KEY_MILLISECONDS] = "is invalid; expected a whole number from %" PRId64 " to %" PRId64,
     [KEY_FLAG] = "must be true or false",
-    [KEY_ADDRESS] = "is not an address; write \"host:port\", with a port from 1 to 65535",
-    [KEY_ADDRESSES] = "is not right; write a list of %" PRId64 " to %" PRId64 " addresses: [\"host:port\", ...]",
-    [KEY_REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
-    [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
-    [KEY_TEXT] = "is not right; write a text of %" PRId64 " to %" PRId64 " bytes",
-    [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
+    [KEY_ADDRESS] = "is not an address; expected \"host:port\", with a port from 1 to 65535",
+    [KEY_ADDRESSES] = "is invalid; expected a list of %" PRId64 " to %" PRId64 " addresses: [\"host:port\", ...]",
+    [KEY_REACHABLE] = "is not an address; expected \"host:port\", with a port from 1 to 65535",
+    [KEY_LEVEL] = "is not a log level; expected \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
+    [KEY_TEXT] = "is invalid; expected a string of %" PRId64 " to %" PRId64 " bytes",
+    [KEY_NAME] = "is not a valid name; expected 1 to 64 printable ASCII characters without spaces or quotes",
     [KEY_PRIORITY] = WRONG_PRIORITY,
     [KEY_ZONE] = WRONG_ZONE,
-    [KEY_VARIABLE] = "is no name of a variable; write letters, digits and _, without $ and braces",
-    [KEY_MODE] = "is not right; write the permissions as an octal text, such as \"770\"",
-    [KEY_PATH] = "is no file; write a path, such as \"node{id}.crt\"",
-    [KEY_DATA_DIR] = "is no folder; write a path, such as \"data/{id}\"",
+    [KEY_VARIABLE] = "is not a variable name; expected letters, digits and _, without $ or braces",
+    [KEY_MODE] = "is invalid; expected octal permissions as a string, such as \"770\"",
+    [KEY_PATH] = "is invalid; expected a file path, such as \"node{id}.crt\"",
+    [KEY_DATA_DIR] = "is invalid; expected a directory path, such as \"data/{id}\"",
 };
 
 static const char WRONG_SIZE_TEXT[] =
-    "is not right; write %" PRId64 " to %" PRId64
+    "is invalid; expected %" PRId64 " to %" PRId64
     " bytes, as a whole number with an optional unit: k, m or g (powers of 1000), or kb, mb or gb (powers of 1024)";
 
 static const struct config_key MEMBER[] = {
     {"id", KEY_WHOLE, KEY_IN(struct member, id), 1, INT32_MAX, .needed = "a whole number from 1 to 2147483647"},
-    {"peer", KEY_REACHABLE, KEY_IN(struct member, peer), .needed = "\"host:port\", where the others reach it"},
+    {"peer", KEY_REACHABLE, KEY_IN(struct member, peer),
+     .needed = "the \"host:port\" at which the other nodes reach this member"},
     {"client", KEY_REACHABLE, KEY_IN(struct member, client)},
     {"admin", KEY_REACHABLE, KEY_IN(struct member, admin)},
     {"sentinel", KEY_REACHABLE, KEY_IN(struct member, sentinel)},
@@ -184,7 +185,7 @@ static bool refuse_choice(const char *path, struct json_object *value, const cha
         const char *joint = choices[i + 1] != NULL ? ", " : " or ";
         snprintf(words + strlen(words), sizeof words - strlen(words), "%s\"%s\"", i > 0 ? joint : "", choices[i]);
     }
-    return refuse(path, value, err, "is not right; write %s", words);
+    return refuse(path, value, err, "is invalid; expected %s", words);
 }
 
 /* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
@@ -296,7 +297,7 @@ static bool read_secret(const char *path, struct json_object *value, const struc
     int length = json_object_get_string_len(value);
     if (length < key->min || length > key->max)
         return refuse(path, value, err,
-                      "is not right; write a text of %" PRId64 " to %" PRId64
+                      "is invalid; expected a string of %" PRId64 " to %" PRId64
                       " bytes, {\"file\": ...} or {\"env\": ...}",
                       key->min, key->max);
     strcpy(secret->text, json_object_get_string(value));
@@ -323,8 +324,8 @@ static bool read_value(const char *path, struct json_object *value, const struct
                       key->max);
     if (key->kind == KEY_REACHABLE && !address_is_one_machine(field))
         return refuse(path, value, err,
-                      "leads others to no machine; write the member's own address, and what it is to bind in "
-                      "listen.%s of its own config",
+                      "is a wildcard address, which others cannot connect to; use the member's real address here, and "
+                      "put the address to bind in listen.%s of its own config",
                       key->name);
     return true;
 }
@@ -350,7 +351,7 @@ static bool read_object(const char *path, struct json_object *object, const stru
             if (!read_value(key_path, value, key, fields, err))
                 return false;
         } else if (key->needed != NULL) {
-            return error_raise(err, &CONFIG_ERROR, "%s: is missing; write %s", key_path, key->needed);
+            return error_raise(err, &CONFIG_ERROR, "%s: is missing; expected %s", key_path, key->needed);
         }
     }
     return true;
@@ -448,7 +449,7 @@ struct json_object *config_keys_parse(const char *text, size_t size, struct mail
     if (json_object_is_type(object, json_type_object))
         return object;
     json_object_put(object);
-    error_raise(err, &CONFIG_ERROR, "the file must be one object: {...}");
+    error_raise(err, &CONFIG_ERROR, "the file must contain one JSON object: {...}");
     return NULL;
 }
 

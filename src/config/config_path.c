@@ -23,7 +23,7 @@ static bool folder_of(const char *path, char folder[PATH_MAX], struct mailraft_e
     char *copy = memory_new(strlen(path) + 1);
     const char *name = dirname(strcpy(copy, path));
     bool good = realpath(name, folder) != NULL ||
-                error_raise_os(err, &CONFIG_ERROR, "Couldn't find the folder \"%.200s\"", name);
+                error_raise_os(err, &CONFIG_ERROR, "Couldn't find the directory \"%.200s\"", name);
     memory_free(copy);
     return good;
 }
@@ -48,8 +48,7 @@ static bool join(const struct config_paths *paths, const char *text, char whole[
     if (length < CONFIG_PATH_MAX)
         length += snprintf(whole + length, (size_t)(CONFIG_PATH_MAX - length), "%s", text);
     return length < CONFIG_PATH_MAX ||
-           error_raise(err, &CONFIG_ERROR, "is too long; the whole path must be shorter than %d bytes",
-                       CONFIG_PATH_MAX);
+           error_raise(err, &CONFIG_ERROR, "is too long; the full path must be shorter than %d bytes", CONFIG_PATH_MAX);
 }
 
 /* ---- ~ and $ ---- */
@@ -98,9 +97,9 @@ static bool expand(const struct config_paths *paths, const char *text, size_t le
         value = home_of(is_own_home ? "" : name, memory, sizeof memory);
     if (value == NULL || value[0] == '\0')
         return error_raise(err, &CONFIG_ERROR,
-                           "\"%s\" begins with %s; write the whole path, or put ./ before it if it is a name",
+                           "\"%s\" begins with %s; use the full path, or prefix it with ./ if it is meant literally",
                            line_escape(text, shown, sizeof shown),
-                           text[0] == '$' ? "a variable that is not set" : "the home folder of an unknown user");
+                           text[0] == '$' ? "a variable that is not set" : "the home directory of an unknown user");
     snprintf(expanded, sizeof expanded, "%s%s", strcmp(value, "/") == 0 && text[length] == '/' ? "" : value,
              text + length);
     return join(paths, expanded, whole, err);
@@ -137,11 +136,11 @@ bool config_path_resolve(struct config_paths *paths, const char *key, const char
     if (!join(paths, text, path, err))
         return error_prefix(err, "%s", key);
     if (length > 0 && is_in_use(path))
-        warn(paths, key, path, "because that is in use; move it, or put ./ before the path");
+        warn(paths, key, path, "because that literal path already has data; move the data, or prefix the path with ./");
     else if (length > 0 && !expand(paths, text, length, path, err))
         return error_prefix(err, "%s", key);
     else if (has_variable(text + (strncmp(text, "./$", 3) == 0 ? 3 : length)))
-        warn(paths, key, path, "because only the beginning of a path may be a variable");
+        warn(paths, key, path, "because a variable is expanded only at the beginning of a path");
     strcpy(whole, path);
     return true;
 }

@@ -64,14 +64,14 @@ static int byte_before(const struct json_scan *scan)
 /* Returns the usual mistake that explains why the next character is wrong, or NULL. */
 static const char *likely_cause(const struct json_scan *scan)
 {
-    static const char QUOTE[] = "this is a curly quote; write a straight one: \"",
-                      SPACE[] = "this is a no-break space or another special one; write a plain space",
+    static const char QUOTE[] = "this is a curly quote; use a straight one: \"",
+                      SPACE[] = "this is a non-breaking or other special space; use a plain space",
                       INVISIBLE[] = "this is an invisible character; remove it";
     static const struct {
         int32_t first, last;
         const char *cause;
     } CHARACTERS[] = {
-        {'\'', '\'', "JSON has only double quotes"},
+        {'\'', '\'', "JSON strings need double quotes"},
         {0x1a, 0x1a, INVISIBLE},
         {0xa0, 0xa0, SPACE},
         {0x2000, 0x200a, SPACE},
@@ -80,15 +80,15 @@ static const char *likely_cause(const struct json_scan *scan)
         {0x202f, 0x202f, SPACE},
         {0x2060, 0x2060, INVISIBLE},
         {0x3000, 0x3000, SPACE},
-        {0xfeff, 0xfeff, "this is a byte order mark, which only the first character may be; remove it"},
+        {0xfeff, 0xfeff, "this is a byte order mark, which is allowed only at the start of the file; remove it"},
     };
     int byte = peek(scan), next = byte_at(scan, scan->at + 1), before = byte_before(scan);
     if (byte == END)
         return NULL;
     if (byte == '#' || (byte == '/' && (next == '/' || next == '*')))
-        return "JSON allows no comments";
+        return "JSON does not allow comments";
     if ((before == ',' && (byte == '}' || byte == ']')) || (byte == ',' && (before == ',' || scan->depth == 0)))
-        return "there is a comma too many";
+        return "there is an extra comma";
     if (is_digit(before) && byte != 0 && strchr("kmgKMG", byte) != NULL)
         return "a size with a unit needs double quotes, as in \"64mb\"";
     size_t length;
@@ -167,16 +167,16 @@ static bool scan_string(struct json_scan *scan)
     for (scan->at++; peek(scan) != '"';) {
         int byte = peek(scan);
         if (byte == END)
-            return wrong(scan, scan->at, "the file ends within a string");
+            return wrong(scan, scan->at, "the file ends in the middle of a string");
         if (byte == '\n' || byte == '\r')
             return wrong(scan, scan->at,
-                         "the line ends within a string; its closing quote is missing, or is a curly one");
+                         "the line ends in the middle of a string; the closing quote is missing, or is a curly quote");
         if (byte < ' ')
             return wrong(scan, scan->at, "a control character in a string; write it as \\n, \\t or \\uNNNN");
         size_t length;
         int32_t character = character_at(scan, scan->at, &length);
         if (character < 0)
-            return wrong(scan, scan->at, byte == '\\' ? "this escape stands for no character" : "this is not UTF-8");
+            return wrong(scan, scan->at, byte == '\\' ? "this escape sequence is invalid" : "this is not valid UTF-8");
         if (character == 0)
             return wrong(scan, scan->at, "a string must not contain \\u0000");
         scan->at += length;
@@ -283,7 +283,7 @@ static bool scan_array_or_object(struct json_scan *scan)
     bool is_object = peek(scan) == '{';
     int closing = is_object ? '}' : ']';
     if (scan->depth == JSON_DEPTH_MAX)
-        return wrong(scan, scan->at, "too many arrays and objects within each other");
+        return wrong(scan, scan->at, "arrays and objects are nested too deeply");
     scan->depth++;
     scan->at++;
     skip_space(scan);

@@ -34,7 +34,7 @@ bool node_config_check_apart(const char *path, const struct member *member, cons
             char text[ADDRESS_TEXT_MAX];
             if (ours[i]->port != 0 && address_same(ours[i], theirs[j]))
                 return error_raise(err, &CONFIG_ERROR,
-                                   "%s.%s: \"%s\" is taken by %s.%s; each needs an address of its own", path, NAMES[i],
+                                   "%s.%s: \"%s\" is already used by %s.%s; each needs its own address", path, NAMES[i],
                                    address_format(ours[i], text, sizeof text), other_path, NAMES[j]);
         }
     return true;
@@ -48,7 +48,7 @@ bool node_config_check_member(const struct members *members, int position, struc
     for (int i = 0; i <= position; i++) {
         snprintf(other_path, sizeof other_path, "cluster.members[%d]", i);
         if (i < position && members->list[i].id == member->id)
-            return error_raise(err, &CONFIG_ERROR, "%s.id: %d is the id of %s too; each needs its own", path,
+            return error_raise(err, &CONFIG_ERROR, "%s.id: %d is also the id of %s; each member needs its own id", path,
                                member->id, other_path);
         if (!node_config_check_apart(path, member, other_path, &members->list[i], err))
             return false;
@@ -69,7 +69,8 @@ bool node_config_choose_id(struct node_settings *node, raft_id id, const char *o
     if (id != 0)
         node->id = id;
     if (node->id == 0)
-        return error_raise(err, &CONFIG_ERROR, "id: is missing; write which member this node is, or start it with %s N",
+        return error_raise(err, &CONFIG_ERROR,
+                           "id: is missing; set it to this node's id in cluster.members, or start the node with %s N",
                            option);
     if (members_find(members, node->id) >= 0)
         return true;
@@ -78,7 +79,7 @@ bool node_config_choose_id(struct node_settings *node, raft_id id, const char *o
         snprintf(source, sizeof source, " (from %s)", option);
     for (int i = 0; i < members->count; i++)
         snprintf(ids + strlen(ids), sizeof ids - strlen(ids), "%s%d", i > 0 ? ", " : "", members->list[i].id);
-    return error_raise(err, &CONFIG_ERROR, "id: %d%s is no member; cluster.members lists %s", node->id, source, ids);
+    return error_raise(err, &CONFIG_ERROR, "id: %d%s is not in cluster.members, which lists %s", node->id, source, ids);
 }
 
 /* ---- Paths ---- */
@@ -95,7 +96,7 @@ bool node_config_set_paths(struct config_paths *paths, struct json_object *objec
     const char *data_dir = json_object_get_string(json_object_object_get(object, "data_dir"));
     if (data_dir == NULL)
         return error_raise(err, &CONFIG_ERROR,
-                           "data_dir: is missing; write the folder for this node's data, such as \"data/{id}\"");
+                           "data_dir: is missing; set it to this node's data directory, such as \"data/{id}\"");
     return config_path_resolve(paths, "data_dir", data_dir, node->data_dir, err) &&
            node_config_set_path(paths, "tls.cert_file", files->certificate, err) &&
            node_config_set_path(paths, "tls.key_file", files->key, err) &&
@@ -156,7 +157,8 @@ bool node_config_check_numbers(const struct node_settings *node, struct mailraft
     };
     if (min_ms >= max_ms)
         return error_raise(err, &CONFIG_ERROR,
-                           "election_timeout_ms.min: %" PRId64 " is not below max, which is %" PRId64, min_ms, max_ms);
+                           "election_timeout_ms.min: %" PRId64 " must be less than max, which is %" PRId64, min_ms,
+                           max_ms);
     return node_config_check_limits(limits, sizeof limits / sizeof *limits, err);
 }
 
@@ -175,6 +177,6 @@ bool node_config_check_exposure(const struct node_settings *node, const struct c
 {
     return !node_config_is_exposed(node, secret) ||
            error_raise(err, &CONFIG_ERROR,
-                       "cluster.secret: is missing, so anybody could pose as a member; set it, "
-                       "require TLS for peers, or set \"trusted_network\": true");
+                       "cluster.secret: is missing, so anyone could impersonate a cluster member; set it, require TLS "
+                       "for peers, or set \"trusted_network\": true");
 }

@@ -13,7 +13,8 @@
 #define LINE_ENDS       "\r\n"
 
 #define MUST_HOLD                                                                                                      \
-    "must hold one line of %d to %d bytes, or two different ones during a change, and no comment or invisible line"
+    "must contain one line of %d to %d bytes, or two different lines during a rotation, and no comments or invisible " \
+    "lines"
 
 _Static_assert(2 * SECRET_FILE_LINES_MAX <= SECRET_VALUES_MAX, "each line may yield two values");
 

@@ -98,11 +98,10 @@ static bool check_client(const char *path, const char *key, const struct address
     bool needs_certificate =
         port->required && port->checks_others && client->port != config->service.clients.plain_port;
     if (!config_secret_is_given(&config->password) && !needs_certificate)
-        return error_raise(
-            err, &CONFIG_ERROR,
-            "%s.%s: \"%s\" can be reached by other machines, and clients need no password; set "
-            "requirepass, use 127.0.0.1, or set \"trusted_network\": true if only trusted machines can reach it",
-            path, key, address_format(client, text, sizeof text));
+        return error_raise(err, &CONFIG_ERROR,
+                           "%s.%s: \"%s\" is reachable from other machines, but no password is set; set requirepass, "
+                           "use 127.0.0.1, or set \"trusted_network\": true if only trusted machines can reach it",
+                           path, key, address_format(client, text, sizeof text));
     return node_config_check_exposure(&config->node, &config->cluster_secret, err);
 }
 
@@ -127,10 +126,11 @@ static bool check_operator(const struct member *listen, const struct config *con
     if (address->port == 0)
         return true;
     if (listen->client.port == 0)
-        return error_raise(err, &CONFIG_ERROR, "listen.operator: needs an address for clients, too");
+        return error_raise(err, &CONFIG_ERROR, "listen.operator: this node also needs a client address");
     if (address_same(address, &listen->peer) || address_same(address, &listen->client) ||
         address_same(address, &listen->admin) || address_same(address, &listen->sentinel))
-        return error_raise(err, &CONFIG_ERROR, "listen.operator: \"%s\" is taken; it needs an address of its own",
+        return error_raise(err, &CONFIG_ERROR,
+                           "listen.operator: \"%s\" is already in use; the operator port needs its own address",
                            address_format(address, text, sizeof text));
     return check_client("listen", "operator", address, config, err);
 }
@@ -138,7 +138,7 @@ static bool check_operator(const struct member *listen, const struct config *con
 static bool check_sentinel(const struct member *listen, const struct config *config, struct mailraft_error *err)
 {
     if (listen->sentinel.port != 0 && listen->client.port == 0)
-        return error_raise(err, &CONFIG_ERROR, "sentinel: needs an address for clients at this node, too");
+        return error_raise(err, &CONFIG_ERROR, "sentinel: this node also needs a client address");
     return check_client("listen", "sentinel", &listen->sentinel, config, err);
 }
 
@@ -146,7 +146,8 @@ static bool check_also(const struct config *config, struct mailraft_error *err)
 {
     const struct addresses *also = &config->service.clients.listen_also;
     if (also->count > 0 && config->service.clients.listen.port == 0)
-        return error_raise(err, &CONFIG_ERROR, "listen.also: needs a first address for clients, too");
+        return error_raise(err, &CONFIG_ERROR,
+                           "listen.also: lists additional client addresses, but this node has no main client address");
     for (int i = 0; i < also->count; i++)
         if (!check_client("listen", "also", &also->list[i], config, err))
             return false;
@@ -179,7 +180,8 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
 static bool check_events(const struct config *config, struct mailraft_error *err)
 {
     return channels_are_events(text_from(config->service.sessions.first.events)) ||
-           error_raise(err, &CONFIG_ERROR, "keyspace_events: has an unknown letter; use those of Ag$lshzxeKEtmdn");
+           error_raise(err, &CONFIG_ERROR,
+                       "keyspace_events: contains an unknown letter; the valid letters are Ag$lshzxeKEtmdn");
 }
 
 /* A typing error would leave a command allowed. The known commands that mailraft lacks may be named. */
@@ -290,8 +292,8 @@ bool config_check_budgets(const struct config *config, uint64_t limit, struct ma
     uint64_t sum = budgets_sum(config->service.sessions.first.budgets);
     return sum <= budgets_sum_max(limit) ||
            error_raise(err, &CONFIG_ERROR,
-                       "cache_databases: the budgets take %" PRIu64 " bytes together, but may take only %" PRIu64
-                       ", which is three quarters of the %slimit of this node; lower them, or raise %s",
+                       "cache_databases: the caches total %" PRIu64 " bytes, but may use at most %" PRIu64
+                       ", which is 75%% of this node's %smemory limit; make them smaller, or raise %s",
                        sum, budgets_sum_max(limit), config->node.memory_bytes_max == 0 ? "default " : "",
                        config->path != NULL ? "max_memory_bytes" : "maxmemory");
 }
@@ -325,7 +327,7 @@ static bool set_budgets(struct config *config, struct mailraft_error *err)
     if (mistake != NULL)
         return error_raise(err, &CONFIG_ERROR, "cache_databases: %s", mistake);
     if (budgets_have_policies(first->budgets) &&
-        !check_level(config, FEATURE_CACHE_POLICY, "cache_databases: a budget with a policy", err))
+        !check_level(config, FEATURE_CACHE_POLICY, "cache_databases: a cache with an eviction policy", err))
         return false;
     return config->node.memory_bytes_max == 0 || config_check_budgets(config, config->node.memory_bytes_max, err);
 }
@@ -340,7 +342,7 @@ static bool set_unix_path(struct config *config, struct mailraft_error *err)
     size_t size = strlen(config->listen_unix);
     if (size >= sizeof clients->listen_unix)
         return error_raise(err, &CONFIG_ERROR,
-                           "listen.unix: \"%.200s\" has %zu bytes; the path of a socket may have %zu",
+                           "listen.unix: \"%.200s\" is %zu bytes long; a socket path can have at most %zu",
                            config->listen_unix, size, sizeof clients->listen_unix - 1);
     memcpy(clients->listen_unix, config->listen_unix, size);
     return true;
@@ -352,7 +354,8 @@ static bool set_take_over(struct json_object *object, struct config *config, str
     if (!json_object_object_get_ex(object, "take_over", NULL))
         return true;
     if (dir->path[0] == '\0')
-        return error_raise(err, &CONFIG_ERROR, "take_over.dir: is missing; write the folder with the files of Redis");
+        return error_raise(err, &CONFIG_ERROR,
+                           "take_over.dir: is missing; set it to the directory that contains the Redis data files");
     if (!node_config_set_path(&config->paths, "take_over.dir", dir->path, err))
         return false;
     redis_dir_complete(dir);

@@ -236,12 +236,13 @@ static bool check_change(const struct config *config, const struct reading *read
     const struct tls_port *clients = &config->service.clients.port, *wanted_clients = &wanted->service.clients.port;
     for (int i = 0; i < SECRET_COUNT; i++)
         if (config->credentials->secrets[i].count > 0 && reading->secrets[i].count == 0)
-            return error_raise(err, &CONFIG_ERROR, "removing requirepass or cluster.secret needs a restart");
+            return error_raise(err, &CONFIG_ERROR, "removing requirepass or cluster.secret requires a restart");
     if ((clients->tls != NULL) != (wanted->tls_files.certificate[0] != '\0') || clients->used != wanted_clients->used ||
         clients->checks_others != wanted_clients->checks_others || config->node.port.used != wanted->node.port.used ||
         config->tls_optional != wanted->tls_optional ||
         config->service.clients.plain_port != wanted->service.clients.plain_port)
-        return error_raise(err, &CONFIG_ERROR, "changing tls needs a restart, except for its files");
+        return error_raise(err, &CONFIG_ERROR,
+                           "changing tls settings requires a restart; only the files can be reloaded");
     return true;
 }
 
@@ -253,7 +254,9 @@ static bool check_whole(const struct credentials *credentials, const struct read
     for (int i = 0; i < SECRET_COUNT; i++)
         if (credentials->secrets[i].is_ended && !reading->secrets[i].is_ended &&
             credentials->loaded.of[i].inode == reading->stamps.of[i].inode)
-            return error_raise(err, &CONFIG_ERROR, "%s.file: %s may be cut off; end its last line, or send SIGHUP",
+            return error_raise(err, &CONFIG_ERROR,
+                               "%s.file: %s may be only partly written; end its last line with a newline, or send "
+                               "SIGHUP to load it as it is",
                                SECRETS[i].key, path_of(credentials, i));
     return true;
 }

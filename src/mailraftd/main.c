@@ -88,7 +88,8 @@ static int die_of(const struct mailraft_error *err)
 {
     if (err->os_errno == EACCES && image_program() != NULL)
         die(STATUS_FAILED,
-            "the node runs as the user %u. Give it its files with chown -R, or run as their owner with --user",
+            "the node runs as user %u. Make that user the owner of the node's files with chown -R, or run the "
+            "container as their owner with --user",
             geteuid());
     if (err->os_errno == EMFILE || err->os_errno == ENFILE) /* too many open files, whatever the class says */
         return die(STATUS_FAILED, "%s", err->message);
@@ -182,7 +183,8 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     if (started)
         daemon_note_bound();
     else if (takeover != NULL && err->os_errno == EADDRINUSE) /* a Redis that runs has newer data than its files */
-        error_prefix(err, "%s was not taken over, because its Redis may still run", config->source);
+        error_prefix(err, "%s was not imported, because the Redis server that uses it may still be running",
+                     config->source);
     started = started && (takeover == NULL || takeover_run(takeover, log, err)) && dumper_start(dumper, node, log, err);
     if (started)
         redis_dir_warn_of_outdated(&outdated);
@@ -225,10 +227,10 @@ static bool redirect(struct config *config, const struct program_options *option
         const struct redirection *redirection = &options->redirections[i];
         int position = members_find(&config->node.members, redirection->id);
         if (position < 0 || redirection->id == config->node.id)
-            return error_raise(err, &CONFIG_ERROR, "--reach names %d, which is no other member of the cluster",
+            return error_raise(err, &CONFIG_ERROR, "--reach: node %d is not one of the other members of the cluster",
                                redirection->id);
         if (reach[position].port != 0)
-            return error_raise(err, &CONFIG_ERROR, "--reach names %d twice", redirection->id);
+            return error_raise(err, &CONFIG_ERROR, "--reach was given twice for node %d", redirection->id);
         reach[position] = redirection->address;
     }
     config->node.reach = reach;
@@ -278,10 +280,10 @@ static bool find_source(struct config *config, struct mailraft_error *err)
         return !is_alone || redis_dir_check_config(data_dir, err);
     if (is_alone)
         return redis_dir_settle(dir, false, data_dir, config->source, err) ||
-               error_prefix(err, "take_over, whose keys stand for the flags of Redis");
+               error_prefix(err, "take_over (whose keys correspond to the redis-server flags named here)");
     if (!redis_dir_has_node(data_dir))
         fprintf(stderr,
-                "mailraftd: warning: take_over is ignored in a cluster. mailraft-move can copy the data in %s\n",
+                "mailraftd: warning: take_over is ignored in a cluster. Use mailraft-move to import the data in %s\n",
                 dir->path);
     return true;
 }
@@ -403,8 +405,8 @@ static int print_lone_config(const struct config *config, struct json_object *ob
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
         json_object_object_del(object, "take_over");
     if (config_secret_is_given(&config->password))
-        fputs("mailraftd: warning: add cluster.secret to this config. Otherwise other users of this machine can get "
-              "around the password at the port for peers\n",
+        fputs("mailraftd: warning: add cluster.secret to this config. Otherwise other users of this machine can bypass "
+              "the password by connecting to the peer port\n",
               stderr);
     return print_config(object);
 }
@@ -480,14 +482,14 @@ static bool set_rejoining(struct node_settings *node, const struct program_optio
     const char *variable = getenv("MAILRAFT_AUTO_REJOIN");
     struct text value = text_from(variable != NULL ? variable : "");
     if (value.size > 0 && !text_is(value, "yes") && !text_is(value, "no"))
-        return error_raise(err, &CONFIG_ERROR, "MAILRAFT_AUTO_REJOIN \"%.40s\" is not right; write yes or no",
+        return error_raise(err, &CONFIG_ERROR, "MAILRAFT_AUTO_REJOIN \"%.40s\" is invalid; expected yes or no",
                            variable);
     node->rejoin_empty = options->rejoin_empty;
     node->auto_rejoin = options->auto_rejoin || text_is(value, "yes");
     return !node->auto_rejoin || node->birth != BIRTH_MAJORITY ||
            error_raise(err, &CONFIG_ERROR,
-                       "%s does not go with \"birth\": \"majority\", because nodes with empty folders could found a "
-                       "second cluster",
+                       "%s cannot be used with \"birth\": \"majority\", because nodes with empty data directories "
+                       "could bootstrap a second cluster",
                        options->auto_rejoin ? "--auto-rejoin" : "MAILRAFT_AUTO_REJOIN");
 }
 
@@ -504,6 +506,7 @@ int main(int count, char **arguments)
         return die_of(&err);
     if (options.help || options.version) {
         fputs(options.help ? OPTIONS_USAGE : "mailraftd " MAILRAFT_VERSION "\n", stdout);
+        fputs(options.help ? OPTIONS_DETAILS : "", stdout);
         return end_of_answer();
     }
     if (options.verify != NULL)

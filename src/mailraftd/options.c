@@ -9,60 +9,72 @@
 
 const char OPTIONS_USAGE[] =
     "usage: mailraftd [REDIS.conf] [-] [--DIRECTIVE VALUE...]...\n"
-    "                                                run a lone node in place of redis-server, with the same flags\n"
+    "                                                run a standalone node, with the flags of redis-server\n"
     "       mailraftd [--id N] [--zone NAME] [--rejoin-empty | --auto-rejoin] [--reach ID=ADDRESS]... CONFIG.json\n"
-    "                                                run a member of a cluster\n"
-    "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
-    "       mailraftd --print-config ...             print the JSON that a config or flags mean, without secrets\n"
+    "                                                run a node of a cluster\n"
+    "       mailraftd [--id N] --check CONFIG.json   validate the config and exit\n"
+    "       mailraftd --print-config ...             print a config or flags as a JSON config, without secrets\n"
     "       mailraftd [--id N] --backup TARGET [OPTION]... CONFIG.json\n"
     "       mailraftd --backup TARGET --node HOST:PORT [OPTION]...\n"
-    "                                                fetch a backup from a running node into a file or a folder\n"
-    "       mailraftd --verify PATH                  check a snapshot, or the data_dir of a stopped node\n"
+    "                                                back up a running node to a file or a directory\n"
+    "       mailraftd --verify PATH                  check a backup, or a stopped node's data directory, for "
+    "corruption\n"
     "       mailraftd --history DATA_DIR [--key NAME]\n"
-    "                                                list the history's span, its flushes, and the changes of a key\n"
+    "                                                list the flushes in the point-in-time history, and a key's "
+    "changes\n"
     "       mailraftd --history DATA_DIR --before INDEX|TIME [--committed INDEX:TERM] --backup FILE\n"
-    "                                                write the data of an earlier moment as a backup\n"
+    "                                                save the data as of an earlier point in time as a backup\n"
     "       mailraftd [--id N] --restore FILE CONFIG.json\n"
-    "                                                make a new cluster from a backup, if data_dir has no data\n"
+    "                                                create a new cluster from a backup, if the data directory is "
+    "empty\n"
     "       mailraftd [--id N] --force-new-cluster [--yes] CONFIG.json\n"
     "                                                make this stopped node the only member of a new cluster\n"
-    "       mailraftd --help | --version\n"
+    "       mailraftd --help | --version\n";
+
+const char OPTIONS_DETAILS[] =
     "\n"
-    "  --id N              be member N, even if the config names another. So all members can share one file\n"
-    "  --zone NAME         be in this zone, even if the config names another. An empty name changes nothing\n"
-    "  --rejoin-empty      let this member rejoin its cluster although its data_dir was lost.\n"
-    "  --auto-rejoin       the same, but it may stay on, even for a new cluster\n"
-    "  --reach ID=ADDRESS  connect to member ID at this address, such as that of a tunnel or relay, and not at its\n"
-    "                      peer address\n"
-    "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
-    "  --leave-out         take the data of a Redis over without what mailraft cannot hold, such as values of modules\n"
+    "Options:\n"
+    "  --id N              run as node N, overriding the id in the config, so that all nodes can share one config\n"
+    "  --zone NAME         the node's availability zone, overriding the config. An empty name is ignored\n"
+    "  --rejoin-empty      let this node rejoin its cluster after its data directory was lost\n"
+    "  --auto-rejoin       like --rejoin-empty, but can be left on permanently, even when bootstrapping a cluster\n"
+    "  --reach ID=ADDRESS  connect to node ID at this address, such as a tunnel, instead of its peer address\n"
+    "  --yes               confirm --force-new-cluster, which otherwise only prints what it would do\n"
+    "  --leave-out         when importing Redis files, skip data that mailraft cannot store, such as module values\n"
     "\n"
-    "A lone node serves 127.0.0.1:6379, and keeps its data in the folder mailraft-data. The usual directives are\n"
-    "--port, --bind, --dir, --requirepass, --maxmemory, --unixsocket, --tls-port and --daemonize. The password may\n"
-    "also be in $MAILRAFT_PASSWORD, or in the file $MAILRAFT_PASSWORD_FILE. Without a password, other machines can\n"
-    "connect only with --protected-mode no, or with MAILRAFT_PROTECTED_MODE=no.\n"
-    "--cache-databases 1=512mb makes database 1 a cache of that size, which evicts only its own keys.\n"
-    "--count-downtime no stops the time of keys while the server is down.\n"
+    "A standalone node listens on 127.0.0.1:6379 by default, and stores its data in the directory mailraft-data.\n"
+    "Common directives are --port, --bind, --dir, --requirepass, --maxmemory, --unixsocket, --tls-port and\n"
+    "--daemonize. You can also set the password in $MAILRAFT_PASSWORD, or in a file named by $MAILRAFT_PASSWORD_FILE.\n"
+    "Without a password, other machines can connect only with --protected-mode no or MAILRAFT_PROTECTED_MODE=no.\n"
+    "--cache-databases 1=512mb makes database 1 a 512 MiB cache, which evicts only its own keys.\n"
+    "--count-downtime no pauses the TTLs of keys while the server is down.\n"
     "\n"
-    "Options of --backup:\n"
-    "  --node HOST:PORT      the node's address for clients\n"
-    "  --user NAME           log in as this user, and not as the default one\n"
-    "  --password-file FILE  log in with this password. Default: that of the config; without one, $REDISCLI_AUTH\n"
-    "  --tls-ca FILE         use TLS, and trust these authorities\n"
+    "Options for --backup:\n"
+    "  --node HOST:PORT      the node's client address\n"
+    "  --user NAME           log in as this user instead of the default user\n"
+    "  --password-file FILE  read the password from FILE. Default: the config, then $REDISCLI_AUTH\n"
+    "  --tls-ca FILE         connect with TLS, and trust the CA certificates in FILE\n"
     "  --tls-cert FILE --tls-key FILE\n"
-    "                        show this client certificate\n"
-    "  --metrics-file FILE   note the time of success here. Default for a folder: mailraft.prom in it\n"
-    "  --timeout SECONDS     wait at most this long for each answer. Default: while the node advances\n"
-    "  --allow-stale         take old data if the node cannot catch up with a leader\n"
+    "                        a client certificate and its private key\n"
+    "  --metrics-file FILE   write the backup time here for Prometheus. Default for a directory: TARGET/mailraft.prom\n"
+    "  --timeout SECONDS     wait at most this long for each reply. Default: as long as the node makes progress\n"
+    "  --allow-stale         if the node cannot catch up with a leader, take a backup that may miss recent writes\n"
     "\n"
-    "As TARGET, - is standard output. As REDIS.conf, and for --verify and --restore, it is standard input.\n"
+    "Use - as TARGET for standard output. Use - as REDIS.conf, or with --verify or --restore, for standard input.\n"
     "\n"
-    "The state log goes to standard output, one line per event. SIGTERM and SIGINT stop the node. A leader first\n"
-    "hands over to a follower. SIGHUP reloads the certificate, the password and the secret.\n"
+    "The node logs to standard output, one line per event. SIGTERM and SIGINT shut it down; a leader transfers\n"
+    "leadership first. SIGHUP reloads the certificate, the password and the cluster secret.\n"
     "\n"
-    "Exit status: 0 done, or stopped by a signal; 1 could not start or continue; 2 wrong arguments or config;\n"
-    "3 data_dir or backup refused (in use, damaged, or of another node or cluster); 4 a write or sync failed, or\n"
-    "the disk is full.\n";
+    "Exit status:\n"
+    "  0  success, or shut down by a signal\n"
+    "  1  the node could not start or continue\n"
+    "  2  invalid arguments or config\n"
+    "  3  the data directory or backup is in use, is corrupt, or belongs to another node or cluster\n"
+    "  4  a disk write or sync failed, or the disk is full\n"
+    "\n"
+    "Examples:\n"
+    "    mailraftd --port 6380 --dir /var/lib/mailraft\n"
+    "    mailraftd mailraft-cluster/node1/mailraft.json\n";
 
 static bool parse_positive(const char *text, int32_t *result)
 {
@@ -86,7 +98,7 @@ static bool parse_redirection(const char *text, struct program_options *options,
     if (length < sizeof id && text[length] == '=')
         memcpy(id, text, length);
     if (!parse_positive(id, &redirection->id) || !address_parse(text + length + 1, &redirection->address))
-        return error_raise(err, &CONFIG_ERROR, "--reach \"%.80s\" is not right; write ID=HOST:PORT, or ID=[IPV6]:PORT",
+        return error_raise(err, &CONFIG_ERROR, "--reach \"%.80s\" is invalid; expected ID=HOST:PORT, or ID=[IPV6]:PORT",
                            text);
     options->redirection_count++;
     return true;
@@ -141,7 +153,7 @@ static bool parse_backup_option(int option, struct backup_settings *backup, stru
     switch (option) {
     case OPTION_NODE:
         return address_parse(optarg, &backup->client.address) ||
-               error_raise(err, &CONFIG_ERROR, "--node \"%.80s\" is not right; write HOST:PORT, or [IPV6]:PORT",
+               error_raise(err, &CONFIG_ERROR, "--node \"%.80s\" is invalid; expected HOST:PORT, or [IPV6]:PORT",
                            optarg);
     case OPTION_USER:
         backup->client.user = optarg;
@@ -163,7 +175,7 @@ static bool parse_backup_option(int option, struct backup_settings *backup, stru
         return true;
     case OPTION_TIMEOUT:
         return parse_positive(optarg, &backup->client.timeout_s) ||
-               error_raise(err, &CONFIG_ERROR, "--timeout \"%.40s\" is not right; write a whole number of seconds",
+               error_raise(err, &CONFIG_ERROR, "--timeout \"%.40s\" is invalid; expected a whole number of seconds",
                            optarg);
     default:
         backup->allows_stale = true;
@@ -176,8 +188,8 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     switch (option) {
     case OPTION_ID:
         return parse_positive(optarg, &options->id) ||
-               error_raise(err, &CONFIG_ERROR, "--id \"%.40s\" is not right; write a whole number from 1 to 2147483647",
-                           optarg);
+               error_raise(err, &CONFIG_ERROR,
+                           "--id \"%.40s\" is invalid; expected a whole number from 1 to 2147483647", optarg);
     case OPTION_ZONE:
         return placement_set_zone(&options->placement, optarg) ||
                error_raise(err, &CONFIG_ERROR, "--zone: the name " WRONG_ZONE);
@@ -248,8 +260,8 @@ static bool check_history(const struct program_options *options, bool has_more, 
     bool writes = history->before != NULL && options->backup.target != NULL && history->key == NULL;
     return (history->data_dir != NULL && (lists || writes) && !has_more && options->backup_option == NULL) ||
            error_raise(err, &CONFIG_ERROR,
-                       "write --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME [--committed "
-                       "INDEX:TERM] --backup FILE");
+                       "use either --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME "
+                       "[--committed INDEX:TERM] --backup FILE");
 }
 
 static const struct option LONG[] = {{"print-config", no_argument, NULL, OPTION_PRINT_CONFIG},
@@ -351,8 +363,10 @@ static bool choose_config(struct program_options *options, const struct leftover
     options->is_lone = path == NULL || (!needs_json && redis_conf_recognizes(path));
     if (!options->is_lone && leftovers->flag_count > 0) {
         const char *flag = *leftovers->flags[0];
-        return error_raise(err, &CONFIG_ERROR, "%.*s is for a lone node, but %.200s is read as a JSON config",
-                           (int)strcspn(flag, "= "), flag, path);
+        return error_raise(
+            err, &CONFIG_ERROR,
+            "%.*s is only for a standalone node, but %.200s is read as a JSON config; put the setting into that file",
+            (int)strcspn(flag, "= "), flag, path);
     }
     if (options->is_lone && path != NULL && !redis_conf_read_file(&options->directives, path, err))
         return false;
@@ -373,12 +387,12 @@ static bool check_task(struct program_options *options, const struct leftovers *
         options->history.committed != NULL)
         return check_history(options, tasks > 0 || options->print_config || first != NULL, err);
     if (options->print_config && tasks > 0)
-        return error_raise(err, &CONFIG_ERROR, "--print-config excludes all other tasks");
+        return error_raise(err, &CONFIG_ERROR, "--print-config cannot be combined with another action");
     if (tasks > 1)
         return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
     if (options->backup.target != NULL && tasks > 0)
         return error_raise(err, &CONFIG_ERROR,
-                           "--backup excludes --check, --verify, --restore and --force-new-cluster");
+                           "--backup cannot be used with --check, --verify, --restore or --force-new-cluster");
     if (options->backup.target == NULL && options->backup_option != NULL)
         return error_raise(err, &CONFIG_ERROR, "--%s needs --backup; see mailraftd --help", options->backup_option);
     if (options->yes && !options->force_new_cluster)

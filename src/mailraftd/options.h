@@ -6,7 +6,8 @@
 #include "mailraftd/lone/redis_conf.h"
 #include "mailraftd/backups/rewind.h"
 
-extern const char OPTIONS_USAGE[]; /* what --help prints */
+/* --help prints both. They are two strings because C limits the length of one to 4,095 bytes. */
+extern const char OPTIONS_USAGE[], OPTIONS_DETAILS[];
 
 struct program_options {
     raft_id id;                 /* 0: the config's counts */

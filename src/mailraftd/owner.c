@@ -23,7 +23,7 @@ static bool become(const struct stat *folder, const struct passwd *user, struct 
     gid_t group = user != NULL ? user->pw_gid : folder->st_gid;
     int result = user != NULL ? initgroups(user->pw_name, group) : setgroups(0, NULL);
     return (result == 0 && setgid(group) == 0 && setuid(folder->st_uid) == 0) ||
-           error_raise_os(err, &CONFIG_ERROR, "Couldn't become that user");
+           error_raise_os(err, &CONFIG_ERROR, "Couldn't switch to that user");
 }
 
 static bool reads_config(const struct config *config, struct mailraft_error *err)
@@ -58,12 +58,14 @@ static void warn_as_owner(const struct config *config, const struct stat *folder
     else
         snprintf(name, sizeof name, "%u", folder->st_uid);
     if (!become(folder, user, &err))
-        fprintf(stderr, "mailraftd: warning: this config may be good only for root. The user %s owns data_dir: %s\n",
+        fprintf(stderr,
+                "mailraftd: warning: this config may work only when the node runs as root, and not as the user %s, who "
+                "owns data_dir: %s\n",
                 name, err.message);
     else if (!reads_config(config, &err) || !uses_folder(config->node.data_dir, &err))
         fprintf(stderr,
-                "mailraftd: warning: this config is good only for root. The user %s, who owns data_dir, "
-                "cannot run the node: %s\n",
+                "mailraftd: warning: this config works only when the node runs as root. The user %s, who owns "
+                "data_dir, cannot run the node: %s\n",
                 name, err.message);
 }
 
@@ -96,7 +98,7 @@ bool owner_drop_root(struct mailraft_error *err)
         return true;
     const struct passwd *user = getpwnam(name);
     if (user == NULL)
-        return error_raise(err, &CONFIG_ERROR, RUN_AS " names the unknown user \"%.40s\"", name);
+        return error_raise(err, &CONFIG_ERROR, RUN_AS " is set to the unknown user \"%.40s\"", name);
     return become(&(struct stat){.st_uid = user->pw_uid}, user, err) ||
            error_prefix(err, "Start as the user %s, or with the capabilities SETUID and SETGID", name);
 }

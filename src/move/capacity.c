@@ -66,25 +66,28 @@ bool capacity_takes(struct capacity *capacity, size_t bytes)
 /* The command has succeeded in the source. So an error about its words means that the target knows fewer of them. */
 const char *capacity_lack_in(struct text error)
 {
-    static const char COMMAND[] = "it lacks this command", OPTION[] = "it lacks one of its options",
-                      PAYLOAD[] = "the payload is damaged, or is an array, a module's value or another unknown type",
-                      WORK[] = "the command is beyond its limits";
+    static const char COMMAND[] = "it does not support this command",
+                      OPTION[] = "it does not support one of the command's options",
+                      PAYLOAD[] =
+                          "the payload is corrupt, or has an unsupported type such as an array or a module value",
+                      WORK[] = "the command exceeds its limits";
     static const struct {
         const char *sign, *reason;
-    } LACKS[] = {{"nknown Redis command", COMMAND},
-                 {"nknown command", COMMAND},
-                 {"nknown subcommand", COMMAND},
-                 {"syntax error", OPTION},
-                 {"rong number of arg", OPTION},
-                 {"Unsupported option", OPTION},
-                 {"Invalid stream ID", OPTION},
-                 {"Bad data format", PAYLOAD},
-                 {"payload version", PAYLOAD},
-                 {"DB index is out of range", "it lacks this database"},
-                 {"max_request_bytes", "an element or an indivisible command does not fit into a request"},
-                 {"exceeds maximum allowed size", WORK},
-                 {"too many keys or elements", WORK},
-                 {"too many results to unpack", WORK}};
+    } LACKS[] = {
+        {"nknown Redis command", COMMAND},
+        {"nknown command", COMMAND},
+        {"nknown subcommand", COMMAND},
+        {"syntax error", OPTION},
+        {"rong number of arg", OPTION},
+        {"Unsupported option", OPTION},
+        {"Invalid stream ID", OPTION},
+        {"Bad data format", PAYLOAD},
+        {"payload version", PAYLOAD},
+        {"DB index is out of range", "it does not have this database"},
+        {"max_request_bytes", "an element, or a command that cannot be split, exceeds the maximum request size"},
+        {"exceeds maximum allowed size", WORK},
+        {"too many keys or elements", WORK},
+        {"too many results to unpack", WORK}};
     for (size_t i = 0; i < sizeof LACKS / sizeof *LACKS && text_begins(error, "ERR"); i++)
         if (text_contains(error, LACKS[i].sign))
             return LACKS[i].reason;
@@ -143,7 +146,8 @@ static struct evictions ask_evictions(struct remote *target, uint32_t *due)
         if (excess_bytes < 0 || count >= 0)
             return evictions;
         if (clock_now_us() - began_us > LEADER_PATIENCE_US) {
-            error_raise(target->err, &NETWORK_ERROR, "%s has no leader that could count its evictions", target->name);
+            error_raise(target->err, &NETWORK_ERROR, "%s has no leader, so it cannot report whether it evicted keys",
+                        target->name);
             target->failed = true;
             return (struct evictions){.count = -1};
         }
@@ -170,15 +174,17 @@ bool capacity_check_evictions(struct remote *target, const struct evictions *bef
     for (int i = 0; i < DATABASE_COUNT; i++)
         others -= (caches >> i & 1) != 0 ? now.counts[i] - before->counts[i] : 0;
     if ((moved & ~caches) != 0 && others > 0)
-        return error_raise(target->err, &SERVER_ERROR, "%s has evicted %" PRId64 " keys meanwhile. " CAPACITY_ADVICE,
-                           target->name, others);
+        return error_raise(target->err, &SERVER_ERROR,
+                           "%s has evicted %" PRId64 " keys during the transfer. " CAPACITY_ADVICE, target->name,
+                           others);
     if ((moved & ~caches & due) != 0)
         return error_raise(target->err, &SERVER_ERROR, "%s is about to evict keys. " CAPACITY_ADVICE, target->name);
     for (int i = 0; i < DATABASE_COUNT; i++)
         if (((moved & caches) >> i & 1) != 0 && (now.counts[i] > before->counts[i] || (due >> i & 1) != 0))
-            return error_raise(target->err, &SERVER_ERROR,
-                               "%s evicts keys from its cache in database %d. Raise that budget, or choose the other "
-                               "databases with --db. A copy also takes --allow-evictions",
-                               target->name, i);
+            return error_raise(
+                target->err, &SERVER_ERROR,
+                "%s is evicting keys from its cache in database %d. Raise the size of that cache, or select the other "
+                "databases with --db. For a one-time copy, you can also use --allow-evictions",
+                target->name, i);
     return true;
 }

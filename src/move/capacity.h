@@ -7,7 +7,8 @@
 #include "data/keyspace.h"
 #include "rdb/sink.h"
 
-#define CAPACITY_ADVICE "Raise its maxmemory. Then repeat a copy with --keep or --replace, or empty it and follow anew"
+#define CAPACITY_ADVICE                                                                                                \
+    "Raise its maxmemory. Then run the copy again with --keep or --replace, or empty the target and restart --follow"
 
 /* The size of the requests that a server takes. The caller sets the first field, and leaves the rest zero. */
 struct capacity {

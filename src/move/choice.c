@@ -112,7 +112,7 @@ static bool lack(void *context, const struct rdb_key *key, const char *what, str
     if (key != NULL && there < DATABASE_COUNT && choice->lacking != NULL && choice->plan->task == TASK_FOLLOW)
         names_add(choice->lacking, there, key->name);
     if (choice->names_lacks)
-        report_line("mailraft cannot hold %s%s%s", what, key != NULL ? ": " : "",
+        report_line("mailraft cannot store %s%s%s", what, key != NULL ? ": " : "",
                     key != NULL ? report_name(key->database, key->name, name) : "");
     return true;
 }
@@ -145,7 +145,7 @@ static bool pass_library(struct choice *choice, const struct rdb_part *code, str
     bool is_valid = library_read_header(code->name, &choice->key.name, &refusal);
     buffer_fini(&refusal);
     if (!is_valid)
-        return lack(choice, NULL, "a library of functions whose first line is not `#!lua name=NAME`", err);
+        return lack(choice, NULL, "a function library whose first line is not `#!lua name=NAME`", err);
     if (!choice_takes_libraries(choice->plan)) {
         if (choice->names_lacks)
             report_key("Not chosen", &choice->key);
@@ -183,7 +183,7 @@ static bool pass_part(void *context, const struct rdb_part *part, struct mailraf
         return lack_large_part(choice, bytes, err);
     choice->has_begun = choice->is_chosen;
     if (part->is_mended && choice->is_chosen && choice->names_lacks)
-        report_key("The stream claims a wrong length, and is taken with all its entries", &choice->key);
+        report_key("The stream's recorded length is wrong; all its entries are copied", &choice->key);
     if (!choice->is_chosen || next->part == NULL)
         return true;
     return (!is_first || next->begin(next->context, &choice->key, err)) && next->part(next->context, part, err);

@@ -216,12 +216,13 @@ static bool conclude(const struct comparer *comparison, struct mailraft_error *e
     report_line("Compared keys=%" PRIu64 " differences=%" PRIu64 " left_out=%" PRIu64 " tolerance_ms=%" PRId64,
                 comparison->keys, comparison->differences, comparison->lacks, plan->tolerance_ms);
     if (comparison->changing > 0)
-        report_line("Not compared, because the source wrote them meanwhile: keys=%" PRIu64, comparison->changing);
+        report_line("Not compared, because they changed on the source during the comparison: keys=%" PRIu64,
+                    comparison->changing);
     if (comparison->differences > 0)
         return error_raise(err, &SERVER_ERROR, "%s and %s differ", side_name(&plan->source), side_name(&plan->target));
     return comparison->lacks == 0 || plan->leaves_out ||
            error_raise(err, &SERVER_ERROR,
-                       "Data that mailraft cannot hold were not compared. --leave-out accepts that");
+                       "Data that mailraft cannot store was not compared. Use --leave-out to accept that");
 }
 
 static bool fetch_target(const struct plan *plan, struct spool *target, struct mailraft_error *err)

@@ -44,10 +44,10 @@ static bool check(const struct plan *plan, struct spool *spool, struct rdb_sink 
     if (!spool_read(spool, "Checking", &choice, err))
         return false;
     return plan->leaves_out || choice.lacks + spool->lacks == 0 ||
-           error_raise(
-               err, &SERVER_ERROR,
-               "Nothing was written, because %s has data that mailraft cannot hold. --leave-out copies the rest",
-               spool->name);
+           error_raise(err, &SERVER_ERROR,
+                       "Nothing was written, because %s contains data that mailraft cannot store. Use --leave-out to "
+                       "copy the rest",
+                       spool->name);
 }
 
 bool copy_check(const struct plan *plan, struct spool *spool, struct mailraft_error *err)
@@ -103,7 +103,8 @@ static bool check_target(const struct plan *plan, struct spool *spool, struct re
     return pipeline_finish(&pipeline) &&
            (pipeline.existing_count == 0 ||
             error_raise(target->err, &SERVER_ERROR,
-                        "Nothing was written, because %s has %" PRIu64 " of the keys already. Use --replace or --keep",
+                        "Nothing was written, because %s already has %" PRIu64
+                        " of the keys. Use --replace to overwrite them, or --keep to skip them",
                         target->name, pipeline.existing_count));
 }
 
@@ -157,7 +158,7 @@ static void note_missing(void *context, const struct rdb_key *key)
 bool copy_verify(const struct plan *plan, struct spool *spool, const struct names *left_out, struct remote *target)
 {
     if (!fetch_knows(target, "EXISTS")) {
-        report_line("Warning: %s allows neither INFO nor EXISTS, so keys that it evicts are not noticed", target->name);
+        report_line("Warning: %s allows neither INFO nor EXISTS, so evicted keys cannot be detected", target->name);
         return true;
     }
     struct arrival arrival = {
@@ -168,8 +169,8 @@ bool copy_verify(const struct plan *plan, struct spool *spool, const struct name
     return pipeline_finish(&arrival.pipeline) &&
            (arrival.lost == 0 ||
             error_raise(target->err, &SERVER_ERROR,
-                        "%s has lost %" PRIu64 " of the keys, probably by eviction. " CAPACITY_ADVICE, target->name,
-                        arrival.lost));
+                        "%s has lost %" PRIu64 " of the copied keys, probably through eviction. " CAPACITY_ADVICE,
+                        target->name, arrival.lost));
 }
 
 /* Even a cache must not evict a large key while that is built, or the key would arrive without its beginning. Only
@@ -207,7 +208,7 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     sender_clean_up(&sender);
     sender_fini(&sender);
     if (!has_arrived)
-        return error_prefix(target->err, "The copy is not complete");
+        return error_prefix(target->err, "The copy is incomplete");
     report_copy(&choice, spool, pipeline.existing_count, began_us);
     return true;
 }
@@ -222,7 +223,7 @@ static bool was_copied_before(const struct plan *plan, const struct spool *spool
 {
     if (!spool->has_shards || plan->conflict != CONFLICT_REFUSE || !compare_finds_all(plan, spool))
         return false;
-    report_line("Nothing to copy: %s has the keys of all shards already, with the same values", plan->target.name);
+    report_line("Nothing to copy: %s already has the keys of all shards, with the same values", plan->target.name);
     return true;
 }
 
@@ -303,14 +304,15 @@ static bool check_for_file(const struct plan *plan, struct spool *spool, struct 
     writer->has_short_form = disputes.stream[0] != '\0' && plan->has_short_form;
     writer->dialect = disputes.has_expiring_fields || writer->has_short_form ? plan->dialect : RDB_FOR_ANY;
     if (plan->dialect == RDB_FOR_ANY && disputes.stream[0] != '\0')
-        return error_raise(err, &SERVER_ERROR,
-                           "Nothing was written, because servers disagree about the size of a value in the stream %s. "
-                           "Use --for redis (from 8.8 on), valkey (from 9.1 on), old-redis or old-valkey",
-                           disputes.stream);
+        return error_raise(
+            err, &SERVER_ERROR,
+            "Nothing was written, because the file format of the stream %s depends on the server that will load the "
+            "file. Use --for redis (8.8 or later), valkey (9.1 or later), old-redis or old-valkey",
+            disputes.stream);
     return !disputes.has_expiring_fields || plan->dialect != RDB_FOR_ANY ||
            error_raise(err, &SERVER_ERROR,
-                       "Nothing was written, because %s has hashes with fields that expire, which Redis and Valkey "
-                       "save differently. Use --for redis or --for valkey",
+                       "Nothing was written, because %s has hashes with expiring fields, which Redis and Valkey store "
+                       "in different formats. Use --for redis or --for valkey",
                        spool->name);
 }
 
@@ -337,9 +339,10 @@ static bool copy_to_file(const struct plan *plan, struct spool *spool, struct ma
     struct filing filing = {.writer.is_file = false};
     struct stat status;
     if (text_equals(text_from(path), text_from("-")) || (stat(path, &status) == 0 && !S_ISREG(status.st_mode)))
-        return error_raise(err, &STORAGE_ERROR, "%s is not a plain file", path);
+        return error_raise(err, &STORAGE_ERROR, "%s is not a regular file", path);
     if (stat(path, &status) == 0 && plan->conflict != CONFLICT_REPLACE)
-        return error_raise(err, &STORAGE_ERROR, "Nothing was written, because %s exists. Use --replace", path);
+        return error_raise(err, &STORAGE_ERROR,
+                           "Nothing was written, because %s already exists. Use --replace to overwrite it", path);
     if (!draft_open(&filing.draft, path, 0600, err))
         return false;
     bool good = write_file(plan, spool, &filing, err);

@@ -176,7 +176,8 @@ static enum sync ask_to_sync(struct remote *remote, struct place *place, struct 
 
 static void refuse_following(struct remote *stream, struct text refusal)
 {
-    remote_refuse(stream, "PSYNC, so it cannot be followed. Stop all writes, and copy it without --follow", refusal);
+    remote_refuse(stream, "PSYNC, so --follow cannot work. Stop all writes to it, and copy it without --follow",
+                  refusal);
 }
 
 bool fetch_continue(struct remote *stream, struct place *place)
@@ -251,7 +252,7 @@ static bool take_rdb(struct remote *remote, struct spool *spool)
     else if (text_begins(line, "$") && number_read((struct text){line.bytes + 1, line.size - 1}, &size) && size >= 0)
         copy_counted(remote, spool, (uint64_t)size);
     else if (!remote->failed)
-        remote_refuse(remote, "to send its data", line);
+        remote_refuse(remote, "the request for its data", line);
     return !remote->failed;
 }
 
@@ -337,7 +338,7 @@ static bool show_value(struct scan *scan, struct rdb_key key, struct text value)
                sink->part(sink->context, &(struct rdb_part){RDB_ELEMENT, .name = value}, err) &&
                sink->end(sink->context, err);
     if (!rdb_is_payload(value))
-        error_raise(err, &DAMAGED_ERROR, "it has a wrong checksum");
+        error_raise(err, &DAMAGED_ERROR, "its checksum is wrong");
     else if (rdb_read_payload(value, key, &(uint64_t){UINT64_MAX}, sink, err))
         return true;
     return error_prefix(err, "Couldn't read %s", report_name(key.database, key.name, name));
@@ -424,10 +425,11 @@ static void scan_database(struct scan *scan, int64_t expiring)
     fetch_names(remote, take_page, scan);
     int64_t after = count_keys(remote), least = before < after ? before : after;
     if (!remote->failed && scan->name_count < least - expiring && plan->matches.count == 0 && !plan->takes_incomplete)
-        remote->failed = !error_raise(remote->err, &SERVER_ERROR,
-                                      "%s counts %" PRId64 " keys in database %" PRIu64 ", but SCAN shows only %" PRId64
-                                      ". Choose those with --match, or use --incomplete",
-                                      remote->name, least, scan->database, scan->name_count);
+        remote->failed =
+            !error_raise(remote->err, &SERVER_ERROR,
+                         "%s reports %" PRId64 " keys in database %" PRIu64 ", but SCAN returns only %" PRId64
+                         ". Select the visible keys with --match, or accept a partial copy with --incomplete",
+                         remote->name, least, scan->database, scan->name_count);
 }
 
 /* Selects the scan's database. Returns false if it does not exist, or is closed to the user. */
@@ -442,8 +444,8 @@ static bool enter_database(struct scan *scan)
     if (answer.type != '-' || text_begins(answer.text, "ERR") ||
         (text_begins(answer.text, "NOPERM") && scan->filling.choice.plan->takes_incomplete))
         return answer.type == '+';
-    snprintf(about, sizeof about, "database %" PRIu64 " (choose others with --db, or use --incomplete)",
-             scan->database);
+    snprintf(about, sizeof about,
+             "access to database %" PRIu64 " (select other databases with --db, or use --incomplete)", scan->database);
     remote_refuse(remote, about, answer.text);
     return false;
 }
@@ -474,7 +476,7 @@ static bool fetch_by_scan(const struct plan *plan, struct remote *remote, struct
                           const char *name)
 {
     struct scan scan = {.filling = {.spool = spool, .err = remote->err}, .remote = remote};
-    report_line("Reading %s key by key. Nobody may write to it meanwhile.", remote->name);
+    report_line("Reading %s key by key. Do not write to it until this has finished.", remote->name);
     scan.has_dump = fetch_knows(remote, "DUMP");
     scan.has_dates = fetch_knows(remote, "PEXPIRETIME");
     if (remote->failed)
@@ -564,8 +566,10 @@ static bool gather_library(struct fetching *fetching, const struct rdb_part *cod
     struct text known = tree_get(&fetching->libraries.tree, 0, key->name);
     if (known.size > 0)
         return text_equals(known, code->name) || fetching->shards->plan->takes_incomplete ||
-               error_raise(err, &SERVER_ERROR, "The shards differ in %s. --incomplete takes that of the first",
-                           report_name(key->database, key->name, name));
+               error_raise(
+                   err, &SERVER_ERROR,
+                   "The shards have different versions of %s. Use --incomplete to copy the first shard's version",
+                   report_name(key->database, key->name, name));
     names_put(&fetching->libraries, 0, key->name, code->name);
     return sink.begin(sink.context, key, err) && sink.part(sink.context, code, err) && sink.end(sink.context, err);
 }

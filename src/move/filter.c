@@ -131,7 +131,8 @@ bool filter_command(const struct plan *plan, struct portion *portion, int64_t da
         report_name(key.database, key.name, about);
     if (databases == BOTH)
         error_raise(err, &SERVER_ERROR, "it changes %s", about);
-    return error_prefix(
-        err, "Couldn't follow the source's %.*s in database %" PRId64 ", because it may use both chosen %s and others",
-        (int)name.size, (const char *)name.bytes, database, databases == BOTH ? "databases" : "keys");
+    return error_prefix(err,
+                        "Couldn't replicate the source's %.*s in database %" PRId64
+                        ", because it may use both selected and unselected %s",
+                        (int)name.size, (const char *)name.bytes, database, databases == BOTH ? "databases" : "keys");
 }

@@ -83,7 +83,8 @@ static bool check_choice(struct following *following)
     return bookmark->count == 0 || bookmark->choice == choice_checksum(following->plan) ||
            choice_find_wider(following->plan, bookmark->choice, &former) ||
            error_raise(following->err, &SERVER_ERROR,
-                       "%s follows with another --db or --match, or --exclude. Give the same ones",
+                       "%s was being replicated with different --db, --match or --exclude options. Use the same "
+                       "options as before",
                        following->target.name);
 }
 
@@ -103,22 +104,23 @@ static bool may_copy(struct following *following)
     struct remote *target = &following->target;
     bool has_bookmark = !bookmark_is(&following->bookmark, "");
     if (following->plan->task == TASK_SWITCH)
-        return error_raise(following->err, &SERVER_ERROR, "%s does not follow %s up to now. Run --follow first%s",
+        return error_raise(following->err, &SERVER_ERROR, "%s is not an up-to-date replica of %s. Run --follow first%s",
                            target->name, following->plan->source.name,
                            has_bookmark ? ". If the source has lost its data, add --without-source" : "");
     if (has_bookmark)
         return may_empty(following) ||
                error_raise(following->err, &SERVER_ERROR,
-                           "%s cannot go on, because its copy is not complete, a command has failed, or the source no "
-                           "longer has the writes since then. --replace empties the target, and copies all data again. "
-                           "--switch --without-source keeps what it has",
+                           "Replication to %s cannot resume: its initial copy is incomplete, a command failed, or the "
+                           "source's backlog no longer has the missing writes. Use --replace to empty the target and "
+                           "copy everything again, or --switch --without-source to keep the target's current data",
                            target->name);
     bool is_empty = !choice_takes_libraries(following->plan) || !libraries_exist(target);
     for (uint64_t database = 0; database < DATABASE_COUNT; database++)
         is_empty &= !choice_fills_database(following->plan, database) || !fetch_select(target, database);
     return !target->failed &&
-           (is_empty || error_raise(following->err, &SERVER_ERROR,
-                                    "--follow needs an empty target, but %s has keys or functions", target->name));
+           (is_empty ||
+            error_raise(following->err, &SERVER_ERROR,
+                        "--follow needs an empty target, but %s already has keys or functions", target->name));
 }
 
 /* The keys of a copy do not check the bookmark. So if another mover has taken over meanwhile, they may have replaced
@@ -132,9 +134,10 @@ static bool end_copy(struct following *following)
                following_commit(following, bookmark_format(&following->bookmark, &following->formatted));
     remote_say(target, "SET " BOOKMARK_KEY " failed");
     remote_expect(target);
-    return error_raise(following->err, &SERVER_ERROR,
-                       "%s was changed during the copy. End all other movers, and begin again with --replace",
-                       target->name);
+    return error_raise(
+        following->err, &SERVER_ERROR,
+        "%s was modified during the copy. Stop all other mailraft-move processes, and start again with --replace",
+        target->name);
 }
 
 static bool remove_libraries(struct following *following)
@@ -241,7 +244,7 @@ static bool open_sources(struct following *following)
         return following->plan->task == TASK_SWITCH && !bookmark_is(&following->bookmark, "") &&
                error_is(following->err, &NETWORK_ERROR) && following->err->os_errno != EACCES &&
                following->err->os_errno != EBUSY &&
-               error_prefix(following->err, "Couldn't switch. If the source is gone for good, add --without-source");
+               error_prefix(following->err, "Couldn't switch. If the source is permanently gone, add --without-source");
     if (shards->count != following->streams.count)
         make_feeds(following, shards->count);
     for (size_t i = 0; i < shards->count; i++) {
@@ -263,7 +266,8 @@ static bool open_target(struct following *following)
     if (following->target.failed) {
         bookmark_fini(&found);
         return !error_is(following->err, &NETWORK_ERROR) &&
-               error_prefix(following->err, "Couldn't read the key " BOOKMARK_KEY ", which following needs");
+               error_prefix(following->err,
+                            "Couldn't read the key " BOOKMARK_KEY ", where --follow stores its replication offset");
     }
     for (size_t i = 0; i < following->streams.count; i++)
         if (!bookmark_is(&found, following->bookmark.text)) /* we do not know what another mover has applied */
@@ -295,7 +299,7 @@ static bool attempt(struct following *following)
     if (plan->lacks_source)
         return switching_without_source(following);
     if (plan->task == TASK_FOLLOW && (is_switching || (is_gone && following->has_had_position))) {
-        report_line("The following has ended, because --switch has taken over, or the target was emptied");
+        report_line("Replication has stopped, because --switch has taken over or the target was emptied");
         return true;
     }
     if (!check_choice(following) || !open_sources(following))
@@ -325,7 +329,8 @@ static bool begins_again(struct following *following)
     if (!following->is_stuck || following->has_copied || plan->task != TASK_FOLLOW ||
         plan->conflict != CONFLICT_REPLACE)
         return false;
-    report_line("%s cannot go on from its bookmark, so all data are copied again", following->target.name);
+    report_line("Replication to %s cannot resume from its saved offset, so all data is being copied again",
+                following->target.name);
     following->has_begun = false;
     return following->begins_again = true;
 }
@@ -342,7 +347,8 @@ static bool tries_again(struct following *following, int64_t *failing_since_us)
     if (*failing_since_us == 0 || following->has_seen_progress || err->os_errno == EBUSY)
         *failing_since_us = clock_now_us();
     if (following->plan->task == TASK_SWITCH && clock_now_us() - *failing_since_us > INT64_C(1000000) * PATIENCE_S)
-        return error_prefix(err, "The switch has failed for %d seconds, and is not complete. Repeat it", PATIENCE_S);
+        return error_prefix(err, "The switch is incomplete after %d seconds of failed attempts. Run --switch again",
+                            PATIENCE_S);
     report_progress("%s; trying again", err->message);
     nanosleep(&(struct timespec){.tv_nsec = FOLLOWING_RETRY_NS}, NULL);
     return true;

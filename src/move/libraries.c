@@ -29,13 +29,14 @@ void libraries_fetch(struct remote *remote, const struct rdb_sink *sink, bool ma
     if (remote->failed || text_begins(answer.text, "ERR unknown command"))
         return;
     if (may_lack && (text_begins(answer.text, "ERR") || text_begins(answer.text, "NOPERM")))
-        report_line("Libraries of functions are left out, because %s has refused FUNCTION DUMP: %.*s", remote->name,
+        report_line("Function libraries are not copied, because %s rejected FUNCTION DUMP: %.*s", remote->name,
                     (int)answer.text.size, (const char *)answer.text.bytes);
     else if (answer.type == '-')
-        remote_refuse(remote, "FUNCTION DUMP (--incomplete does without the libraries of functions)", answer.text);
+        remote_refuse(remote, "FUNCTION DUMP (use --incomplete to continue without the function libraries)",
+                      answer.text);
     else if (!rdb_is_payload(answer.text))
-        remote->failed =
-            !error_raise(remote->err, &DAMAGED_ERROR, "The functions of %s have a wrong checksum", remote->name);
+        remote->failed = !error_raise(remote->err, &DAMAGED_ERROR,
+                                      "The function libraries of %s have an invalid checksum", remote->name);
     else
         remote->failed = !rdb_read_libraries(answer.text, UINT64_MAX, show, &copy, remote->err);
 }
@@ -62,7 +63,7 @@ void libraries_mirror(struct remote *source, struct remote *target)
         remote_put(target, words, sizeof words / sizeof *words);
         answer = remote_take(target);
         if (answer.type == '-')
-            remote_refuse(target, "the source's libraries of functions", answer.text);
+            remote_refuse(target, "the source's function libraries", answer.text);
     }
     buffer_fini(&payload);
 }

@@ -15,36 +15,50 @@
 const char PLAN_USAGE[] =
     "usage: mailraft-move [OPTION]... SOURCE TARGET\n"
     "\n"
-    "Copies all keys. Each side is an RDB file, redis://[USER[:PASSWORD]@]HOST[:PORT], or rediss://... for TLS.\n"
-    "A backup of mailraft and an append-only file or folder can be read, too. Files may be packed with gzip,\n"
-    "and - is standard input.\n"
+    "Copies all keys from SOURCE to TARGET. Each can be an RDB file or a Redis, Valkey or mailraft server, given as\n"
+    "redis://[USER[:PASSWORD]@]HOST[:PORT], or rediss://... for TLS. SOURCE can also be a mailraft backup, an\n"
+    "append-only file or directory, or - for standard input. Input files may be compressed with gzip.\n"
     "\n"
-    "  --compare                    copy nothing, but list the differences between both sides\n"
-    "  --follow                     copy a live Redis into an empty server, and then repeat its writes\n"
-    "  --switch                     catch up with the source's last write, and end the following\n"
-    "  --without-source             for --switch: the source is gone, so use the target as it is\n"
-    "  --master NAME                SOURCE is a Sentinel; take the master that has this name\n"
-    "  --one-shard                  of a Redis Cluster, take only the node that is named\n"
-    "  --incomplete                 take a server that may lack data, such as a replica without its primary\n"
-    "  --db NUMBER[:NEW]            take only this database, and give it a new number; can be repeated\n"
-    "  --match PATTERN              take only the keys that match, as with KEYS; can be repeated\n"
-    "  --exclude PATTERN            do not take the keys that match; can be repeated\n"
-    "  --replace                    replace keys, or a file, that the target has already\n"
-    "  --keep                       keep such keys, and list them\n"
-    "  --leave-out                  leave out what mailraft cannot hold, such as damaged keys or values of modules\n"
-    "  --allow-evictions            the target is a cache, so a copy succeeds even if keys are evicted there\n"
-    "  --for SERVER                 which server will load the file, if that matters: redis, valkey,\n"
+    "Modes (the default is a one-time copy):\n"
+    "  --compare                    list the differences between SOURCE and TARGET, and copy nothing\n"
+    "  --follow                     copy a live Redis into an empty server, then keep replicating its writes\n"
+    "  --switch                     finish a --follow: apply the source's last writes, and make TARGET ready for use\n"
+    "  --without-source             with --switch: the source is gone, so use the data that TARGET already has\n"
+    "\n"
+    "What to copy:\n"
+    "  --db NUMBER[:NEW]            copy only this database, optionally as database NEW; can be repeated\n"
+    "  --match PATTERN              copy only the keys that match PATTERN, as in KEYS; can be repeated\n"
+    "  --exclude PATTERN            skip the keys that match PATTERN; can be repeated\n"
+    "  --leave-out                  skip data that mailraft cannot store, such as corrupt keys or module values\n"
+    "\n"
+    "Source options:\n"
+    "  --master NAME                SOURCE is a Sentinel; copy from the master that has this name\n"
+    "  --one-shard                  SOURCE is a Redis Cluster node; copy only its own shard\n"
+    "  --incomplete                 accept a source that may be missing data, such as a disconnected replica\n"
+    "  --scan                       read the source with SCAN instead of trying replication (PSYNC) first\n"
+    "\n"
+    "Target options:\n"
+    "  --replace                    overwrite keys, or a file, that already exist in TARGET\n"
+    "  --keep                       skip keys that already exist in TARGET, and list them\n"
+    "  --allow-evictions            TARGET is a cache, so succeed even if it evicts keys\n"
+    "  --for SERVER                 the server that will load a TARGET file, if the formats differ: redis, valkey,\n"
     "                               old-redis (before 8.8) or old-valkey (before 9.1)\n"
-    "  --scan                       read a server by SCAN, without trying PSYNC\n"
-    "  --tolerance MS               for --compare: expiries may differ by this much (default: 1000)\n"
-    "  --source-password-file FILE  the default is $MAILRAFT_SOURCE_PASSWORD\n"
-    "  --target-password-file FILE  the default is $MAILRAFT_TARGET_PASSWORD\n"
-    "  --source-tls-ca FILE         for rediss://, in place of the system's authorities\n"
-    "  --source-tls-cert FILE, --source-tls-key FILE\n"
-    "  --target-tls-ca FILE, --target-tls-cert FILE, --target-tls-key FILE\n"
+    "\n"
+    "Other options:\n"
+    "  --tolerance MS               with --compare: how much expiry times may differ (default: 1000)\n"
+    "  --source-password-file FILE  read the source's password from FILE. Default: $MAILRAFT_SOURCE_PASSWORD\n"
+    "  --target-password-file FILE  read the target's password from FILE. Default: $MAILRAFT_TARGET_PASSWORD\n"
+    "  --source-tls-ca FILE, --target-tls-ca FILE\n"
+    "                               with rediss://: trust these CA certificates instead of the system's\n"
+    "  --source-tls-cert FILE, --source-tls-key FILE, --target-tls-cert FILE, --target-tls-key FILE\n"
+    "                               a client certificate and its private key\n"
     "  --help, --version\n"
     "\n"
-    "Status: 0 done or equal, 1 failed or different, 2 wrong arguments.\n";
+    "Exit status: 0 on success, 1 on failure or if --compare found differences, 2 for invalid arguments.\n"
+    "\n"
+    "Examples:\n"
+    "    mailraft-move dump.rdb redis://127.0.0.1:6379\n"
+    "    mailraft-move --follow redis://old:6379 redis://raft1:6379\n";
 
 /* The options of one side, in the order of OPTIONS. */
 enum { PASSWORD_FILE, TLS_CA, TLS_CERT, TLS_KEY, FILE_COUNT };
@@ -127,7 +141,7 @@ static bool read_passwords(struct side *side, struct config_secret *password, co
     for (int i = 0; i < side->passwords.count; i++)
         side->server.passwords[i] = side->passwords.values[i];
     return side->server.user == NULL || side->passwords.count > 0 ||
-           error_raise(err, &CONFIG_ERROR, "the user of %s needs a password", side->name);
+           error_raise(err, &CONFIG_ERROR, "no password was given for the user of %s", side->name);
 }
 
 static bool read_side(struct side *side, char *text, const char *const *files, bool is_source,
@@ -136,13 +150,14 @@ static bool read_side(struct side *side, char *text, const char *const *files, b
     struct config_secret password = {.text = ""};
     bool has_tls = strncmp(text, "rediss://", 9) == 0;
     if (!has_tls && (files[TLS_CA] != NULL || files[TLS_CERT] != NULL || files[TLS_KEY] != NULL))
-        return error_raise(err, &CONFIG_ERROR, "the files for TLS need a URL that begins with rediss://");
+        return error_raise(err, &CONFIG_ERROR, "the TLS options need a URL that begins with rediss://");
     if ((files[TLS_CERT] == NULL) != (files[TLS_KEY] == NULL))
-        return error_raise(err, &CONFIG_ERROR, "a certificate and its key must be given together");
+        return error_raise(err, &CONFIG_ERROR, "a certificate and its private key must be given together");
     if (strstr(text, "://") == NULL) {
         side->path = text;
         if (looks_like_server(text, is_source))
-            return error_raise(err, &CONFIG_ERROR, "write redis://HOST:PORT for a server, or ./NAME for such a file");
+            return error_raise(err, &CONFIG_ERROR,
+                               "use redis://HOST:PORT for a server, or ./NAME for a file with such a name");
         return true;
     }
     if (!has_tls && strncmp(text, "redis://", 8) != 0)
@@ -151,7 +166,7 @@ static bool read_side(struct side *side, char *text, const char *const *files, b
         return false;
     url_hide_password(text);
     if (side->url.path[0] != '\0')
-        return error_raise(err, &CONFIG_ERROR, "a URL must end behind its port; choose databases with --db");
+        return error_raise(err, &CONFIG_ERROR, "the URL must end after the port; select databases with --db");
     side->server =
         (struct client_settings){.certificate = files[TLS_CERT], .key = files[TLS_KEY], .timeout_s = TIMEOUT_S};
     if (has_tls)
@@ -180,11 +195,12 @@ static bool take_database(struct plan *plan, struct mailraft_error *err)
     if (!number_read((struct text){(const uint8_t *)optarg, strcspn(optarg, ":")}, &origin) || origin < 0 ||
         !number_read(text_from(colon != NULL ? colon + 1 : optarg), &number) || number < 0 || number >= DATABASE_COUNT)
         return error_raise(err, &CONFIG_ERROR,
-                           "--db needs a number from 0 to %d, or the source's number, a colon and such a number",
+                           "--db needs NUMBER or NUMBER:NEW, where the database in the target is from 0 to %d",
                            DATABASE_COUNT - 1);
     for (int64_t other = 0; other < DATABASE_COUNT; other++)
         if ((plan->databases >> other & 1) != 0 && (other == number) != (plan->origins[other] == (uint64_t)origin))
-            return error_raise(err, &CONFIG_ERROR, "--db cannot merge two databases, or copy one twice");
+            return error_raise(err, &CONFIG_ERROR,
+                               "--db cannot merge two databases into one, or copy a database twice");
     plan->databases |= UINT32_C(1) << number;
     plan->origins[number] = (uint64_t)origin;
     return true;
@@ -204,7 +220,7 @@ static bool take_dialect(struct plan *plan, struct mailraft_error *err)
     const char *server = plan->has_short_form ? optarg : optarg + strlen("old-");
     plan->dialect = strcmp(server, "redis") == 0 ? RDB_FOR_REDIS : RDB_FOR_VALKEY;
     return plan->dialect == RDB_FOR_REDIS || strcmp(server, "valkey") == 0 ||
-           error_raise(err, &CONFIG_ERROR, "--for needs redis or valkey, or old-redis or old-valkey");
+           error_raise(err, &CONFIG_ERROR, "--for must be redis, valkey, old-redis or old-valkey");
 }
 
 static bool take_option(struct plan *plan, int option, struct mailraft_error *err)
@@ -219,7 +235,7 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
     case 'r':
     case 'k':
         if (plan->conflict != CONFLICT_REFUSE)
-            return error_raise(err, &CONFIG_ERROR, "give only one of --replace and --keep");
+            return error_raise(err, &CONFIG_ERROR, "--replace and --keep cannot be used together");
         plan->conflict = option == 'r' ? CONFLICT_REPLACE : CONFLICT_KEEP;
         return true;
     case 'l':
@@ -245,7 +261,7 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
         return read_number("--tolerance", INT32_MAX, &plan->tolerance_ms, err);
     default:
         if (plan->task != TASK_COPY)
-            return error_raise(err, &CONFIG_ERROR, "give only one of --compare, --follow, --switch and --help");
+            return error_raise(err, &CONFIG_ERROR, "use only one of --compare, --follow, --switch and --help");
         plan->task = (enum task)(option - TASKS);
         return true;
     }
@@ -255,14 +271,14 @@ static bool check(const struct plan *plan, struct mailraft_error *err)
 {
     bool follows = plan->task == TASK_FOLLOW || plan->task == TASK_SWITCH;
     if (follows && (plan->source.path != NULL || plan->target.path != NULL))
-        return error_raise(err, &CONFIG_ERROR, "--follow and --switch need two servers");
+        return error_raise(err, &CONFIG_ERROR, "--follow and --switch need servers as both the source and the target");
     if (follows && (plan->scans || plan->conflict == CONFLICT_KEEP))
-        return error_raise(err, &CONFIG_ERROR, "--follow and --switch do not work with --scan or --keep");
+        return error_raise(err, &CONFIG_ERROR, "--follow and --switch cannot be used with --scan or --keep");
     if (plan->lacks_source && plan->task != TASK_SWITCH)
         return error_raise(err, &CONFIG_ERROR, "--without-source needs --switch");
     /* A follower would build a part of a value if it repeated a write to an evicted key. */
     if (plan->allows_evictions && (plan->task != TASK_COPY || plan->target.path != NULL))
-        return error_raise(err, &CONFIG_ERROR, "--allow-evictions is only for a plain copy into a server");
+        return error_raise(err, &CONFIG_ERROR, "--allow-evictions is only for a one-time copy into a server");
     if (plan->source.master != NULL && plan->source.path != NULL)
         return error_raise(err, &CONFIG_ERROR, "--master needs a Sentinel as the source");
     if (plan->conflict == CONFLICT_KEEP && plan->target.path != NULL)
@@ -292,11 +308,11 @@ bool plan_read(struct plan *plan, int argc, char **argv, struct mailraft_error *
     if (plan->task == TASK_HELP || plan->task == TASK_VERSION)
         return true;
     if (argc - optind != 2)
-        return error_raise(err, &CONFIG_ERROR, "name a source and a target");
+        return error_raise(err, &CONFIG_ERROR, "specify a source and a target");
     if (is_standard_input(argv[optind]) + is_standard_input(argv[optind + 1]) +
             is_standard_input(files[PASSWORD_FILE]) + is_standard_input(files[FILE_COUNT + PASSWORD_FILE]) >
         1)
-        return error_raise(err, &CONFIG_ERROR, "only one file can be -, which is standard input");
+        return error_raise(err, &CONFIG_ERROR, "only one of the files can be - (standard input)");
     return read_side(&plan->source, argv[optind], files, true, err) &&
            read_side(&plan->target, argv[optind + 1], files + FILE_COUNT, false, err) && check(plan, err);
 }

@@ -182,7 +182,7 @@ enum sifting sieve_sift(struct sieve *sieve, struct source_command *command, str
     char kept[REPORT_NAME_MAX], other[REPORT_NAME_MAX] = "keys that it finds by a pattern";
     if (census.read_other.is_read)
         report_name(census.read_other.database, census.read_other.name, other);
-    error_raise(err, &SERVER_ERROR, "it derives %s from %s",
+    error_raise(err, &SERVER_ERROR, "it computes %s from %s",
                 report_name(census.first_changed.database, census.first_changed.name, kept), other);
     return SIFTING_FAILS;
 }

@@ -29,7 +29,9 @@ bool spool_create(struct spool *spool, const char *name, struct mailraft_error *
     snprintf(path, sizeof path, "%s/mailraft-move-XXXXXX", temporary_folder());
     *spool = (struct spool){.name = name, .fd = mkostemp(path, O_CLOEXEC)};
     if (spool->fd < 0)
-        return error_raise_os(err, &STORAGE_ERROR, "Couldn't make a file in %s; set TMPDIR", temporary_folder());
+        return error_raise_os(err, &STORAGE_ERROR,
+                              "Couldn't create a temporary file in %s; set TMPDIR to another directory",
+                              temporary_folder());
     unlink(path);
     return true;
 }
@@ -49,7 +51,8 @@ static bool fill(struct spool *spool, struct inlet *inlet, struct mailraft_error
         if (!inlet_read(inlet, bytes, sizeof bytes, &got, err))
             return false;
         if (spool->size == 0 && got > 0 && !is_known_beginning((struct text){bytes, got}))
-            return error_raise(err, &DAMAGED_ERROR, "%s has no RDB file, append-only file or backup", spool->name);
+            return error_raise(err, &DAMAGED_ERROR, "%s is not an RDB file, an append-only file or a mailraft backup",
+                               spool->name);
         if (!spool_append(spool, (struct text){bytes, got}, err))
             return false;
     }
@@ -75,7 +78,7 @@ bool spool_open(struct spool *spool, const char *path, struct mailraft_error *er
     if (spool->fd < 0 || fstat(spool->fd, &status) != 0)
         return error_raise_os(err, &STORAGE_ERROR, "Couldn't open %s", path);
     spool->size = (uint64_t)status.st_size;
-    return S_ISREG(status.st_mode) || error_raise(err, &STORAGE_ERROR, "%s is not a plain file", path);
+    return S_ISREG(status.st_mode) || error_raise(err, &STORAGE_ERROR, "%s is not a regular file", path);
 }
 
 void spool_close(struct spool *spool)
@@ -89,7 +92,10 @@ void spool_close(struct spool *spool)
 bool spool_append(struct spool *spool, struct text bytes, struct mailraft_error *err)
 {
     if (!sync_steps_write(&spool->steps, spool->fd, bytes.bytes, bytes.size))
-        return error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the data in %s; set TMPDIR", temporary_folder());
+        return error_raise_os(
+            err, &STORAGE_ERROR,
+            "Couldn't store the data temporarily in %s; set TMPDIR to a directory with more free space",
+            temporary_folder());
     spool->size += bytes.size;
     return true;
 }
@@ -134,7 +140,7 @@ static bool check_rest(const struct spool *spool, uint64_t offset, const struct 
     if (offset >= spool->size || (pread(spool->fd, text, sizeof text - 1, (off_t)offset) == MARK_BYTES &&
                                   strspn(text, "0123456789abcdef") == MARK_BYTES))
         return true;
-    snprintf(text, sizeof text, "the %" PRIu64 " bytes behind the end of the RDB data", spool->size - offset);
+    snprintf(text, sizeof text, "the %" PRIu64 " bytes after the end of the RDB data", spool->size - offset);
     return sink->lack(sink->context, NULL, text, err);
 }
 

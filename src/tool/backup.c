@@ -33,7 +33,7 @@ static bool attempt(struct backup_attempts *attempts)
     *client = tool->contact->settings;
     client->timeout_s = (int32_t)attempts->timeout_s;
     attempts->meter.deed = NULL;
-    tool_progress("Asking %s for a snapshot", transport_name(client, name));
+    tool_progress("Requesting a snapshot from %s", transport_name(client, name));
     bool good = backup_fetch(&attempts->settings, &attempts->result, &tool->err);
     report_end_progress();
     if (attempts->result.is_complete)
@@ -56,7 +56,7 @@ static void warn_of_attempt(struct backup_attempts *attempts)
 {
     char name[ADDRESS_TEXT_MAX];
     if (attempts->result.refusal[0] != '\0')
-        tool_warn(attempts->tool, "%s says: %s", transport_name(&attempts->settings.client, name),
+        tool_warn(attempts->tool, "%s replied: %s", transport_name(&attempts->settings.client, name),
                   attempts->result.refusal);
     else
         tool_warn(attempts->tool, "%s", attempts->tool->err.message);
@@ -129,8 +129,9 @@ static bool may_replace(struct tool *tool, const char *path, bool (*is_of_kind)(
     bool is_read = file != NULL && disk_read(file, 0, head, sizeof head, &size, &tool->err);
     disk_close(file);
     return (is_read && is_of_kind((struct text){head, size})) ||
-           error_raise(&tool->err, &CONFIG_ERROR, "%s exists, and %s %s. Name another file, or give --replace", path,
-                       is_read ? "is no" : "cannot be read as a", kind);
+           error_raise(&tool->err, &CONFIG_ERROR,
+                       "%s already exists and %s %s. Choose another file, or overwrite it with --replace", path,
+                       is_read ? "is not a" : "cannot be read as a", kind);
 }
 
 static int run_backup(struct tool *tool)
@@ -144,7 +145,7 @@ static int run_backup(struct tool *tool)
         tool->out = stderr;
     if (!tool_option_number(tool, "timeout", 1, INT32_MAX, &attempts.timeout_s) ||
         !may_replace(tool, attempts.settings.target, is_backup, "backup") ||
-        !may_replace(tool, attempts.settings.metrics_file, is_metric, "metric of backups") ||
+        !may_replace(tool, attempts.settings.metrics_file, is_metric, "backup metrics file") ||
         contact_find(tool) == NULL)
         return tool_failed(tool);
     bool good = try_each_node(&attempts);
@@ -157,7 +158,8 @@ static int run_backup(struct tool *tool)
     if (!good)
         return tool_failed(tool);
     return attempts.result.is_stale
-               ? tool_fail(tool, TOOL_ATTENTION, "No node has a leader, so the backup may lack recent writes")
+               ? tool_fail(tool, TOOL_ATTENTION,
+                           "No node is in contact with a leader, so the backup may be missing recent writes")
                : TOOL_DONE;
 }
 
@@ -166,15 +168,19 @@ const struct subcommand BACKUP_COMMAND = {
     .arguments = "TARGET",
     .least = 1,
     .most = 1,
-    .summary = "write a backup into a file or a folder, or - for a pipe",
+    .summary = "back up the cluster to a file or a directory, or - for stdout",
     .details =
-        "The status is 0 only if the backup is whole, and has all acknowledged writes. For a stale one it is 3.\n",
+        "Exits with status 0 only if the backup is complete and contains every write acknowledged before it began.\n"
+        "Exits with status 3 if --allow-stale produced a backup that may be missing recent writes.\n",
+    .examples = {"sudo mailraft backup /var/backups/mailraft", "sudo mailraft backup - | gzip > backup.snap.gz"},
     .options =
         (const struct tool_option[]){
-            {"allow-stale", NULL, "take old data if no node has a leader"},
-            {"metrics-file", "FILE", "note the time of success here. Default for a folder: mailraft.prom in it"},
-            {"replace", NULL, "overwrite a file even if it holds something else"},
-            {"timeout", "SECONDS", "wait at most this long for the node's snapshot. Default: while it advances"},
+            {"allow-stale", NULL, "if there is no leader, take a backup anyway, which may be missing recent writes"},
+            {"metrics-file", "FILE",
+             "write the backup time here for Prometheus. Default for a directory: TARGET/mailraft.prom"},
+            {"replace", NULL, "overwrite an existing file even if it is not a backup"},
+            {"timeout", "SECONDS",
+             "wait at most this long for the node's snapshot. Default: as long as it makes progress"},
             {.name = NULL},
         },
     .run = run_backup,

@@ -48,7 +48,7 @@ static void show(struct change *change, const char *line, int64_t lag)
     snprintf(change->shown, sizeof change->shown, "%s", line);
     change->shown_us = clock_now_us();
     if (lag > 0)
-        tool_progress("%s, and lacks %" PRId64 " entries.", line, lag);
+        tool_progress("%s (%" PRId64 " log entries behind).", line, lag);
     else
         tool_progress("%s.", line);
 }
@@ -70,18 +70,18 @@ static void show_progress(struct change *change, const struct json_object *roste
         show(change, "Waiting for a leader", 0);
     } else if (has(joining, "state", "snapshot") || has(joining, "state", "behind")) {
         snprintf(line, sizeof line, "Node %" PRId64 " is %s", change->id,
-                 has(joining, "state", "snapshot") ? "fetching a snapshot" : "catching up");
+                 has(joining, "state", "snapshot") ? "receiving a snapshot" : "catching up");
         show(change, line, number_at(joining, "lag"));
         if (has(joining, "state", "snapshot") || number_at(joining, "lag") < change->lag)
             change->deadline_us = clock_now_us() + change->timeout_us;
         change->lag = number_at(joining, "lag");
     } else if (unfit != NULL && (joining != NULL || change->id == 0)) {
-        snprintf(line, sizeof line, "Waiting: node %" PRId64 " has the state %s", number_at(unfit, "id"),
+        snprintf(line, sizeof line, "Waiting for node %" PRId64 ", whose state is %s", number_at(unfit, "id"),
                  text_at(unfit, "state"));
         show(change, line, 0);
     } else if (joining != NULL && !has(joining, "role", "learner") && item_of(roster, change->leaving_id) != NULL) {
-        snprintf(line, sizeof line, "Node %" PRId64 " has its vote, and node %" PRId64 " is leaving", change->id,
-                 change->leaving_id);
+        snprintf(line, sizeof line, "Node %" PRId64 " is now a voter, and node %" PRId64 " is being removed",
+                 change->id, change->leaving_id);
         show(change, line, 0);
     }
 }
@@ -159,7 +159,7 @@ static enum upshot judge_refusal(struct tool *tool, struct change *change, const
         if (is_done)
             return DONE;
         if (!is_known) {
-            error_raise(&tool->err, &NETWORK_ERROR, "no leader answers");
+            error_raise(&tool->err, &NETWORK_ERROR, "no leader is reachable");
             return AGAIN;
         }
     }
@@ -180,7 +180,7 @@ static enum upshot judge_reply(struct tool *tool, struct change *change, struct 
         !answer_is_error(reply, NO_MEMBER))
         return judge_refusal(tool, change, text);
     change->may_have_begun |= answer_is_error(reply, "UNCERTAIN");
-    error_raise(&tool->err, &NETWORK_ERROR, "%s says: %s", tool->contact->remote.name, text);
+    error_raise(&tool->err, &NETWORK_ERROR, "%s replied: %s", tool->contact->remote.name, text);
     contact_move_on(tool);
     return AGAIN;
 }
@@ -197,7 +197,7 @@ static bool prepare(struct tool *tool, struct change *change, bool *is_done)
             break;
         if ((leader_id = roster_leader(roster)) != 0)
             break;
-        error_raise(&tool->err, &NETWORK_ERROR, "no leader answers; see mailraft status");
+        error_raise(&tool->err, &NETWORK_ERROR, "no leader is reachable; run mailraft status for details");
         contact_move_on(tool);
     }
     if (!change->may_have_begun)
@@ -223,7 +223,7 @@ static enum upshot attempt(struct tool *tool, struct change *change)
     if (await_answer(tool, change)) {
         reply = contact_take(tool);
     } else {
-        error_raise(&tool->err, &NETWORK_ERROR, "%s has not reported the end of the change",
+        error_raise(&tool->err, &NETWORK_ERROR, "%s has not confirmed that the change is complete",
                     tool->contact->remote.name);
         contact_move_on(tool);
     }
@@ -272,11 +272,14 @@ static int refuse_member(struct tool *tool, int64_t id, const struct json_object
     const struct json_object *member = item_of(roster, id);
     if (has(member, "state", "lost-folder"))
         return tool_fail(tool, TOOL_FAILED,
-                         "Node %" PRId64 " does not count, because a member with another data folder has this id. Run "
-                         "mailraft remove %" PRId64 " with the same options, and then repeat this command",
+                         "Node %" PRId64 " does not count toward the quorum, because the cluster already has a member "
+                         "with this id and a different data directory. Run mailraft remove %" PRId64
+                         " with the same options, then run this command again",
                          id, id);
-    return tool_fail(tool, TOOL_ATTENTION, "Node %" PRId64 " does not count now, because %s%s; see mailraft status", id,
-                     member != NULL ? "its state is " : "it is no member", text_at(member, "state"));
+    return tool_fail(tool, TOOL_ATTENTION,
+                     "Node %" PRId64
+                     " does not currently count toward the quorum, because %s%s; run mailraft status for details",
+                     id, member != NULL ? "its state is " : "it is not a member", text_at(member, "state"));
 }
 
 /* Zone and priority come from each node's own config, so the cluster cannot pass them on. */
@@ -287,8 +290,8 @@ static void warn_of_other_place(struct tool *tool, const struct json_object *old
         struct json_object *former = field_at(old, FIELDS[i]);
         if (former != NULL && !json_object_equal(former, field_at(new, FIELDS[i])))
             tool_warn(tool,
-                      "node %" PRId64 " had the %s %s, but node %" PRId64
-                      " does not have it. To keep it, put it into that node's config, and restart the node",
+                      "node %" PRId64 " had the %s %s, but its replacement, node %" PRId64
+                      ", does not. To keep the setting, add it to the new node's config and restart that node",
                       number_at(old, "id"), FIELDS[i], json_object_get_string(former), number_at(new, "id"));
     }
 }
@@ -302,19 +305,21 @@ static int report_result(struct tool *tool, const struct change *change)
     json_object_object_add(tool->result, "members", roster);
     bool is_seen = roster_leader(roster) != 0, has_failed = is_seen && !is_joined(change, roster);
     if (change->kind == TRANSFER && (change->id != 0 || is_complete(change, roster)))
-        tool_say(tool, "Node %" PRId64 " leads.", change->id != 0 ? change->id : roster_leader(roster));
+        tool_say(tool, "Node %" PRId64 " is now the leader.", change->id != 0 ? change->id : roster_leader(roster));
     else if (change->kind == TRANSFER)
-        tool_say(tool, "Node %" PRId64 " has handed over.", change->old_leader_id);
+        tool_say(tool, "Node %" PRId64 " has transferred leadership.", change->old_leader_id);
     else if (change->id != 0 && !has_failed)
-        tool_say(tool, "Node %" PRId64 " is a %s.", change->id, change->kind == ADD_LEARNER ? "learner" : "voter");
+        tool_say(tool, "Node %" PRId64 " is now a %s.", change->id, change->kind == ADD_LEARNER ? "learner" : "voter");
     if (change->leaving_id != 0)
-        tool_say(tool, "Node %" PRId64 " is removed. Stop it, and delete its data_dir.", change->leaving_id);
+        tool_say(tool, "Node %" PRId64 " has been removed. Stop it, and delete its data directory.",
+                 change->leaving_id);
     int voters = count_voters(roster, false), working = count_voters(roster, true);
     if (!is_seen)
-        tool_warn(tool, "the leader has confirmed the change, but the members were not seen after it");
+        tool_warn(tool, "the leader confirmed the change, but the list of members could not be read afterwards");
     else if (change->leaving_id != 0 && working <= voters / 2 + 1)
-        tool_warn(tool, "the cluster now survives no failure: %d of its %d voters work, and it needs %d", working,
-                  voters, voters / 2 + 1);
+        tool_warn(tool,
+                  "the cluster cannot tolerate another node failure: %d of its %d voters are working, and it needs %d",
+                  working, voters, voters / 2 + 1);
     return has_failed ? refuse_member(tool, change->id, roster) : TOOL_DONE;
 }
 
@@ -343,17 +348,19 @@ static int carry_out(struct tool *tool, struct change change)
     if (upshot == DONE)
         return report_result(tool, &change);
     if (upshot == AGAIN && change.may_have_begun && error_is(&tool->err, &NETWORK_ERROR))
-        return tool_fail(
-            tool, TOOL_UNKNOWN, "No progress within --timeout: %s. The change may go on: %s", tool->err.message,
-            change.kind == TRANSFER ? "see mailraft status" : "repeat the command to wait for it, or send RAFT CANCEL");
+        return tool_fail(tool, TOOL_UNKNOWN, "No progress within --timeout: %s. The change may still be running: %s",
+                         tool->err.message,
+                         change.kind == TRANSFER
+                             ? "run mailraft status to check"
+                             : "run the command again to keep waiting, or send RAFT CANCEL to abort it");
     if (upshot == AGAIN)
-        error_prefix(&tool->err, "Nothing was changed within --timeout");
+        error_prefix(&tool->err, "Timed out, and nothing was changed");
     return tool_failed(tool);
 }
 
 static bool read_id(struct tool *tool, int position, int64_t *id)
 {
-    return tool_number(tool, "a node's id", tool->arguments[position], 1, INT32_MAX, id);
+    return tool_number(tool, "a node id", tool->arguments[position], 1, INT32_MAX, id);
 }
 
 static int run_add(struct tool *tool)
@@ -390,20 +397,23 @@ static int run_transfer(struct tool *tool)
 
 /* add takes all of these, and the others all but the first. */
 static const struct tool_option OPTIONS[] = {
-    {"learner", NULL, "give the nodes all data, but no vote"},
-    {"timeout", "SECONDS", "give up after this long without progress. Default: 120"},
+    {"learner", NULL, "add the nodes as learners, which replicate all data but do not vote"},
+    {"timeout", "SECONDS", "give up after this long without progress (default: 120)"},
     {.name = NULL},
 };
 
-#define START_IT "Start a new node with an empty data_dir, and a config that lists all members and itself.\n"
+#define START_IT                                                                                                       \
+    "First start the new node with an empty data directory, and a config that lists itself and all current members.\n" \
+    "The node becomes a voter once it has caught up with the leader.\n"
 
 const struct subcommand ADD_COMMAND = {
     .name = "add",
     .arguments = "ID...",
     .least = 1,
     .most = MEMBERS_MAX,
-    .summary = "add nodes, and give each a vote when it has caught up",
+    .summary = "add nodes to the cluster",
     .details = START_IT,
+    .examples = {"sudo mailraft add 4 5", "sudo mailraft add --learner 6"},
     .options = OPTIONS,
     .run = run_add,
 };
@@ -413,7 +423,8 @@ const struct subcommand REMOVE_COMMAND = {
     .arguments = "ID",
     .least = 1,
     .most = 1,
-    .summary = "remove a member, whether it runs or not",
+    .summary = "remove a node from the cluster, whether or not it is running",
+    .examples = {"sudo mailraft remove 3"},
     .options = OPTIONS + 1,
     .run = run_remove,
 };
@@ -423,8 +434,9 @@ const struct subcommand REPLACE_COMMAND = {
     .arguments = "OLD NEW",
     .least = 2,
     .most = 2,
-    .summary = "give a new node a vote, and then remove an old member",
+    .summary = "add the node NEW to the cluster, then remove the node OLD",
     .details = START_IT,
+    .examples = {"sudo mailraft replace 3 4"},
     .options = OPTIONS + 1,
     .run = run_replace,
 };
@@ -433,7 +445,8 @@ const struct subcommand TRANSFER_COMMAND = {
     .name = "transfer",
     .arguments = "[ID]",
     .most = 1,
-    .summary = "make this voter the leader, or let the leader choose its successor",
+    .summary = "transfer leadership to the given node, or to one that the leader chooses",
+    .examples = {"sudo mailraft transfer", "sudo mailraft transfer 2"},
     .options = OPTIONS + 1,
     .run = run_transfer,
 };

@@ -89,7 +89,7 @@ static void check_health(struct checkup *checkup)
     JSON_FOR_EACH (line, field_at(summary, "lines"))
         snprintf(text + strlen(text), sizeof text - strlen(text), " %s", json_object_get_string(line));
     if (strcmp(text_at(summary, "tone"), "good") != 0)
-        find(checkup, 0, "See `mailraft status`, and the manual's page on troubleshooting.", "%s", text);
+        find(checkup, 0, "Run `mailraft status` for details, and see troubleshooting.md in the manual.", "%s", text);
     JSON_FOR_EACH (member, members_of(checkup))
         if (field_at(checkup->survey, "partial") != NULL ||
             (flag_at(member, "answers") && field_at(member, "figures") == NULL))
@@ -103,12 +103,13 @@ static void check_voters(struct checkup *checkup)
         miss(checkup, 0);
     else if (count < 3)
         find(checkup, 0,
-             "Give nodes on further machines a vote with `mailraft add`, until there are three. If the node has no "
-             "JSON config, begin with `mailraft init --grow`.",
-             "The cluster has %s, so it stops if one machine fails.", count == 1 ? "one voter" : "two voters");
+             "Add nodes on other machines with `mailraft add` until there are three voters. If this is a standalone "
+             "node without a JSON config, run `mailraft init --grow` first.",
+             "The cluster has only %s, so it becomes unavailable if one machine fails.",
+             count == 1 ? "one voter" : "two voters");
     else if (count % 2 == 0)
         find(checkup, 0, "Add a voter with `mailraft add`, or remove one with `mailraft remove`.",
-             "%d voters survive no more failures than %d.", count, count - 1);
+             "A cluster of %d voters tolerates no more node failures than a cluster of %d.", count, count - 1);
 }
 
 /* Nodes that do not name their machine are compared by their hosts. Different hosts prove nothing. */
@@ -137,9 +138,11 @@ static void check_machines(struct checkup *checkup)
                 first_id = number_at(other, "id");
         if (together > 1)
             find(checkup, number_at(member, "id"),
-                 "Give each voter a machine of its own: start a node there, and use `mailraft replace OLD NEW`.",
-                 "%d voters run on the machine of node %" PRId64 ". If it fails, %s.", together, first_id,
-                 voters - together > voters / 2 ? "they fail together" : "the cluster stops");
+                 "Run each voter on its own machine: start a new node on another machine, then run `mailraft replace "
+                 "OLD NEW`.",
+                 "%d voters run on the same machine (that of node %" PRId64 "). If that machine fails, %s.", together,
+                 first_id,
+                 voters - together > voters / 2 ? "they all fail at once" : "the cluster becomes unavailable");
         else if (voters > 1 && field_at(setup_of(member), "machine") == NULL)
             miss(checkup, number_at(member, "id"));
     }
@@ -166,8 +169,10 @@ static void check_zones(struct checkup *checkup)
             miss(checkup, number_at(member, "id"));
         else if (flag_at(member, "voter") && voters - together <= voters / 2)
             find(checkup, number_at(member, "id"),
-                 "Spread the voters over three zones: start a node in another one, and use `mailraft replace OLD NEW`.",
-                 "The zone %s holds %d of the %d voters. If it fails, the cluster stops.", zone, together, voters);
+                 "Spread the voters over three zones: start a new node in another zone, then run `mailraft replace OLD "
+                 "NEW`.",
+                 "Zone %s contains %d of the %d voters. If that zone fails, the cluster becomes unavailable.", zone,
+                 together, voters);
     }
 }
 
@@ -186,7 +191,7 @@ static void check_round_trip(struct checkup *checkup)
 {
     if (checkup->round_trip_us < 0)
         miss(checkup, 0);
-    snprintf(checkup->measured, sizeof checkup->measured, " These take %.1f and %.1f ms.",
+    snprintf(checkup->measured, sizeof checkup->measured, " Measured: round trip %.1f ms, sync %.1f ms.",
              (double)checkup->round_trip_us / 1000, (double)slowest_sync_us(checkup) / 1000);
 }
 
@@ -202,14 +207,16 @@ static void check_timeouts(struct checkup *checkup, int64_t id, const struct jso
         int64_t min_ms = (2 * (round_trip_us + sync_us) / 1000 / TIMEOUT_STEP_MS + 1) * TIMEOUT_STEP_MS;
         snprintf(cure, sizeof cure,
                  "Set \"election_timeout_ms\": {\"min\": %" PRId64 ", \"max\": %" PRId64
-                 "} and \"heartbeat_ms\": %" PRId64 " on all nodes, and restart one at a time.",
+                 "} and \"heartbeat_ms\": %" PRId64 " on all nodes, then restart them one at a time.",
                  min_ms, 2 * min_ms, min_ms / 3);
         find(checkup, id, cure,
-             "The election timeout begins at %" PRId64 " ms, but a round trip takes %.1f ms, and a slow sync %.1f ms.",
+             "The minimum election timeout of %" PRId64 " ms is too short and can cause needless elections: a network "
+             "round trip takes %.1f ms, and a slow disk sync takes %.1f ms.",
              min_us / 1000, (double)round_trip_us / 1000, (double)sync_us / 1000);
     } else if (min_us < 2 * heartbeat_us) {
-        find(checkup, id, "Give all nodes the same election_timeout_ms and heartbeat_ms.",
-             "The election timeout begins at %" PRId64 " ms, but the leader sends a heartbeat only every %" PRId64
+        find(checkup, id, "Use the same election_timeout_ms and heartbeat_ms on all nodes.",
+             "The minimum election timeout of %" PRId64
+             " ms is too short and can cause needless elections: the leader sends a heartbeat only every %" PRId64
              " ms.",
              min_us / 1000, heartbeat_us / 1000);
     }
@@ -219,27 +226,27 @@ static void check_timeouts(struct checkup *checkup, int64_t id, const struct jso
 
 static void check_ports(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
-    static const char USE_TLS[] = "Require TLS: the manual's page on TLS and passwords shows how, without a stop.";
+    static const char USE_TLS[] = "Require TLS. See security.md in the manual for how to do that without downtime.";
     const struct json_object *peers = field_at(setup, "peers"), *clients = field_at(setup, "clients");
     if (flag_at(peers, "reachable") && !flag_at(peers, "authenticated"))
         find(checkup, id, "Require TLS for peers, or set cluster.secret.",
-             "Anybody who reaches the port for peers can pose as a member.");
+             "The peer port is not authenticated, so anyone who can reach it can impersonate a cluster member.");
     else if (flag_at(peers, "reachable") && !flag_at(peers, "encrypted"))
-        find(checkup, id, USE_TLS, "The port for peers takes connections that are not encrypted.");
+        find(checkup, id, USE_TLS, "The peer port accepts unencrypted connections.");
     if (flag_at(clients, "reachable") && !flag_at(clients, "authenticated") && !checkup->acl_guards_default)
         find(checkup, id, "Set requirepass, or listen on 127.0.0.1 only.",
-             "Anybody who reaches the port for clients gets in without a password.");
+             "Anyone who can reach the client port can connect without a password.");
     else if (flag_at(clients, "reachable") && !flag_at(clients, "encrypted"))
-        find(checkup, id, USE_TLS, "The port for clients takes passwords and data that are not encrypted.");
+        find(checkup, id, USE_TLS, "The client port accepts unencrypted connections, which expose passwords and data.");
     if (flag_at(setup, "unlocks_default_user"))
         find(checkup, id, "Remove unlock_default_user from the config, and restart the node.",
-             "The default user has all rights, whatever ACL says.");
+             "unlock_default_user is set, so the default user has all permissions regardless of its ACL rules.");
 }
 
 static void check_certificate(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
-    static const char CURE[] =
-        "Run `mailraft init --renew`, or ask your own authority. The node loads the new files by itself.";
+    static const char CURE[] = "Run `mailraft init --renew`, or get a new certificate from your own CA. The node "
+                               "reloads the files automatically.";
     int64_t left_s = number_at(setup, "certificate_left_s"), lifetime_s = number_at(setup, "certificate_lifetime_s");
     bool is_fresh = lifetime_s > 0 && left_s > lifetime_s / 3; /* versions before 1.2 report no lifetime */
     if (field_at(setup, "certificate_left_s") == NULL || left_s >= RENEW_WITHIN_S || is_fresh)
@@ -255,27 +262,30 @@ static void check_certificate(struct checkup *checkup, int64_t id, const struct 
 
 static void check_credentials(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
-    static const char COPY[] = "Give all nodes the same value: the manual's page on TLS and passwords shows how.";
+    static const char COPY[] = "Use the same value on all nodes. See security.md in the manual for the steps.";
     if (field_at(setup, "refused") == NULL && item_at(members_of(checkup), 1) != NULL)
         miss(checkup, id);
     if (flag_at(setup, "has_password") && flag_at(setup, "has_acl_password"))
-        note(checkup, checkup->notes, id, "The default user has a password from ACL, but requirepass still logs in.",
-             "If requirepass was meant to be replaced, change it in the config or the password file of each node.");
+        note(checkup, checkup->notes, id,
+             "The default user has a password set with ACL, but the requirepass password is also still accepted.",
+             "To retire the requirepass password, change it in the config or the password file of each node.");
     if (flag_at(setup, "has_two_values"))
         snprintf(checkup->measured, sizeof checkup->measured,
-                 " A change is unfinished: node %" PRId64 " accepts two values.", id);
+                 " A rotation has not been finished: node %" PRId64 " still accepts two values.", id);
     JSON_FOR_EACH (other, field_at(setup, "refused")) {
         int64_t other_id = number_at(other, "id");
         struct json_object *back = item_of(field_at(setup_of(item_of(members_of(checkup), other_id)), "refused"), id);
         bool is_first = id < other_id || back == NULL; /* both ends report the same pair */
         if (flag_at(other, "password") && is_first)
-            find(checkup, id, COPY, "requirepass differs at node %" PRId64 ", so some clients are refused.", other_id);
-        if (flag_at(other, "secret") && is_first)
-            find(checkup, id, COPY, "cluster.secret differs at node %" PRId64 ", so a new connection would fail.",
+            find(checkup, id, COPY, "requirepass is different on node %" PRId64 ", so some clients cannot log in.",
                  other_id);
+        if (flag_at(other, "secret") && is_first)
+            find(checkup, id, COPY,
+                 "cluster.secret is different on node %" PRId64 ", so the two nodes could not reconnect.", other_id);
         if (flag_at(other, "certificate"))
-            find(checkup, id, "Put the authority of that certificate into tls.ca_file.",
-                 "The certificate of node %" PRId64 " would be refused.", other_id);
+            find(checkup, id, "Add the CA that issued that certificate to tls.ca_file.",
+                 "The certificate of node %" PRId64 " is not trusted, and would be rejected at the next connection.",
+                 other_id);
     }
 }
 
@@ -296,8 +306,9 @@ static void check_settings(struct checkup *checkup, int64_t id, const struct jso
             differs |= theirs != NULL && !json_object_equal(theirs, lh_entry_v(each));
         }
         if (differs)
-            find(checkup, id, "Give all nodes the same value, and restart one at a time.",
-                 "%s differs between the members. Here it is %s.", name, json_object_to_json_string(lh_entry_v(each)));
+            find(checkup, id, "Use the same value on all nodes, and restart them one at a time.",
+                 "%s is not the same on all nodes. The value here is %s.", name,
+                 json_object_to_json_string(lh_entry_v(each)));
     }
 }
 
@@ -315,14 +326,14 @@ static void check_data_size(struct checkup *checkup)
         int64_t real = number_at(field_at(member, "figures"), "growth_limit_bytes");
         if (real > 0 && real < limit && fixed > MEMORY_FULL * (double)real)
             find(checkup, number_at(member, "id"), "Delete data, or give the node more memory.",
-                 "The data takes %s, and the node's memory is nearly full. Then writes are refused.",
+                 "The dataset uses %s, and the node is almost out of memory. When it runs out, writes are rejected.",
                  size_text((uint64_t)used, used_text));
     }
     if (limit > 0 && fixed > MEMORY_FULL * (double)limit)
         find(checkup, 0,
-             "Delete data, or raise the limit: max_memory_bytes on all members, and maxmemory if it is set.",
-             "The data takes %s of %s. At the limit, writes are refused.", size_text((uint64_t)used, used_text),
-             size_text((uint64_t)limit, limit_text));
+             "Delete data, or raise the limit: max_memory_bytes on all nodes, and also maxmemory if it is set.",
+             "The dataset uses %s of its limit of %s. At the limit, writes are rejected.",
+             size_text((uint64_t)used, used_text), size_text((uint64_t)limit, limit_text));
 }
 
 static void check_memory(struct checkup *checkup, int64_t id, const struct json_object *setup)
@@ -334,24 +345,27 @@ static void check_memory(struct checkup *checkup, int64_t id, const struct json_
             largest = number_at(setup_of(member), "memory_bytes_max");
     size_text((uint64_t)own, own_text);
     if (!flag_at(setup, "memory_fits"))
-        find(checkup, id, "Set a lower max_memory_bytes, or give the node more memory.",
-             "The data may take %s, but the process can have only %s in all. It may be killed before the limit acts.",
+        find(checkup, id, "Lower max_memory_bytes, or give the node more memory.",
+             "The dataset may grow to %s, but only %s is available to the whole process. The process may run out of "
+             "memory and be killed before the dataset reaches its limit.",
              own_text, size_text((uint64_t)number_at(setup, "available_bytes"), text));
     if (own <= largest / 2)
-        find(checkup, id, "Give all members the same max_memory_bytes, and the memory for it.",
-             "A limit of %s holds the whole cluster back. Another member allows %s.", own_text,
-             size_text((uint64_t)largest, text));
+        find(checkup, id, "Set the same max_memory_bytes on all nodes, and give each node enough memory for it.",
+             "The memory limit of %s applies to the whole cluster, because the lowest limit wins. Another node allows "
+             "%s.",
+             own_text, size_text((uint64_t)largest, text));
 }
 
 static void check_files(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
     if (flag_at(setup, "dump_failed"))
-        find(checkup, id, "Mend the cause, which the node's log names, and send SAVE.",
-             "The dump cannot be renewed, so a backup that copies it gets old data.");
+        find(checkup, id, "Look up the cause in the node's log, fix it, and run SAVE.",
+             "The node cannot update its RDB dump file, so a backup that copies this file gets stale data.");
     JSON_FOR_EACH (file, field_at(setup, "outdated"))
-        find(checkup, id,
-             "Make backups with mailraft backup. Move Redis's files away, unless another server uses them.",
-             "%s is not renewed, so a backup that copies it gets old data.", text_at(file, "path"));
+        find(
+            checkup, id,
+            "Take backups with `mailraft backup`. Move the old Redis files elsewhere, unless another server uses them.",
+            "mailraft does not update %s, so a backup that copies this file gets stale data.", text_at(file, "path"));
 }
 
 /* One member's history is enough to undo a mistake. */
@@ -360,8 +374,10 @@ static void check_any_history(struct checkup *checkup)
     JSON_FOR_EACH (member, members_of(checkup))
         if (setup_of(member) == NULL || number_at(setup_of(member), "history_wanted_us") > 0)
             return;
-    find(checkup, 0, "Set \"history_ms\": 86400000 in the JSON config for a day, and restart one node at a time.",
-         "No node keeps a history, so a FLUSHALL or DEL cannot be undone.");
+    find(checkup, 0,
+         "To keep one day of history, set \"history_ms\": 86400000 in the JSON config, and restart the nodes one at a "
+         "time.",
+         "No node keeps a point-in-time history, so an accidental FLUSHALL or DEL cannot be undone.");
 }
 
 static void check_history(struct checkup *checkup, int64_t id, const struct json_object *setup)
@@ -369,12 +385,13 @@ static void check_history(struct checkup *checkup, int64_t id, const struct json
     char needed_text[SIZE_TEXT_MAX], room_text[SIZE_TEXT_MAX];
     int64_t needed = number_at(setup, "undo_bytes"), room = number_at(setup, "undo_bytes_max");
     if (number_at(setup, "history_wanted_us") > 0 && needed > room)
-        find(checkup, id, "Raise history_bytes if it is set, or make room on the disk.",
-             "A flush could not be undone. That needs %s of history, and there is room for about %s.",
+        find(checkup, id, "Raise history_bytes if it is set, or free some disk space.",
+             "The point-in-time history is too small to undo a FLUSHALL: it needs %s, but only about %s is available.",
              size_text((uint64_t)needed, needed_text), size_text((uint64_t)room, room_text));
     if (flag_at(setup, "history_cut_short"))
-        find(checkup, id, "Raise history_bytes, or make room on the disk.",
-             "For lack of space, the history reaches back only %" PRId64 " of %" PRId64 " minutes.",
+        find(checkup, id, "Raise history_bytes, or free some disk space.",
+             "The point-in-time history is short of disk space, and covers only %" PRId64 " of the configured %" PRId64
+             " minutes.",
              number_at(setup, "history_us") / 60000000, number_at(setup, "history_wanted_us") / 60000000);
 }
 
@@ -403,11 +420,14 @@ static void check_versions(struct checkup *checkup)
         if (version_of(checkup, member) == NULL)
             miss(checkup, id);
         else if (are_mixed)
-            find(checkup, id, "Finish the upgrade, one node at a time.", "The versions differ. This one is %s.",
-                 version_of(checkup, member));
+            find(checkup, id, "Finish the upgrade, one node at a time.",
+                 "The nodes run different versions. The version here is %s.", version_of(checkup, member));
         else if (number_at(setup, "feature_allowed") < number_at(setup, "feature_highest"))
-            find(checkup, id, "Remove feature_level_max once you no longer want to go back, and restart the node.",
-                 "feature_level_max holds the cluster at level %" PRId64 " of %" PRId64 ".",
+            find(checkup, id,
+                 "When you no longer need to be able to downgrade, remove feature_level_max (feature-level-max in a "
+                 "redis.conf) and restart the node.",
+                 "feature_level_max keeps the cluster at feature level %" PRId64
+                 ", although this version supports level %" PRId64 ".",
                  number_at(setup, "feature_allowed"), number_at(setup, "feature_highest"));
     }
 }
@@ -415,19 +435,23 @@ static void check_versions(struct checkup *checkup)
 /* ---- The table ---- */
 
 const struct check_rule CHECK_RULES[] = {
-    {"health", "The cluster has a leader, and no member needs attention.", check_health, NULL},
+    {"health", "The cluster has a leader, and all nodes are healthy.", check_health, NULL},
     {"voters", "The number of voters is odd, and at least three.", check_voters, NULL},
     {"machines", "No two voters share a machine.", check_machines, NULL},
-    {"zones", "No zone that the configs name holds a majority of the voters.", check_zones, NULL},
-    {"timeouts", "The timeouts are longer than a round trip and a slow sync.", check_round_trip, check_timeouts},
-    {"ports", "Peers and clients on other machines need TLS and a login, or reach no port.", NULL, check_ports},
-    {"certificates", "Each certificate has 30 days left, or a third of its life.", NULL, check_certificate},
-    {"credentials", "The members accept each other's password, secret and certificate.", NULL, check_credentials},
-    {"settings", "The members agree in the settings that must be the same.", NULL, check_settings},
-    {"memory", "The data fits into its limit, and the limit into each node's memory.", check_data_size, check_memory},
-    {"history", "A history is kept, and lacks no space.", check_any_history, check_history},
-    {"files", "No outdated file of Redis could be taken for a backup.", NULL, check_files},
-    {"versions", "All nodes run one version, and allow all its features.", check_versions, NULL},
+    {"zones", "No configured zone contains a majority of the voters.", check_zones, NULL},
+    {"timeouts", "The timeouts are longer than a network round trip plus a slow disk sync.", check_round_trip,
+     check_timeouts},
+    {"ports", "Connections from other machines either need TLS and authentication, or are not possible.", NULL,
+     check_ports},
+    {"certificates", "Every certificate has at least 30 days or a third of its lifetime left.", NULL,
+     check_certificate},
+    {"credentials", "The nodes accept each other's password, cluster secret and certificate.", NULL, check_credentials},
+    {"settings", "The settings that must be the same on all nodes are the same.", NULL, check_settings},
+    {"memory", "The dataset fits within the memory limit, and every node has enough memory for that limit.",
+     check_data_size, check_memory},
+    {"history", "Point-in-time history is enabled and has enough disk space.", check_any_history, check_history},
+    {"files", "There are no stale Redis files that could be mistaken for a backup.", NULL, check_files},
+    {"versions", "All nodes run the same version, with all its features enabled.", check_versions, NULL},
     {.name = NULL},
 };
 

@@ -21,15 +21,15 @@
 #define SILENCE_S 10 /* longer than a node without a leader takes to say so, by default */
 
 const struct tool_option CONTACT_OPTIONS[] = {
-    {"config", "FILE", "find the cluster in this config. Default: ./" NEAR_CONFIG ", " SYSTEM_CONFIG},
-    {"id", "N", "this machine's node, if neither the config nor " SERVICE_OPTIONS " names it"},
-    {"node", "HOST:PORT", "call only this node, with the config's password and TLS"},
+    {"config", "FILE", "a node's config file. Default: ./" NEAR_CONFIG ", then " SYSTEM_CONFIG},
+    {"id", "N", "the id of the local node, if it is not set in the config or in " SERVICE_OPTIONS ""},
+    {"node", "HOST:PORT", "connect only to this node, using the password and TLS settings from the config"},
     {"url", "URL", "redis://[USER@]HOST[:PORT], rediss://... for TLS, or unix://PATH. Default: $MAILRAFT_URL"},
     {"user", "NAME", "log in as this user"},
-    {"password-file", "FILE", "a file, a pipe, or - for standard input. Default: the config's, or $REDISCLI_AUTH"},
-    {"tls-ca", "FILE", "use TLS, and trust these authorities"},
-    {"tls-cert", "FILE", "show this client certificate"},
-    {"tls-key", "FILE", "the key of that certificate"},
+    {"password-file", "FILE", "read the password from FILE (- for stdin). Default: the config, then $REDISCLI_AUTH"},
+    {"tls-ca", "FILE", "connect with TLS, and trust the CA certificates in FILE"},
+    {"tls-cert", "FILE", "the client certificate for TLS"},
+    {"tls-key", "FILE", "the private key of the client certificate"},
     {.name = NULL},
 };
 
@@ -124,14 +124,16 @@ static bool read_config(struct tool *tool)
         return true;
     if (!tool_flag(tool, "config") && strcmp(path, NEAR_CONFIG) == 0 && !is_trusted(path))
         return error_raise(&tool->err, &CONFIG_ERROR,
-                           "./%s belongs to another user; to trust it, name it with --config", path);
+                           "./%s was not used, because another user owns it. If you trust it, pass it with --config",
+                           path);
     if (access(path, R_OK) != 0 && errno == EACCES)
-        return error_raise(&tool->err, &CONFIG_ERROR, "you may not read %s; use sudo, or --url", path);
+        return error_raise(&tool->err, &CONFIG_ERROR, "no permission to read %s; use sudo, or connect with --url",
+                           path);
     struct stat status;
     if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
         return error_raise(&tool->err, &CONFIG_ERROR,
-                           "%s is a folder; give --config a node's " NEAR_CONFIG
-                           ". In the folder of init, that is " INIT_CONFIG,
+                           "%s is a directory; --config needs a node's " NEAR_CONFIG
+                           ". In a directory created by init, use " INIT_CONFIG,
                            path);
     struct config *config = memory_new(sizeof *config);
     if (choose_id(contact, path, &id, &tool->err) && config_read(path, (raft_id)id, config, &tool->err))
@@ -149,7 +151,7 @@ struct config *contact_local_config(struct tool *tool)
     if (config == NULL)
         error_raise(&tool->err, &CONFIG_ERROR, CONTACT_NO_CONFIG);
     else if (!tool->contact->knows_id)
-        error_raise(&tool->err, &CONFIG_ERROR, "%s does not say which node this is; use --id", config->path);
+        error_raise(&tool->err, &CONFIG_ERROR, "%s does not set the id of the local node; use --id", config->path);
     return tool->contact->knows_id ? config : NULL;
 }
 
@@ -215,7 +217,7 @@ static bool take_members(struct contact *contact, struct mailraft_error *err)
         add_candidate(contact,
                       (struct candidate){config->node.members.list[i].client, .id = config->node.members.list[i].id});
     return contact->address_count > 0 ||
-           error_raise(err, &CONFIG_ERROR, "%s has no address for clients; use --node", config->path);
+           error_raise(err, &CONFIG_ERROR, "%s has no client address; use --node HOST:PORT", config->path);
 }
 
 static bool take_url(struct contact *contact, const char *text, struct mailraft_error *err)
@@ -223,7 +225,7 @@ static bool take_url(struct contact *contact, const char *text, struct mailraft_
     if (!url_parse(text, &contact->url, err))
         return false;
     if (contact->url.path[0] != '\0' && strcmp(contact->url.path, "0") != 0)
-        return error_raise(err, &CONFIG_ERROR, "a URL must end behind its port, or with /0");
+        return error_raise(err, &CONFIG_ERROR, "the URL must end after the port, or with /0");
     add_candidate(contact, (struct candidate){contact->url.address, .id = 0});
     return true;
 }
@@ -234,7 +236,7 @@ static bool find_addresses(struct tool *tool, struct contact *contact)
     const char *node = tool_option(tool, "node"), *inherited = variable("MAILRAFT_URL");
     bool good;
     if (url != NULL && node != NULL)
-        return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --url and --node");
+        return error_raise(&tool->err, &CONFIG_ERROR, "--url and --node cannot be used together");
     if (url != NULL) {
         good = take_url(contact, url, &tool->err);
         url_hide_password(url);
@@ -270,9 +272,9 @@ static bool find_tls(struct tool *tool, struct contact *contact)
         settings->key = config->tls_files.key;
     }
     if ((settings->certificate == NULL) != (settings->key == NULL))
-        return error_raise(&tool->err, &CONFIG_ERROR, "--tls-cert and --tls-key must be given together");
+        return error_raise(&tool->err, &CONFIG_ERROR, "--tls-cert and --tls-key must be used together");
     return settings->key == NULL || settings->authorities != NULL ||
-           error_raise(&tool->err, &CONFIG_ERROR, "a client certificate needs --tls-ca, or a URL with rediss://");
+           error_raise(&tool->err, &CONFIG_ERROR, "--tls-cert also needs --tls-ca, or a rediss:// URL");
 }
 
 /* Finds the setting of the default user's password: that of the config, or that of a lone node (mailraftd/lone/). The
@@ -287,7 +289,7 @@ static bool find_setting(struct tool *tool, struct config_secret *setting)
     snprintf(setting->env, sizeof setting->env, "%s", text != NULL ? "MAILRAFT_PASSWORD" : "");
     snprintf(setting->file, sizeof setting->file, "%s", file != NULL ? file : "");
     return text == NULL || file == NULL ||
-           error_raise(&tool->err, &CONFIG_ERROR, "use only one of MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE");
+           error_raise(&tool->err, &CONFIG_ERROR, "set only one of MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE");
 }
 
 /* If no setting has a password, ACL may still have given the default user one. */
@@ -312,7 +314,8 @@ static bool read_passwords(struct tool *tool, struct contact *contact)
     else if (inherited != NULL)
         snprintf(source.text, sizeof source.text, "%s", inherited);
     else if (user != NULL)
-        return error_raise(&tool->err, &CONFIG_ERROR, "a user needs a password; use --password-file or $REDISCLI_AUTH");
+        return error_raise(&tool->err, &CONFIG_ERROR,
+                           "no password was given for the user; use --password-file or $REDISCLI_AUTH");
     else if (config_secret_is_given(&configured))
         return false;
     return secret_file_read("password", &source, 1, &contact->passwords, &tool->err);
@@ -363,9 +366,9 @@ static void warn_of_unused_options(struct tool *tool, const struct contact *cont
     if (tool_flag(tool, "id") && contact->config == NULL)
         tool_warn(tool, "--id has no effect without a config");
     if (contact->url.address.host[0] != '\0' && contact->settings.address.port == 0 && tool_flag(tool, "tls-ca"))
-        tool_warn(tool, "the options for TLS have no effect on a Unix socket");
+        tool_warn(tool, "the TLS options have no effect on a Unix socket");
     if (contact->url.user[0] != '\0' && strcmp(contact->url.user, contact->settings.user) != 0)
-        tool_warn(tool, "--user replaces the user of the URL");
+        tool_warn(tool, "--user overrides the user in the URL");
 }
 
 /* Makes an address the current one. The config's port for operators fits only members with the config's port for
@@ -431,7 +434,7 @@ static bool is_mailraft(struct remote *remote)
     if (error_is(remote->err, &NETWORK_ERROR))
         return false;
     error_raise(remote->err, &SERVER_ERROR,
-                "The server at %s is no mailraft. Name the cluster with --config, --url or $MAILRAFT_URL",
+                "The server at %s is not a mailraft node. Specify the cluster with --config, --url or $MAILRAFT_URL",
                 remote->name);
     remote->err->os_errno = ENOTSUP;
     return false;
@@ -492,7 +495,7 @@ static void note_own_refusal(struct contact *contact, const struct mailraft_erro
     bool refuses = !contact->is_connected && (error_is(err, &PROTOCOL_ERROR) || error_is(err, &SERVER_ERROR));
     contact->own_refusal = refuses ? *err : (struct mailraft_error){.class = NULL};
     if (contact->is_connected && transport_is_at_second_port(contact->remote.transport))
-        error_raise(&contact->own_refusal, &CONNECT_ERROR, "only its port for operators answers");
+        error_raise(&contact->own_refusal, &CONNECT_ERROR, "it is reachable only on its operator port");
 }
 
 /* Takes the first node in their order that answers. *worst: gets the most telling error. */
@@ -529,10 +532,11 @@ void contact_advise(struct tool *tool)
     const char *trusted = tool->contact->settings.authorities;
     const char *near = access(INIT_CONFIG, F_OK) == 0 ? INIT_CONFIG : INIT_FOLDER "/" INIT_CONFIG;
     if (uses_default_address(tool) && access(near, F_OK) == 0)
-        error_raise(&tool->err, cause.class, "%s. For the cluster of init, add --config %s", cause.message, near);
+        error_raise(&tool->err, cause.class, "%s. To connect to the cluster created by init, add --config %s",
+                    cause.message, near);
     else if (trusted != NULL && strcmp(trusted, CLIENT_SYSTEM_AUTHORITIES) == 0 &&
              strstr(cause.message, "certificate of") != NULL)
-        error_raise(&tool->err, cause.class, "%s. Name the cluster's ca.crt with --tls-ca", cause.message);
+        error_raise(&tool->err, cause.class, "%s. Pass the cluster's ca.crt with --tls-ca", cause.message);
     tool->err.os_errno = cause.os_errno;
 }
 
@@ -549,11 +553,14 @@ struct remote *contact_connect(struct tool *tool)
     tool->err = worst;
     if (error_is(&worst, &PROTOCOL_ERROR) && contact->settings.certificate != NULL && !tool_flag(tool, "tls-cert"))
         error_raise(&tool->err, &PROTOCOL_ERROR,
-                    "%s; we showed the node's certificate, so try --tls-cert and --tls-key", worst.message);
+                    "%s; the node's own certificate was sent as the client certificate. Try another with --tls-cert "
+                    "and --tls-key",
+                    worst.message);
     if (uses_default_address(tool) && access(SYSTEM_CONFIG, F_OK) != 0 && errno == EACCES)
-        error_prefix(&tool->err, "You may not read " SYSTEM_CONFIG " without sudo, so the default address was tried");
+        error_prefix(&tool->err,
+                     "No permission to read " SYSTEM_CONFIG " (use sudo), so the default address was tried");
     if (error_is(&worst, &NETWORK_ERROR) && contact->address_count > 1)
-        error_prefix(&tool->err, "None of %d addresses answers", contact->address_count);
+        error_prefix(&tool->err, "None of the %d addresses is reachable", contact->address_count);
     contact_advise(tool);
     return NULL;
 }
@@ -590,7 +597,8 @@ struct answer contact_query(struct tool *tool, const char *const *words)
             remote->failed = false;
         }
         if (answer_is_error(reply, NO_MEMBER))
-            error_raise(&tool->err, &NETWORK_ERROR, "%s is not a member, and no member answers", remote->name);
+            error_raise(&tool->err, &NETWORK_ERROR, "%s is not a member of the cluster, and no member is reachable",
+                        remote->name);
         if (!error_is(&tool->err, &NETWORK_ERROR) || tried >= tool->contact->address_count)
             break;
         if (reply.type == '-')

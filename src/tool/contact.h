@@ -60,7 +60,7 @@ struct contact *contact_add(struct tool *tool, char *url);
 
 bool contact_has_url(const struct tool *tool); /* whether the user has named one; call it after contact_find() */
 
-#define CONTACT_NO_CONFIG "this needs the config of a node; name it with --config"
+#define CONTACT_NO_CONFIG "this command needs a node's config file; pass it with --config"
 
 /* Returns the config of this machine's node, for its data_dir. Fails if there is none, or if its id is not known. Reads
  * no password. The credentials are not open. */

@@ -93,7 +93,7 @@ static bool print_findings(struct tool *tool, const struct checkup *checkup, str
         if (strcmp(text_at(entry, "check"), checkup->check) != 0)
             continue;
         print_line(tool, result, checkup->check, nodes_text(entry, nodes, sizeof nodes), text_at(entry, "finding"));
-        print_line(tool, "", "", "Cure", text_at(entry, "cure"));
+        print_line(tool, "", "", "Fix", text_at(entry, "cure"));
         is_empty = false;
     }
     return is_empty;
@@ -108,7 +108,8 @@ static bool print_check(struct tool *tool, const struct checkup *checkup)
         if (strcmp(text_at(entry, "check"), checkup->check) != 0)
             continue;
         nodes_text(entry, nodes, sizeof nodes);
-        print_line(tool, "UNSEEN", checkup->check, nodes, nodes[0] != '\0' ? "" : "This needs a leader.");
+        print_line(tool, "UNSEEN", checkup->check, nodes,
+                   nodes[0] != '\0' ? "" : "This check cannot run while the cluster has no leader.");
         has_passed = false;
     }
     return has_passed;
@@ -117,15 +118,17 @@ static bool print_check(struct tool *tool, const struct checkup *checkup)
 static void explain_unseen(struct tool *tool, const struct json_object *survey)
 {
     if (field_at(survey, "partial") != NULL) {
-        tool_say(tool, "Node %" PRId64 " was asked, but %s.", number_at(survey, "id"), text_at(survey, "partial"));
+        tool_say(tool, "Node %" PRId64 " was queried, but %s.", number_at(survey, "id"), text_at(survey, "partial"));
         return;
     }
     JSON_FOR_EACH (member, field_at(survey, "members"))
         if (!flag_at(member, "answers") || field_at(field_at(member, "figures"), "setup") == NULL)
-            tool_say(tool, "Node %" PRId64 " was not seen, because %s.", number_at(member, "id"),
-                     flag_at(member, "answers") ? "its version is older than 0.3" : "it does not answer");
+            tool_say(tool, "Node %" PRId64 " was not checked, because %s.", number_at(member, "id"),
+                     flag_at(member, "answers") ? "its version is older than 0.3" : "it is not responding");
         else if (field_at(field_at(field_at(member, "figures"), "setup"), "settings") == NULL)
-            tool_say(tool, "Node %" PRId64 " was not compared, because its version is older than 1.0.",
+            tool_say(tool,
+                     "The settings of node %" PRId64
+                     " were not compared with the others, because its version is older than 1.0.",
                      number_at(member, "id"));
 }
 
@@ -158,8 +161,10 @@ static bool check_skipped(struct tool *tool, const char *names)
         unknown += *at == ',';
     for (const struct check_rule *rule = CHECK_RULES; rule->name != NULL; rule++)
         unknown -= lists(names, rule->name);
-    return unknown == 0 || error_raise(&tool->err, &CONFIG_ERROR,
-                                       "--skip needs names of checks, each once; see mailraft doctor --help");
+    return unknown == 0 ||
+           error_raise(
+               &tool->err, &CONFIG_ERROR,
+               "--skip needs a comma-separated list of check names, without duplicates; see mailraft doctor --help");
 }
 
 static void run_checks(struct tool *tool, struct checkup *checkup)
@@ -198,7 +203,7 @@ static int run_doctor(struct tool *tool)
     if (problems > 0)
         tool_say(tool, "\n%zu problem%s found.", problems, problems == 1 ? " was" : "s were");
     else
-        tool_say(tool, "\nNo problem was found%s.", unseen > 0 ? ", but not everything was seen" : "");
+        tool_say(tool, "\nNo problem was found%s.", unseen > 0 ? ", but some checks could not run" : "");
     if (unseen > 0)
         explain_unseen(tool, checkup.survey);
     json_object_put(checkup.survey);
@@ -206,15 +211,16 @@ static int run_doctor(struct tool *tool)
 }
 
 static const struct tool_option OPTIONS[] = {
-    {"skip", "CHECK,...", "leave out checks whose risk you accept"},
+    {"skip", "CHECK,...", "skip these checks, for risks that you have decided to accept"},
     {.name = NULL},
 };
 
 const struct subcommand DOCTOR_COMMAND = {
     .name = "doctor",
-    .summary = "judge the cluster for production, and give the cure for each finding",
+    .summary = "check whether the cluster is ready for production, and suggest fixes",
     .details = "The checks are health, voters, machines, zones, timeouts, ports, certificates, credentials, settings,\n"
-               "memory, history and versions.\n",
+               "memory, history, files and versions.\n",
+    .examples = {"sudo mailraft doctor", "sudo mailraft doctor --skip zones,history"},
     .options = OPTIONS,
     .repeatable = {"skip"},
     .run = run_doctor,

@@ -100,11 +100,11 @@ static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *
     }
     json_object_put(survey);
     if (reply.type == 0)
-        snprintf(reason, size, "it has not answered RAFT SURVEY");
+        snprintf(reason, size, "it did not reply to RAFT SURVEY");
     else if (answer_is_error(reply, "ERR unknown"))
         snprintf(reason, size, "its version is older than 0.3");
     else
-        snprintf(reason, size, "it answers RAFT SURVEY with \"%.200s\"", text);
+        snprintf(reason, size, "it replied to RAFT SURVEY with \"%.200s\"", text);
     return NULL;
 }
 
@@ -212,10 +212,10 @@ static void judge_own_node(const struct tool *tool, struct json_object *survey)
     if (config == NULL || tool_flag(tool, "url") || tool_flag(tool, "node"))
         return;
     if (contact->knows_id && field_at(item_of(field_at(survey, "members"), config->node.id), "voter") == NULL)
-        snprintf(finding, sizeof finding, "Node %d, for which %s was read, is not a member", config->node.id,
-                 config->path);
+        snprintf(finding, sizeof finding, "Node %d, the local node according to %s, is not a member of the cluster",
+                 config->node.id, config->path);
     else if (contact->own_refusal.class != NULL)
-        snprintf(finding, sizeof finding, "Node %d turns this client away: %s", config->node.id,
+        snprintf(finding, sizeof finding, "Node %d rejected the connection from this tool: %s", config->node.id,
                  contact->own_refusal.message);
     if (finding[0] != '\0')
         add_finding(survey, finding);

@@ -76,7 +76,7 @@ static void signal_descendants(int signal, pid_t fallback)
     for (const struct dirent *entry; (entry = readdir(processes)) != NULL;) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
         if (is_descendant(pid) && kill(pid, signal) != 0 && errno == EPERM && signal == SIGKILL && !has_complained) {
-            dprintf(STDERR_FILENO, "mailraft: Process %d belongs to another user, and cannot be ended\n", pid);
+            dprintf(STDERR_FILENO, "mailraft: Couldn't kill process %d, because it belongs to another user\n", pid);
             has_complained = true;
         }
     }

@@ -97,7 +97,8 @@ static bool learn_members(struct lock *lock, bool has_leader)
         return false;
     lock->lacks_info = answer_is_error(info, "NOPERM");
     if (lock->lacks_info && tool->contact->address_count == 1 && !tool_flag(tool, "node"))
-        tool_warn(tool, "this user may not send INFO, so the lock depends on the one known node");
+        tool_warn(tool, "this user has no permission to run INFO, so the other nodes cannot be discovered, and the "
+                        "lock is lost if this node fails");
     struct json_object *roster = members_in(info.text);
     if (has_leader && item_at(roster, 0) != NULL)
         contact_forget(tool, roster);
@@ -156,7 +157,10 @@ static enum holder look(struct lock *lock)
         strcpy(lock->other, other);
         return HOLDER_OTHER;
     }
-    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s is no lock, because it never expires", lock->name);
+    error_raise(
+        &lock->tool->err, &SERVER_ERROR,
+        "The key %s cannot be used as a lock, because it already exists and has no expiry. Choose another lock name",
+        lock->name);
     return HOLDER_UNKNOWN;
 }
 
@@ -197,7 +201,7 @@ static enum holder release(struct lock *lock)
 static enum holder refuse_counter(struct lock *lock)
 {
     release(lock);
-    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s cannot hold the tokens of the lock", lock->counter);
+    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s cannot store the lock's fencing token", lock->counter);
     return HOLDER_UNKNOWN;
 }
 
@@ -216,12 +220,14 @@ static bool read_counter(struct lock *lock, int64_t *last)
     if (left.type == 0)
         return false;
     if (!is_number || left.number >= 0)
-        return error_raise(
-            &lock->tool->err, &SERVER_ERROR,
-            "The key %s cannot hold the tokens of the lock, because it has other data. Choose another name",
-            lock->counter);
-    tool_warn(lock->tool, "the key %s has the value %" PRId64 ", which is taken for a token, and raised", lock->counter,
-              *last);
+        return error_raise(&lock->tool->err, &SERVER_ERROR,
+                           "The key %s cannot store the lock's fencing token, because it contains other data. Choose "
+                           "another lock name",
+                           lock->counter);
+    tool_warn(lock->tool,
+              "the key %s already has the value %" PRId64
+              "; it is treated as the lock's last fencing token, and will be increased",
+              lock->counter, *last);
     return true;
 }
 
@@ -235,7 +241,8 @@ static bool choose_step(struct lock *lock, char step[DIGITS_MAX])
     struct answer time = ask(lock, (const char *[]){"TIME", NULL});
     if (time.type != '*' || time.number != 2 || !number_read(time.elements[0].text, &seconds) ||
         !number_read(time.elements[1].text, &micros))
-        return time.type != 0 && error_raise(&lock->tool->err, &SERVER_ERROR, "The reply to TIME is no time");
+        return time.type != 0 &&
+               error_raise(&lock->tool->err, &SERVER_ERROR, "The server sent an invalid reply to TIME");
     int64_t now_us = seconds * US_PER_S + micros;
     snprintf(step, DIGITS_MAX, "%" PRId64, last < now_us ? now_us - last : 1);
     return true;
@@ -259,7 +266,8 @@ static enum holder try_taking(struct lock *lock)
     if (exec.type != '*' || exec.number != 2) /* a null says that a watched key has changed */
         return exec.type == 0 ? HOLDER_UNKNOWN : look(lock);
     if (exec.elements[0].type != '+') {
-        error_raise(&lock->tool->err, &SERVER_ERROR, "The lock was refused: %s", answer_string(exec.elements[0]));
+        error_raise(&lock->tool->err, &SERVER_ERROR, "The server rejected the lock: %s",
+                    answer_string(exec.elements[0]));
         return HOLDER_UNKNOWN;
     }
     return exec.elements[1].number < 1 ? refuse_counter(lock) : look(lock);
@@ -308,11 +316,12 @@ static enum holder acquire(struct lock *lock)
             (holder == HOLDER_UNKNOWN && (!may_pass(lock) || waited_us >= patience_us)))
             return holder;
         if (holder == HOLDER_NONE && waited_us >= patience_us) {
-            error_raise(&lock->tool->err, &NETWORK_ERROR, "The cluster is too slow for a lock with this --ttl");
+            error_raise(&lock->tool->err, &NETWORK_ERROR,
+                        "The cluster responds too slowly to hold a lock with this --ttl. Use a longer --ttl");
             return HOLDER_UNKNOWN;
         }
         if (holder == HOLDER_OTHER && former != holder && isatty(STDERR_FILENO))
-            tool_progress("Waiting for the lock %s, which %s holds", lock->name, lock->other);
+            tool_progress("Waiting for the lock %s, which is held by %s", lock->name, lock->other);
         if (holder != HOLDER_UNKNOWN) {
             warn_us = waited_us + lock->ttl_us;
         } else if (waited_us >= warn_us) {
@@ -373,7 +382,8 @@ static bool hand_back(struct lock *lock)
     for (; holder == HOLDER_UNKNOWN && may_pass(lock) && clock_boot_us() < end_us; holder = release(lock))
         tool_sleep_ms(RETRY_MS);
     if (holder == HOLDER_UNKNOWN)
-        tool_warn(lock->tool, "the lock stays until it expires: %s", lock->tool->err.message);
+        tool_warn(lock->tool, "the lock could not be released, and remains held until it expires: %s",
+                  lock->tool->err.message);
     return true;
 }
 
@@ -401,15 +411,18 @@ static int run_command(struct lock *lock)
     }
     enum holder holder = hold(lock, &outcome);
     if (outcome.end == GUARD_DEADLINE && holder == HOLDER_UNKNOWN)
-        return tool_fail(tool, STATUS_LOST, "The lock %s could not be renewed, so the command was ended: %s",
+        return tool_fail(tool, STATUS_LOST, "The lock %s could not be renewed, so the command was killed: %s",
                          lock->name, tool->err.message);
     bool was_ours = holder != HOLDER_NONE && hand_back(lock);
     if (outcome.end == GUARD_FAILED)
-        return tool_fail(tool, STATUS_LOST, "The process that guards the command has died, so the command was ended");
+        return tool_fail(tool, STATUS_LOST,
+                         "The helper process that supervises the command has died, so the command was killed");
     if (outcome.end == GUARD_DEADLINE)
-        return tool_fail(tool, STATUS_LOST, "The lock %s was lost, so the command was ended", lock->name);
+        return tool_fail(tool, STATUS_LOST, "The lock %s was lost, so the command was killed", lock->name);
     if (!was_ours)
-        return tool_fail(tool, STATUS_LOST, "The lock %s was deleted or taken while the command ran", lock->name);
+        return tool_fail(tool, STATUS_LOST,
+                         "The lock %s was deleted, or taken by another process, while the command was running",
+                         lock->name);
     return status_of(lock, outcome.status);
 }
 
@@ -420,11 +433,11 @@ static bool read_arguments(struct lock *lock)
     struct tool *tool = lock->tool;
     int64_t ttl_s = TTL_S, wait_s = tool_flag(tool, "no-wait") ? 0 : -1;
     if (tool->dashes != 1)
-        return error_raise(&tool->err, &CONFIG_ERROR, "write mailraft lock [OPTION]... NAME -- COMMAND [ARGUMENT]...");
+        return error_raise(&tool->err, &CONFIG_ERROR, "usage: mailraft lock [OPTION]... NAME -- COMMAND [ARGUMENT]...");
     if (lock->name[0] == '\0' || strlen(lock->name) > NAME_MAX_BYTES)
-        return error_raise(&tool->err, &CONFIG_ERROR, "the name of a lock needs 1 to %d bytes", NAME_MAX_BYTES);
+        return error_raise(&tool->err, &CONFIG_ERROR, "the lock name must be 1 to %d bytes long", NAME_MAX_BYTES);
     if (wait_s == 0 && tool_flag(tool, "timeout"))
-        return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --no-wait and --timeout");
+        return error_raise(&tool->err, &CONFIG_ERROR, "--no-wait and --timeout cannot be used together");
     if (!tool_option_number(tool, "ttl", 2, SECONDS_MAX, &ttl_s) ||
         !tool_option_number(tool, "timeout", 0, SECONDS_MAX, &wait_s))
         return false;
@@ -475,15 +488,18 @@ const struct subcommand LOCK_COMMAND = {
     .arguments = "NAME -- COMMAND...",
     .least = 2,
     .most = INT32_MAX,
-    .summary = "run a command on one machine at a time",
-    .details = "It waits for the lock, and runs the command with a fencing token in $" TOKEN_VARIABLE ".\n"
-               "If the lock is lost, the command and its children get SIGTERM, and then SIGKILL.\n"
-               "The status is the command's, or 124 if the lock was not free in time, or 125 if it was lost.\n",
+    .summary = "run a command while holding a cluster-wide lock",
+    .details = "Waits for the lock, then runs COMMAND with a fencing token (a number that increases with each holder)\n"
+               "in $" TOKEN_VARIABLE ". If the lock is lost, COMMAND and its children get SIGTERM, then SIGKILL.\n"
+               "Exits with the status of COMMAND, with 124 if the lock was not acquired in time, or with 125 if it was "
+               "lost.\n",
+    .examples = {"mailraft lock --url redis://raft1:6379 nightly-report -- ./report.sh",
+                 "sudo mailraft lock --no-wait migration -- ./migrate.sh"},
     .options =
         (const struct tool_option[]){
-            {"no-wait", NULL, "give up at once if another process holds the lock"},
-            {"timeout", "SECONDS", "give up if the lock is not free within this time"},
-            {"ttl", "SECONDS", "the lock of a dead machine is free after this time. Default: 10"},
+            {"no-wait", NULL, "give up immediately if another process holds the lock"},
+            {"timeout", "SECONDS", "give up if the lock is not acquired within this time"},
+            {"ttl", "SECONDS", "if the holder dies, the lock expires after this time (default: 10)"},
             {.name = NULL},
         },
     .run = run_lock,

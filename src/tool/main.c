@@ -15,14 +15,18 @@ static const struct subcommand *const SUBCOMMANDS[] = {
 
 static const struct tool_option COMMON_OPTIONS[] = {
     {"json", NULL, "print the result as one JSON object"},
-    {"help", NULL, "print this text"},
+    {"help", NULL, "print this help"},
     {"version", NULL, "print the version"},
     {.name = NULL},
 };
 
 static const char STATUSES[] =
-    "Exit status: 0 done, and all is well; 1 refused or failed; 2 wrong arguments or config;\n"
-    "3 something needs attention; 4 not reached, not all seen, or the outcome is unknown.\n";
+    "Exit status:\n"
+    "  0  success, and nothing needs attention\n"
+    "  1  the operation was rejected or failed\n"
+    "  2  invalid arguments or config\n"
+    "  3  something needs attention\n"
+    "  4  no node was reachable, part of the cluster could not be checked, or the outcome is unknown\n";
 
 /* ---- The tables ---- */
 
@@ -71,7 +75,12 @@ static void print_options(const struct subcommand *command, const char *title, c
 static void print_help(const struct subcommand *command)
 {
     if (command == NULL) {
-        printf("usage: mailraft COMMAND [OPTION]... [ARGUMENT]...\n\nCommands, each with a --help of its own:\n");
+        printf(
+            "usage: mailraft COMMAND [OPTION]... [ARGUMENT]...\n"
+            "\n"
+            "Sets up, inspects and operates a mailraft cluster. Run mailraft COMMAND --help for options and examples.\n"
+            "\n"
+            "Commands:\n");
         for (const struct subcommand *const *each = SUBCOMMANDS; *each != NULL; each++)
             print_row("", (*each)->name, (*each)->arguments, (*each)->summary);
     } else {
@@ -83,9 +92,14 @@ static void print_help(const struct subcommand *command)
             print_options(command, "Options", command->options);
     }
     if (command == NULL || !command->is_offline)
-        print_options(command, "Finding the cluster", CONTACT_OPTIONS);
-    print_options(command, "For all commands", COMMON_OPTIONS);
+        print_options(command, "Connection options", CONTACT_OPTIONS);
+    print_options(command, "General options", COMMON_OPTIONS);
     printf("\n%s", STATUSES);
+    if (command == NULL)
+        return;
+    printf("\nExamples:\n    %s\n", command->examples[0]);
+    if (command->examples[1] != NULL)
+        printf("    %s\n", command->examples[1]);
 }
 
 /* ---- The command line ---- */
@@ -108,7 +122,7 @@ static bool take_option(struct tool *tool, char ***next)
     if (value == NULL)
         return error_raise(&tool->err, &CONFIG_ERROR, "--%s needs a value", option->name);
     if (tool->given_count == TOOL_OPTIONS_MAX)
-        return error_raise(&tool->err, &CONFIG_ERROR, "there are more than %d options", TOOL_OPTIONS_MAX);
+        return error_raise(&tool->err, &CONFIG_ERROR, "too many options (the limit is %d)", TOOL_OPTIONS_MAX);
     tool->given[tool->given_count++] = (struct given_option){option->name, value};
     return true;
 }
@@ -170,7 +184,7 @@ static void warn_of_repetitions(struct tool *tool)
 {
     for (const struct given_option *each = tool->given; each < tool->given + tool->given_count; each++)
         if (strcmp(each->value, tool_option(tool, each->name)) != 0 && !is_repeatable(tool->command, each->name)) {
-            tool_warn(tool, "--%s is given again, and only its last value counts", each->name);
+            tool_warn(tool, "--%s was given more than once; the last value is used", each->name);
             url_hide_password(each->value);
         }
 }

@@ -29,7 +29,7 @@ static bool open_input(const char *path, struct restoring_input *input, struct m
     input->name = inlet_name(path);
     input->inlet = inlet_open(path, &CONFIG_ERROR, err);
     if (input->inlet != NULL)
-        input->meter = meter_begin("Checking and loading", inlet_size(input->inlet));
+        input->meter = meter_begin("Verifying and loading", inlet_size(input->inlet));
     return input->inlet != NULL;
 }
 
@@ -37,8 +37,10 @@ static bool open_input(const char *path, struct restoring_input *input, struct m
 static bool check_beginning(const struct restoring_input *input, struct text bytes, struct mailraft_error *err)
 {
     return (!text_begins(bytes, "REDI") && !text_begins(bytes, "VALK")) ||
-           error_raise(err, &DAMAGED_ERROR, "%s is an RDB file. mailraft-move copies that into a running cluster",
-                       input->name);
+           error_raise(
+               err, &DAMAGED_ERROR,
+               "%s is an RDB file, not a mailraft backup. Use mailraft-move to import it into a running cluster",
+               input->name);
 }
 
 static bool read_input(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
@@ -63,7 +65,7 @@ static struct config *lone_config(struct tool *tool)
     struct json_object *object = NULL;
     if (tool_flag(tool, "config") || tool_flag(tool, "id"))
         error_raise(&tool->err, &CONFIG_ERROR,
-                    "--dir is for a node without a config, so it excludes --config and --id");
+                    "--dir is for a standalone node, and cannot be used with --config or --id");
     else if (redis_conf_read_flag(&conf, (char *[]){"--dir", tool_option(tool, "dir"), NULL}, &tool->err))
         object = lone_configure(&conf, &lone, &config, &tool->err);
     redis_conf_fini(&conf);
@@ -105,17 +107,20 @@ static void say_next_steps(struct tool *tool, const struct node_settings *node, 
     bool is_at_home = listed->count > 1 && place >= 0 &&
                       address_same(&former->list[place].peer, &listed->list[members_find(listed, node->id)].peer);
     const struct members *members = is_at_home ? former : listed;
-    tool_say(tool, members->count == 1
-                       ? "Start the node as usual."
-                       : "Start it as usual. Then start each other node with an empty data_dir, and add it:");
+    tool_say(
+        tool,
+        members->count == 1
+            ? "Start the node as usual."
+            : "Start this node as usual. Then start each of the other nodes with an empty data directory, and add it:");
     for (int i = 0; i < members->count; i++)
         if (members->list[i].id != node->id)
             advise_join(tool, members->list[i].id, is_at_home && report->former.suffrages[i] == LEARNER);
     if (is_at_home && members->count > 1)
-        tool_say(tool, "These were the members at the time of the backup. Leave out any that was removed since.");
+        tool_say(tool,
+                 "These nodes were members when the backup was taken. Skip any node that you have removed since then.");
     for (int i = 0; i < listed->count; i++)
         if (members_find(members, listed->list[i].id) < 0)
-            tool_say(tool, "The config also lists node %d, which was no member at the time of the backup.",
+            tool_say(tool, "The config also lists node %d, which was not a member when the backup was taken.",
                      listed->list[i].id);
 }
 
@@ -124,12 +129,12 @@ static int report_restore(struct tool *tool, const struct node_settings *node, c
     char uuid[ID_TEXT_MAX], time[REWIND_TIME_MAX];
     if (report->source == REFOUND_NOTHING)
         return tool_fail(tool, TOOL_FAILED,
-                         "Nothing was restored, because %s has data. To replace them, stop all nodes, and move the "
-                         "contents of their folders away",
+                         "Nothing was restored, because %s already contains data. To replace that data, stop all nodes "
+                         "and move the contents of their data directories elsewhere",
                          node->data_dir);
     if (report->source == REFOUND_OLD_DATA) {
         add_text(tool->result, "time", rewind_format_time(report->last_wall_us, time));
-        tool_say(tool, "%s has the data of %s.", node->data_dir, time);
+        tool_say(tool, "%s now contains the data as of %s.", node->data_dir, time);
     }
     bool leaps = node->counts_downtime && report->downtime_us > 0;
     add_number(tool->result, "leap_ms", leaps ? (uint64_t)report->downtime_us / 1000 : 0);
@@ -143,8 +148,8 @@ static int report_restore(struct tool *tool, const struct node_settings *node, c
     if (report->source == REFOUND_OLD_DATA)
         return TOOL_DONE;
     return tool_fail(tool, TOOL_ATTENTION,
-                     "An interrupted restore was completed, and this backup was not read. If that one had other data, "
-                     "empty %s and repeat the command",
+                     "This backup was not read: an earlier restore had been interrupted, and has now been completed "
+                     "instead. If that restore used a different backup, empty %s and run the command again",
                      node->data_dir);
 }
 
@@ -180,15 +185,16 @@ const struct subcommand RESTORE_COMMAND = {
     .arguments = "FILE",
     .least = 1,
     .most = 1,
-    .summary = "make a new cluster from a backup, or - for a pipe",
+    .summary = "create a new cluster from a backup file, or - for stdin",
     .details =
-        "Run it on one machine, whose node is stopped and has an empty folder. The other nodes join afterwards.\n"
-        "To copy the keys of a backup into a running cluster, use mailraft-move instead.\n",
+        "Run this on one machine, where the node is stopped and its data directory is empty. Add the other nodes\n"
+        "afterwards. To copy the keys of a backup into a running cluster, use mailraft-move instead.\n",
+    .examples = {"sudo mailraft restore backup.snap", "mailraft restore backup.snap --dir standalone"},
     .options =
         (const struct tool_option[]){
-            {"config", "FILE", "the node's config. Default: ./mailraft.json, /etc/mailraft/mailraft.json"},
-            {"id", "N", "this machine's node, if neither the config nor /etc/default/mailraft names it"},
-            {"dir", "DIR", "in place of a config: the folder in which a lone mailraftd runs, or its --dir"},
+            {"config", "FILE", "the node's config file. Default: ./mailraft.json, then /etc/mailraft/mailraft.json"},
+            {"id", "N", "the id of the local node, if it is not set in the config or in /etc/default/mailraft"},
+            {"dir", "DIR", "restore a standalone node instead: DIR is its --dir, or its working directory"},
             {.name = NULL},
         },
     .is_offline = true,

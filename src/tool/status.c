@@ -46,13 +46,13 @@ static void add_unseen(struct json_object *list, const struct json_object *surve
 {
     char text[500];
     if (field_at(survey, "partial") != NULL) {
-        snprintf(text, sizeof text, "The members' own checks and disks. Node %" PRId64 " was asked, but %s.",
+        snprintf(text, sizeof text, "The health checks and disks of the members. Node %" PRId64 " was queried, but %s.",
                  number_at(survey, "id"), text_at(survey, "partial"));
         json_object_array_add(list, json_object_new_string(text));
         return;
     }
     JSON_FOR_EACH (member, field_at(survey, "members")) {
-        snprintf(text, sizeof text, "The checks and the disk of node %" PRId64 ", which sends no figures.",
+        snprintf(text, sizeof text, "The health checks and disk of node %" PRId64 ", which reports no statistics.",
                  number_at(member, "id"));
         if (flag_at(member, "answers") && field_at(member, "figures") == NULL)
             json_object_array_add(list, json_object_new_string(text));
@@ -73,7 +73,7 @@ static void fill_result(struct json_object *result, const struct json_object *su
     add_unseen(add_list(result, "unseen"), survey);
     if (item_at(field_at(result, "unseen"), 0) != NULL && strcmp(text_at(result, "health"), "good") == 0) {
         add_text(result, "health", "unknown");
-        add_text(result, "headline", "Nothing that was seen needs attention");
+        add_text(result, "headline", "No problem was found, but some checks could not run");
     }
     struct json_object *list = add_list(result, "members");
     JSON_FOR_EACH (member, members)
@@ -164,10 +164,10 @@ static void print_histories(struct tool *tool)
             continue;
         if (is_first)
             tool_say(tool, "%s", "");
-        tool_say(tool, "The history of node %s reaches back %s of %s.%s", plain_cell(row, "id"),
+        tool_say(tool, "Point-in-time history on node %s covers the last %s (configured: %s).%s", plain_cell(row, "id"),
                  span_text(number_at(row, "history_us"), reach), span_text(number_at(row, "history_wanted_us"), wanted),
                  flag_at(row, "history_cut_short")
-                     ? " It lacks space. mailraft undo lists the flushes that it has kept."
+                     ? " It is short of disk space. Run mailraft undo to list the flushes that it still covers."
                      : "");
         is_first = false;
     }
@@ -204,7 +204,7 @@ static int run_status(struct tool *tool)
     JSON_FOR_EACH (line, field_at(result, "details"))
         tool_say(tool, "%s", json_object_get_string(line));
     JSON_FOR_EACH (line, field_at(result, "unseen"))
-        tool_say(tool, "Not seen: %s", json_object_get_string(line));
+        tool_say(tool, "Not checked: %s", json_object_get_string(line));
     print_members(tool);
     print_caches(tool);
     print_histories(tool);
@@ -213,13 +213,14 @@ static int run_status(struct tool *tool)
 }
 
 static const struct tool_option OPTIONS[] = {
-    {"wait", "SECONDS", "first wait up to this long until all is well, as after a start"},
+    {"wait", "SECONDS", "wait up to this long for the cluster to become healthy, for example after a restart"},
     {.name = NULL},
 };
 
 const struct subcommand STATUS_COMMAND = {
     .name = "status",
-    .summary = "show the members, and what needs attention",
+    .summary = "show the state of each node, and any problems",
+    .examples = {"sudo mailraft status", "mailraft status --wait 60 --config mailraft-cluster/node1/mailraft.json"},
     .options = OPTIONS,
     .run = run_status,
 };

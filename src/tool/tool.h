@@ -40,6 +40,7 @@ struct subcommand {
     int least, most;                   /* how many arguments it takes */
     const char *summary;               /* one line, in lower case */
     const char *details;               /* whole lines for its own --help; may be NULL */
+    const char *examples[2];           /* command lines that end its own --help; the second may be NULL */
     const struct tool_option *options; /* its own; may be NULL. One of them may replace a shared option */
     const char *repeatable[3];         /* the options of which each value counts; NULL: no more */
     bool is_offline;                   /* it calls no node, and does not take the options of contact.h */

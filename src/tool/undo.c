@@ -74,9 +74,9 @@ static bool open_history(struct undo *undo)
     const struct config *config = tool->contact->config;
     const char *folder = tool_option(tool, "data-dir");
     if (folder == NULL && config == NULL && !holds_node(".", REDIS_DIR_FOLDER))
-        return error_raise(&tool->err, &CONFIG_ERROR,
-                           "undo reads the files of a node. Run it on the machine of one, and name its folder with "
-                           "--data-dir or --config");
+        return error_raise(
+            &tool->err, &CONFIG_ERROR,
+            "undo needs to read a node's data directory. Run it on a node's machine, with --data-dir or --config");
     if (folder == NULL)
         folder = config != NULL ? config->node.data_dir : ".";
     bool is_below = !holds_node(folder, ".") && holds_node(folder, REDIS_DIR_FOLDER);
@@ -97,11 +97,12 @@ static bool ask_cluster(struct undo *undo)
         return false;
     if (!text_contains(info.text, "raft_cluster_uuid:"))
         return error_raise(&tool->err, &SERVER_ERROR,
-                           "%s does not name its cluster. It is no member yet, or no mailraft of version 0.3 or later",
+                           "%s does not report a cluster id. Either it has not joined a cluster yet, or it is not "
+                           "mailraft 0.3 or later",
                            tool->contact->remote.name);
     snprintf(line, sizeof line, "raft_cluster_uuid:%s", id_format(rewind_cluster(undo->history)->bytes, uuid));
     if (!text_contains(info.text, line))
-        return error_raise(&tool->err, &SERVER_ERROR, "%s holds the data of another cluster than that of %s",
+        return error_raise(&tool->err, &SERVER_ERROR, "%s contains the data of a different cluster from the one at %s",
                            undo->data_dir, tool->contact->remote.name);
     if (undo->newest_index == 0)
         undo->newest_index = answer_info_count(info, "raft_last_index");
@@ -121,10 +122,11 @@ static bool play_to_present(struct undo *undo, const struct rewind_observer *obs
         if (undo->played.index > before)
             moved_us = clock_now_us();
     }
-    return error_raise(&undo->tool->err, &NETWORK_ERROR,
-                       "The history in %s ends at entry %" PRIu64 ", but the cluster has %" PRIu64
-                       ". Check that this node runs and has a leader, or use another node's machine",
-                       undo->data_dir, undo->played.index, undo->newest_index);
+    return error_raise(
+        &undo->tool->err, &NETWORK_ERROR,
+        "The history in %s ends at log entry %" PRIu64 ", but the cluster is at entry %" PRIu64
+        ". Check that this node is running and connected to the leader, or run undo on another node's machine",
+        undo->data_dir, undo->played.index, undo->newest_index);
 }
 
 static void note_played(struct undo *undo, struct rewind_moment moment)
@@ -222,16 +224,18 @@ static int list_flushes(struct undo *undo)
     if (undo->played.index > 0)
         report_border(undo, "ends");
     if (!is_whole) {
-        error_prefix(&tool->err, "The list is not complete");
+        error_prefix(&tool->err, "The list of flushes is incomplete");
         return tool_failed(tool);
     }
     if (undo->flush.moment.index > 0)
-        tool_say(tool, "To take the last flush back, %srun: mailraft undo %" PRIu64,
-                 tool->given_count > 0 ? "keep your options, and " : "", undo->flush.moment.index);
+        tool_say(tool, "To undo the last flush, %srun: mailraft undo %" PRIu64,
+                 tool->given_count > 0 ? "use the same options and " : "", undo->flush.moment.index);
     else
-        tool_say(tool, "This history holds no flush. The setting history_ms says how far back it reaches.");
+        tool_say(tool, "No flush was found in this node's history. The history_ms setting controls how far back the "
+                       "history goes.");
     if (json_object_array_length(undo->spans) > 1)
-        return tool_fail(tool, TOOL_UNKNOWN, "This node's history has a gap. Another node may know flushes in it");
+        return tool_fail(tool, TOOL_UNKNOWN,
+                         "This node's history has a gap, so flushes may be missing from the list. Try another node");
     return TOOL_DONE;
 }
 
@@ -261,14 +265,16 @@ static bool seek_flush(struct undo *undo)
     if (!ask_cluster(undo))
         return false;
     if (index > undo->newest_index)
-        return error_raise(err, &SERVER_ERROR, "The cluster has no entry %" PRIu64 ". mailraft undo lists the flushes",
-                           index);
+        return error_raise(
+            err, &SERVER_ERROR,
+            "The cluster has no log entry %" PRIu64 ". Run mailraft undo without an index to list the flushes", index);
     return rewind_seek(undo->history, index) ||
            (error_is(err, &SERVER_ERROR) && strstr(err->message, REWIND_GAP) == NULL &&
-            error_raise(err, &SERVER_ERROR,
-                        "The history in %s does not hold the data before entry %" PRIu64
-                        ". mailraft undo shows where it begins. Another node may have more, or else a backup",
-                        undo->data_dir, index));
+            error_raise(
+                err, &SERVER_ERROR,
+                "The history in %s does not go back far enough to undo log entry %" PRIu64
+                ". Run mailraft undo without an index to see where it begins. Try another node, or restore a backup",
+                undo->data_dir, index));
 }
 
 static bool make_plan(struct undo *undo)
@@ -279,7 +285,8 @@ static bool make_plan(struct undo *undo)
         return false;
     if (undo->flush.databases == 0)
         return error_raise(&undo->tool->err, &SERVER_ERROR,
-                           "This node's history has no flush at entry %" PRIu64 ". mailraft undo lists the flushes",
+                           "This node's history has no flush at log entry %" PRIu64
+                           ". Run mailraft undo without an index to list the flushes",
                            undo->flush.moment.index);
     undo->keys.databases &= undo->flush.databases;
     undo->keys.present_index = undo->played.index;
@@ -330,23 +337,26 @@ static void show_plan(struct undo *undo)
     static const struct {
         const char *name, *keeping, *replacing;
     } ROWS[FATE_COUNT] = {
-        [FATE_MISSING] = {"missing", "missing: brought back, with their dates of expiry", NULL},
-        [FATE_PRESENT] = {"present", "present with the old value: left alone", NULL},
-        [FATE_EXPIRED] = {"expired", "expired by now: left out", NULL},
-        [FATE_WRITTEN] = {"written", "written since: left alone", "written since: REPLACED by the old value"},
-        [FATE_DELETED] = {"deleted", "written and deleted since: left out", "written and deleted since: brought back"},
-        [FATE_MERGED] = {"merged", "used since: the old elements are added, to a list at its right end", NULL},
-        [FATE_RESTORED] = {"restored", "brought back by an earlier undo: left alone", NULL},
-        [FATE_BULL] = {"bullmq", "of BullMQ: left alone", NULL},
-        [FATE_DOUBTFUL] = {"doubtful", "perhaps brought back by an earlier undo: left alone", NULL},
+        [FATE_MISSING] = {"missing", "missing: will be restored, with their expiry times", NULL},
+        [FATE_PRESENT] = {"present", "already have their old value: will be skipped", NULL},
+        [FATE_EXPIRED] = {"expired", "would have expired by now: will be skipped", NULL},
+        [FATE_WRITTEN] = {"written", "written since the flush: will keep their new value",
+                          "written since the flush: will be OVERWRITTEN with their old value"},
+        [FATE_DELETED] = {"deleted", "written and deleted since the flush: will be skipped",
+                          "written and deleted since the flush: will be restored"},
+        [FATE_MERGED] = {"merged",
+                         "used since the flush: their old elements will be added (to the right end of a list)", NULL},
+        [FATE_RESTORED] = {"restored", "restored by an earlier undo: will be skipped", NULL},
+        [FATE_BULL] = {"bullmq", "belong to BullMQ: will be skipped", NULL},
+        [FATE_DOUBTFUL] = {"doubtful", "possibly restored by an earlier undo: will be skipped", NULL},
     };
     struct tool *tool = undo->tool;
     struct json_object *plan = add_object(tool->result, "plan");
     undo->changed = add_list(tool->result, "changed");
     lost_keys_list(&undo->keys, report_fate, undo);
     report_flush(tool, &undo->flush, add_object(tool->result, "flush"));
-    tool_say(tool,
-             "The plan for %s:", tool_flag(tool, "db") || tool_flag(tool, "match") ? "the chosen keys" : "its keys");
+    tool_say(tool, "Plan for %s:",
+             tool_flag(tool, "db") || tool_flag(tool, "match") ? "the selected keys" : "the flushed keys");
     for (int fate = 0; fate < (tool_flag(tool, "merge") ? FATE_COUNT : FATE_MERGED); fate++) {
         add_number(plan, ROWS[fate].name, undo->keys.counts[fate]);
         if (undo->keys.counts[fate] > 0 || fate == FATE_MISSING)
@@ -354,15 +364,18 @@ static void show_plan(struct undo *undo)
                      undo->replaces && ROWS[fate].replacing != NULL ? ROWS[fate].replacing : ROWS[fate].keeping);
     }
     if (tool_flag(tool, "merge"))
-        tool_say(tool, "The key %s records what was added, so that nothing comes twice.", undo->keys.progress);
-    tool_say(tool, "All else stays as it is.");
+        tool_say(tool, "Progress is recorded in the key %s, so that each element is added only once.",
+                 undo->keys.progress);
+    tool_say(tool, "No other keys will be changed.");
     if (undo->keys.counts[FATE_BULL] > 0)
-        tool_warn(tool, "the queues of BullMQ are not merged, because it uses its ids again. See history.md");
+        tool_warn(
+            tool,
+            "BullMQ queues are not merged, because BullMQ reuses job ids after a flush. See history.md in the manual");
     add_flag(plan, "has_gap", undo->keys.gap_end != 0);
     if (undo->keys.gap_end == 0)
         return;
-    tool_say(tool, "Warning: this node's history has a gap after the flush. Later deletions are unknown, so keys "
-                   "that were deleted in it come back, too.");
+    tool_say(tool, "Warning: this node's history has a gap after the flush. Keys that were deliberately deleted during "
+                   "that gap will be restored too.");
     if (tool_flag(tool, "merge") && (undo->keys.recorded == 0 || (undo->keys.mergeable & ~undo->keys.recorded) != 0))
         tool_warn(tool, "an earlier undo without --merge cannot be detected, because the history has a gap. If you "
                         "have already run one for this flush, the jobs that it restored will be added twice");
@@ -395,8 +408,10 @@ static bool confirm(struct tool *tool)
     char line[64] = "", answer[8] = "";
     FILE *terminal = open_terminal(tool);
     if (terminal == NULL)
-        return error_raise(&tool->err, &CONFIG_ERROR, "Nothing was changed. There is no terminal to ask, so use --yes");
-    fputs("Carry this plan out? [y/N] ", stderr);
+        return error_raise(
+            &tool->err, &CONFIG_ERROR,
+            "Nothing was changed, because there is no terminal on which to ask for confirmation. Use --yes");
+    fputs("Apply this plan? [y/N] ", stderr);
     bool agrees = fgets(line, sizeof line, terminal) != NULL && sscanf(line, "%7s", answer) == 1 &&
                   (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
     fclose(terminal);
@@ -408,7 +423,7 @@ static bool confirm(struct tool *tool)
 static void note_sent(void *context)
 {
     struct undo *undo = context;
-    show_progress(undo, "Bringing back key", ++undo->sent, planned_count(undo));
+    show_progress(undo, "Restoring key", ++undo->sent, planned_count(undo));
 }
 
 static void note_overtaken(void *context, const struct rdb_key *key)
@@ -428,9 +443,9 @@ static bool send_keys(struct undo *undo)
     struct evictions evictions = capacity_evictions(delivery.remote);
     evictions.moved = undo->keys.databases & ALL_DATABASES;
     if (!lost_keys_send(&undo->keys, undo->history, &delivery))
-        return error_prefix(&tool->err, "Not all keys are back. It is safe to repeat the command");
+        return error_prefix(&tool->err, "Not all keys were restored. It is safe to run the command again");
     if (!capacity_check_evictions(delivery.remote, &evictions) && !delivery.remote->failed)
-        tool_warn(tool, "the cluster evicts keys, so some of the restored ones may be gone again");
+        tool_warn(tool, "the cluster is evicting keys, so some of the restored keys may already have been evicted");
     return true;
 }
 
@@ -441,7 +456,8 @@ static bool write_record(struct undo *undo)
     if (ask_cluster(undo) && lost_keys_record(&undo->keys, &tool->contact->remote))
         return true;
     if (planned_count(undo) == 0)
-        tool_warn(tool, "nothing is left to merge, but that could not be recorded: %s", tool->err.message);
+        tool_warn(tool, "nothing is left to merge, but the merge could not be recorded as complete: %s",
+                  tool->err.message);
     return planned_count(undo) == 0;
 }
 
@@ -462,16 +478,17 @@ static int take_back(struct undo *undo)
     tool_say(tool, "Done: restored=%" PRIu64 " kept=%" PRIu64, undo->sent - undo->overtaken, kept);
     if (undo->keys.counts[FATE_DOUBTFUL] > 0)
         return tool_fail(tool, TOOL_ATTENTION,
-                         "Some keys were not merged, because this history does not show whether an earlier undo "
-                         "has restored them. Try another node. If none has, give their exact names with --match");
+                         "Some keys were not merged, because this node's history does not show whether an earlier undo "
+                         "already restored them. Try another node. If you are sure that they were not restored, pass "
+                         "their exact names with --match");
     if ((asks ? undo->overtaken : kept) == 0 || tool_flag(tool, "keep"))
         return TOOL_DONE;
-    const char *for_queues = tool_flag(tool, "queue")   ? ". To merge a queue among them, add it with --queue"
+    const char *for_queues = tool_flag(tool, "queue")   ? ". If one of them is a queue, add it with --queue to merge it"
                              : tool_flag(tool, "merge") ? ""
                                                         : ". For job queues, use --merge";
     return tool_fail(tool, TOOL_ATTENTION,
-                     "%" PRIu64 " of the keys have changed since the flush, and were left as they are. --keep accepts "
-                     "that, and --replace gives them their old values%s",
+                     "%" PRIu64 " of the keys changed after the flush and were not restored. Use --keep to accept "
+                     "that, or --replace to overwrite them with their old values%s",
                      kept, for_queues);
 }
 
@@ -506,13 +523,13 @@ static bool read_arguments(struct undo *undo)
     undo->keys.databases = databases;
     undo->keys.now_ms = clock_wall_us() / 1000;
     if (undo->replaces && tool_flag(tool, "merge"))
-        return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --merge and --replace");
+        return error_raise(&tool->err, &CONFIG_ERROR, "--merge and --replace cannot be used together");
     if (tool_flag(tool, "queue") && !tool_flag(tool, "merge"))
         return error_raise(&tool->err, &CONFIG_ERROR, "--queue selects the keys to merge, so it needs --merge");
     if (tool_flag(tool, "merge"))
         snprintf(undo->keys.progress, sizeof undo->keys.progress, MERGER_PROGRESS "%" PRId64, index);
     return !(undo->replaces && tool_flag(tool, "keep")) ||
-           error_raise(&tool->err, &CONFIG_ERROR, "give only one of --keep and --replace");
+           error_raise(&tool->err, &CONFIG_ERROR, "--keep and --replace cannot be used together");
 }
 
 static int run_undo(struct tool *tool)
@@ -531,20 +548,25 @@ const struct subcommand UNDO_COMMAND = {
     .name = "undo",
     .arguments = "[INDEX]",
     .most = 1,
-    .summary = "list recent flushes, or bring back the keys of one",
-    .details = "Run it on the machine of any node, as a user who may read its data. The cluster goes on meanwhile.\n"
-               "It shows its plan, and asks first. Keys that have changed since the flush stay as they are.\n"
-               "The status is then 3, unless you have agreed to the plan at a terminal, or give --keep.\n",
+    .summary = "list recent FLUSHALL and FLUSHDB commands, or restore the keys that one deleted",
+    .details =
+        "Without INDEX, lists the flushes in the node's point-in-time history, each with its log index. With INDEX,\n"
+        "shows which keys would be restored and asks for confirmation. The cluster keeps serving clients.\n"
+        "Run this on any node's machine, as a user who can read the node's data directory.\n"
+        "\n"
+        "Keys that have changed since the flush keep their new values. If there are any, the exit status is 3,\n"
+        "unless you confirmed the plan interactively or used --keep.\n",
+    .examples = {"sudo mailraft undo", "sudo mailraft undo 4711 --db 0"},
     .options =
         (const struct tool_option[]){
-            {"yes", NULL, "do not ask"},
-            {"keep", NULL, "accept that keys which have changed since the flush stay as they are"},
-            {"replace", NULL, "give such keys their old values"},
-            {"merge", NULL, "add the old elements to such lists, sets and sorted sets, as job queues need it"},
-            {"queue", "PATTERN", "with --merge: merge only the keys that match; can be repeated"},
-            {"db", "NUMBER", "bring back only this database; can be repeated"},
-            {"match", "PATTERN", "bring back only the keys that match, as with KEYS; can be repeated"},
-            {"data-dir", "DIR", "the node's folder. Default: that of the config, or ./" REDIS_DIR_FOLDER},
+            {"yes", NULL, "do not ask for confirmation"},
+            {"keep", NULL, "exit with status 0 even if keys that changed since the flush were not restored"},
+            {"replace", NULL, "overwrite keys that changed since the flush with their old values"},
+            {"merge", NULL, "for job queues: add the old elements to lists, sets and sorted sets that changed"},
+            {"queue", "PATTERN", "with --merge: merge only the keys that match PATTERN; can be repeated"},
+            {"db", "NUMBER", "restore only this database; can be repeated"},
+            {"match", "PATTERN", "restore only the keys that match PATTERN, as in KEYS; can be repeated"},
+            {"data-dir", "DIR", "the node's data directory. Default: data_dir from the config, or ./" REDIS_DIR_FOLDER},
             {.name = NULL},
         },
     .repeatable = {"db", "match", "queue"},

@@ -12,7 +12,7 @@
 static int run_why(struct tool *tool)
 {
     int64_t term;
-    if (tool->count > 0 && !tool_number(tool, "a term", tool->arguments[0], 1, INT64_MAX, &term))
+    if (tool->count > 0 && !tool_number(tool, "TERM", tool->arguments[0], 1, INT64_MAX, &term))
         return tool_failed(tool);
     if (contact_connect(tool) == NULL)
         return tool_failed(tool);
@@ -37,7 +37,9 @@ const struct subcommand WHY_COMMAND = {
     .name = "why",
     .arguments = "[TERM]",
     .most = 1,
-    .summary = "explain the last failover, or the election of a term",
-    .details = "The status is 4 if a member has not told its part, or if no such election is on record.\n",
+    .summary = "explain the last leader change, or the election of a given term",
+    .details = "A term is a number that increases with each election; mailraft status shows the current one.\n"
+               "Exits with status 4 if a node did not respond, or if the nodes have no record of the election.\n",
+    .examples = {"sudo mailraft why", "sudo mailraft why 7"},
     .run = run_why,
 };

@@ -77,10 +77,10 @@ def without_a_password_others_are_served_only_on_request() -> None:
     expect('SET color blue', 'DENIED mailraft runs in protected mode')
     assert do('docker exec open redis-cli DBSIZE').strip() == '0'
     await_output('docker exec open mailraft status', 'leader')
-    assert 'other machines get only an error' in do('docker logs open; docker rm -f open')
+    assert 'other machines are rejected' in do('docker logs open; docker rm -f open')
     do(line)
     expect('SET color blue', 'OK')
-    assert 'only an error' not in do('docker logs open')
+    assert 'other machines are rejected' not in do('docker logs open')
     is_refused('docker run -e MAILRAFT_PASSWORD= mailraft', 'MAILRAFT_PASSWORD is empty')
 
 
@@ -98,7 +98,7 @@ def a_lone_node_never_loses_its_folder_silently() -> None:
     is_refused('docker run -v raft:/var/lib/mailraft -v new:/data mailraft', '/var/lib/mailraft has its data')
     is_refused('docker run -v ./made-by-docker:/data mailraft', 'the user 999 cannot write to /data', WORK)
     do('docker run -d --name raft mailraft --dir /data')
-    await_output('docker logs raft', '/data is no volume')
+    await_output('docker logs raft', '/data is not on a volume')
 
 
 DUMP = b'REDIS0010\0\5color\3old\xff' + bytes(8)
@@ -222,7 +222,7 @@ def the_files_of_a_redis_that_ran_as_root_are_served_or_the_cure_is_named() -> N
                'umask 077; exec -a redis-server redis-check-rdb --appendonly yes'""", WORK)
     await_output('docker exec old redis-cli SET color blue', 'OK')
     do('docker stop old', WORK)
-    is_refused(f'docker run -v ./redis:/data mailraft {server}', 'cannot write to /data. Give it that folder', WORK)
+    is_refused(f'docker run -v ./redis:/data mailraft {server}', 'cannot write to /data. Make that user', WORK)
     is_refused(f'chown 999 redis; docker run -v ./redis:/data mailraft {server}', 'with chown -R', WORK)
     is_refused(f'mv redis/appendonlydir redis/aof; docker run -v ./redis:/data mailraft:drop-in {server}',
                '--appenddirname', WORK)
@@ -233,7 +233,7 @@ def the_files_of_a_redis_that_ran_as_root_are_served_or_the_cure_is_named() -> N
         expect('GET color', 'blue', 'sesame')
         assert users_of_servers() == {'999'}
         warning, = (line for line in do('docker logs raft; docker rm -f raft').splitlines() if 'warning' in line)
-        assert 'appendonly.aof.manifest is not renewed' in warning
+        assert 'appendonly.aof.manifest, so a backup' in warning
 
 
 @test(quick=True, needs='image')

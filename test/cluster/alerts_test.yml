@@ -24,21 +24,33 @@ tests:
         eval_time: 6m
         exp_alerts: &dead
           - exp_labels: {job: static, severity: critical}
-            exp_annotations: {summary: "No node of static reports a leader. Most or all are dead, or cut off."}
+            exp_annotations:
+              summary: >-
+                No node of static reports a leader, so the cluster is unavailable. Check that a majority of the nodes
+                are running and can reach each other.
           - exp_labels: {job: pods, severity: critical}
-            exp_annotations: {summary: "No node of pods reports a leader. Most or all are dead, or cut off."}
+            exp_annotations:
+              summary: >-
+                No node of pods reports a leader, so the cluster is unavailable. Check that a majority of the nodes are
+                running and can reach each other.
           - exp_labels: {job: most, severity: critical}
-            exp_annotations: {summary: "No node of most reports a leader. Most or all are dead, or cut off."}
+            exp_annotations:
+              summary: >-
+                No node of most reports a leader, so the cluster is unavailable. Check that a majority of the nodes are
+                running and can reach each other.
           - exp_labels: {job: mailraft-new, severity: critical}
-            exp_annotations: {summary: "No node of mailraft-new reports a leader. Most or all are dead, or cut off."}
+            exp_annotations:
+              summary: >-
+                No node of mailraft-new reports a leader, so the cluster is unavailable. Check that a majority of the
+                nodes are running and can reach each other.
       - {alertname: MailraftClusterDown, eval_time: 1h, exp_alerts: *dead}
       - alertname: MailraftUnreachable
         eval_time: 7m
         exp_alerts:
           - exp_labels: {job: static, instance: a, severity: warning}
-            exp_annotations: {summary: "a does not answer Prometheus."}
+            exp_annotations: {summary: "Prometheus cannot scrape a. Check that the node is running."}
           - exp_labels: {job: mailraft-new, instance: a, severity: warning}
-            exp_annotations: {summary: "a does not answer Prometheus."}
+            exp_annotations: {summary: "Prometheus cannot scrape a. Check that the node is running."}
 
   # The only cluster has not reported yet. Then it runs, and dies.
   - interval: 1m
@@ -49,13 +61,19 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "No node of mailraft reports a leader. Most or all are dead, or cut off."}
+            exp_annotations:
+              summary: >-
+                No node of mailraft reports a leader, so the cluster is unavailable. Check that a majority of the nodes
+                are running and can reach each other.
       - {alertname: MailraftClusterDown, eval_time: 4m, exp_alerts: []}
       - alertname: MailraftClusterDown
         eval_time: 7m
         exp_alerts:
           - exp_labels: {job: only, severity: critical}
-            exp_annotations: {summary: "No node of only reports a leader. Most or all are dead, or cut off."}
+            exp_annotations:
+              summary: >-
+                No node of only reports a leader, so the cluster is unavailable. Check that a majority of the nodes are
+                running and can reach each other.
 
   - interval: 1m
     input_series:
@@ -73,8 +91,7 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: critical}
-            exp_annotations:
-              summary: "The leader of mailraft has not applied writes that are a minute old. Ask RAFT MEMBERS."
+            exp_annotations: {summary: "Writes to mailraft have been waiting for over a minute. Run mailraft status."}
 
   - interval: 1m
     input_series:
@@ -87,8 +104,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, peer: "2", severity: warning}
-            exp_annotations:
-              summary: "The link of a to node 2 loses packets. Check the cables."
+            exp_annotations: {summary: "The link from a to node 2 is losing packets. Check the network between them."}
       - alertname: MailraftLinkStuck
         eval_time: 2m
         exp_alerts:
@@ -108,7 +124,9 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "a restarts often. Read its log, and the kernel's for a lack of memory."}
+            exp_annotations:
+              summary: >-
+                a is restarting repeatedly. Check its log, and the kernel log for out-of-memory kills.
 
   - interval: 1m
     input_series:
@@ -123,13 +141,17 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: warning}
-            exp_annotations: {summary: "Data that cannot be evicted fill 85% of mailraft's memory."}
+            exp_annotations:
+              summary: >-
+                Data that cannot be evicted uses 85% of the memory limit of mailraft. Delete keys or add memory.
       - {alertname: MailraftMemoryFull, eval_time: 6m, exp_alerts: []}
       - alertname: MailraftMemoryFull
         eval_time: 8m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: critical}
-            exp_annotations: {summary: "The memory of mailraft is nearly full. At the limit, writes get -OOM."}
+            exp_annotations:
+              summary: >-
+                mailraft is almost at its memory limit, where writes fail with -OOM. Delete keys or add memory.
 
   # The lower of the two limits counts.
   - interval: 1m
@@ -145,9 +167,13 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {job: short, severity: warning}
-            exp_annotations: {summary: "Data that cannot be evicted fill 93.75% of short's memory."}
+            exp_annotations:
+              summary: >-
+                Data that cannot be evicted uses 93.75% of the memory limit of short. Delete keys or add memory.
           - exp_labels: {job: roomy, severity: warning}
-            exp_annotations: {summary: "Data that cannot be evicted fill 85% of roomy's memory."}
+            exp_annotations:
+              summary: >-
+                Data that cannot be evicted uses 85% of the memory limit of roomy. Delete keys or add memory.
 
   # A full cache is well, until keys that cannot be evicted take its place.
   - interval: 1m
@@ -162,12 +188,16 @@ tests:
         eval_time: 13m
         exp_alerts:
           - exp_labels: {job: cache, severity: warning}
-            exp_annotations: {summary: "Data that cannot be evicted fill 96% of cache's memory."}
+            exp_annotations:
+              summary: >-
+                Data that cannot be evicted uses 96% of the memory limit of cache. Delete keys or add memory.
       - alertname: MailraftMemoryFull
         eval_time: 13m
         exp_alerts:
           - exp_labels: {job: cache, severity: critical}
-            exp_annotations: {summary: "The memory of cache is nearly full. At the limit, writes get -OOM."}
+            exp_annotations:
+              summary: >-
+                cache is almost at its memory limit, where writes fail with -OOM. Delete keys or add memory.
 
   - interval: 1m
     input_series:
@@ -180,7 +210,9 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "a has nearly max_clients connections, and will soon refuse new ones."}
+            exp_annotations:
+              summary: >-
+                a is close to max_clients, where it rejects new connections. Check CLIENT LIST.
 
   - interval: 1m
     input_series:
@@ -195,7 +227,10 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "The history of a lacks space, and holds only 3h 0m 0s."}
+            exp_annotations:
+              summary: >-
+                The point-in-time history of a is short of space, and covers only 3h 0m 0s. Raise history_bytes, or free
+                disk space.
 
   - interval: 1m
     input_series:
@@ -207,7 +242,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "a does not answer Prometheus."}
+            exp_annotations: {summary: "Prometheus cannot scrape a. Check that the node is running."}
 
   - interval: 1m
     input_series:
@@ -218,7 +253,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
-            exp_annotations: {summary: "a has no leader, and serves no clients."}
+            exp_annotations: {summary: "a cannot reach a leader, so it is not serving clients. Run mailraft status."}
 
   - interval: 1m
     input_series:
@@ -232,7 +267,9 @@ tests:
         eval_time: 23m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: warning}
-            exp_annotations: {summary: "The leader of mailraft changes often. Ask RAFT WHY."}
+            exp_annotations:
+              summary: >-
+                The leader of mailraft is changing frequently. Run mailraft why to find the cause.
 
   - interval: 1m
     input_series:
@@ -245,7 +282,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: mailraft, member: "3", severity: warning}
-            exp_annotations: {summary: "Member 3 of mailraft does not answer the leader."}
+            exp_annotations: {summary: "Node 3 of mailraft is not responding to the leader. Check that it is running."}
 
   - interval: 1m
     input_series:
@@ -259,7 +296,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {job: mailraft, member: "3", severity: warning}
-            exp_annotations: {summary: "Member 3 of mailraft does not keep up. Ask RAFT MEMBERS."}
+            exp_annotations: {summary: "Node 3 of mailraft is not keeping up with the leader. Run mailraft status."}
 
   - interval: 1m
     input_series:
@@ -277,9 +314,13 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "The disk of a is slow."}
+            exp_annotations:
+              summary: >-
+                The disk of a is slow to sync, which can delay writes. Check its load and its limits.
           - exp_labels: {job: mailraft, instance: b, severity: warning}
-            exp_annotations: {summary: "The disk of b is slow."}
+            exp_annotations:
+              summary: >-
+                The disk of b is slow to sync, which can delay writes. Check its load and its limits.
 
   - interval: 1m
     input_series:
@@ -296,11 +337,17 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "The disk of a will soon be full."}
+            exp_annotations:
+              summary: >-
+                The disk of a will soon be full. Enlarge it, or free space outside the data directory.
           - exp_labels: {job: mailraft, instance: b, severity: warning}
-            exp_annotations: {summary: "The disk of b will soon be full."}
+            exp_annotations:
+              summary: >-
+                The disk of b will soon be full. Enlarge it, or free space outside the data directory.
           - exp_labels: {job: mailraft, instance: old, severity: warning}
-            exp_annotations: {summary: "The disk of old will soon be full."}
+            exp_annotations:
+              summary: >-
+                The disk of old will soon be full. Enlarge it, or free space outside the data directory.
 
   - interval: 1m
     input_series:
@@ -311,7 +358,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
-            exp_annotations: {summary: "The log of a has no room to grow."}
+            exp_annotations: {summary: "The disk of a is full. Enlarge it, or free space outside the data directory."}
 
   - interval: 1m
     input_series:
@@ -326,9 +373,13 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
-            exp_annotations: {summary: "a is short of real memory, so the data cannot grow."}
+            exp_annotations:
+              summary: >-
+                a is low on memory, so writes that add data are rejected. Give the node more memory.
           - exp_labels: {job: mailraft, instance: b, severity: critical}
-            exp_annotations: {summary: "b is short of real memory, so the data cannot grow."}
+            exp_annotations:
+              summary: >-
+                b is low on memory, so writes that add data are rejected. Give the node more memory.
 
   - interval: 1m
     input_series:
@@ -339,12 +390,12 @@ tests:
         eval_time: 75m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "No backup was reported in the last 26 hours."}
+            exp_annotations: {summary: "No successful backup was reported in the last 26 hours. Check the backup job."}
       - alertname: MailraftBackupOld
         eval_time: 95m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "No backup was reported in the last 26 hours."}
+            exp_annotations: {summary: "No successful backup was reported in the last 26 hours. Check the backup job."}
 
   - interval: 1m
     input_series:
@@ -355,7 +406,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
-            exp_annotations: {summary: "a has found wrong data. Read its log."}
+            exp_annotations: {summary: "a found a checksum mismatch between the datasets of the nodes. Check its log."}
 
   - interval: 1m
     input_series:
@@ -369,7 +420,9 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: warning}
-            exp_annotations: {summary: "The failure tolerance of mailraft is only 0. mailraft status says why."}
+            exp_annotations:
+              summary: >-
+                mailraft can tolerate fewer node failures than usual (now 0). Run mailraft status to see why.
 
   - interval: 1m
     input_series:
@@ -380,7 +433,10 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "A member has lost its data folder. The log of a names it."}
+            exp_annotations:
+              summary: >-
+                A node lost its data directory and rejoined the cluster. See the log of a for its id, and check that its
+                volume is mounted.
 
   - interval: 1m
     input_series:
@@ -394,9 +450,9 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "a has found damage on its disk. Read its log, and check the disk."}
+            exp_annotations: {summary: "a found corruption in its files. Check its log and its disk."}
           - exp_labels: {job: mailraft, instance: started, severity: warning}
-            exp_annotations: {summary: "started has found damage on its disk. Read its log, and check the disk."}
+            exp_annotations: {summary: "started found corruption in its files. Check its log and its disk."}
 
   - interval: 1m
     input_series:
@@ -407,7 +463,9 @@ tests:
         eval_time: 11m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
-            exp_annotations: {summary: "a has not healed the damage on its disk. Read its log."}
+            exp_annotations:
+              summary: >-
+                a has corruption in its files that it has not been able to repair. Check its log.
 
   - interval: 1m
     input_series:
@@ -428,9 +486,13 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: met, severity: critical}
-            exp_annotations: {summary: "Two clusters have the name of met. Keep one of them."}
+            exp_annotations:
+              summary: >-
+                The nodes of met form two separate clusters with the same name. See "Two clusters" in the manual.
           - exp_labels: {job: apart, severity: critical}
-            exp_annotations: {summary: "Two clusters have the name of apart. Keep one of them."}
+            exp_annotations:
+              summary: >-
+                The nodes of apart form two separate clusters with the same name. See "Two clusters" in the manual.
       - {alertname: MailraftTwoClusters, eval_time: 5m, exp_alerts: []}
 
   - interval: 1m
@@ -445,12 +507,15 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {job: j, member: "3", connected: "x", refused: "y", severity: critical}
-            exp_annotations: {summary: "Both x and y run as node 3."}
+            exp_annotations: {summary: "Both x and y are running as node 3. Stop whichever is the clone."}
       - alertname: MailraftRolledBack
         eval_time: 1m
         exp_alerts:
           - exp_labels: {job: j, instance: a, severity: critical}
-            exp_annotations: {summary: "a has writes that the cluster has lost in a rollback. Keep its data."}
+            exp_annotations:
+              summary: >-
+                a has writes that the cluster lost when machines were rolled back to older data. Do not delete its data.
+                See "A rolled-back machine" in the manual.
 
   # The series begin a day after the events, because promtool evaluates every minute up to eval_time.
   - interval: 1m
@@ -466,7 +531,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "a has completed no scrub in the last 24 hours."}
+            exp_annotations:
+              summary: >-
+                a has not finished its background integrity check (scrub) in the last 24 hours. Check its log.
 
   - interval: 1m
     input_series:
@@ -477,7 +544,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "a could not load its changed credentials. Read its log."}
+            exp_annotations: {summary: "a could not reload its config, certificates or passwords. Check its log."}
       - {alertname: MailraftReloadFailed, eval_time: 7m, exp_alerts: []}
 
   - interval: 1m
@@ -493,6 +560,6 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
-            exp_annotations: {summary: "The certificate of a expires within 14 days."}
+            exp_annotations: {summary: "The TLS certificate of a expires within 14 days. Renew it."}
           - exp_labels: {job: mailraft, instance: b, severity: warning}
-            exp_annotations: {summary: "The certificate of b expires within 14 days."}
+            exp_annotations: {summary: "The TLS certificate of b expires within 14 days. Renew it."}

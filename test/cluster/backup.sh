@@ -30,7 +30,7 @@ the_lines_of_the_manual_work_with_tls_and_a_password() {
 
     fails 1 'Use --password-file' "${try[@]}" --tls-ca ca.crt
     echo wrong | fails 1 WRONGPASS "${try[@]}" --tls-ca ca.crt --password-file -
-    fails 1 'certificate of .* was refused' "${try[@]}" --tls-ca client.crt --password-file password
+    fails 1 'certificate of .* was rejected' "${try[@]}" --tls-ca client.crt --password-file password
     fails 1 TLS "${try[@]}" --password-file password
     is_empty none
 }
@@ -48,7 +48,7 @@ try_files_of_passwords() {
     printf 'old\nolder\n' >copy
     fails 1 WRONGPASS backup b.snap --password-file copy node1.json
     : >copy
-    fails 2 'must hold one line' backup b.snap --password-file copy node1.json
+    fails 2 'must contain one line' backup b.snap --password-file copy node1.json
 }
 
 show_a_certificate() {
@@ -82,14 +82,14 @@ pass_over() { # pass_over DEAD-ID
     grep '"stale":false.*"exit_status":0' said
     mailraft backup /dev/stdout | mailraftd --verify -
     fails 1 'make missing/b.snap' mailraft backup missing/b.snap
-    [[ $(grep -c Asking said) == 1 ]]
+    [[ $(grep -c Requesting said) == 1 ]]
 }
 
 fetch_stale_by_the_tool() {
     mkdir kept
     if mailraft backup kept; then false; fi
     is_empty kept
-    fails 3 'may lack recent writes' mailraft backup kept --allow-stale | grep ': stale backup'
+    fails 3 'may be missing recent writes' mailraft backup kept --allow-stale | grep ': stale backup'
     mailraftd --verify kept/*
     [[ ! -e kept/mailraft.prom ]]
 }
@@ -126,7 +126,7 @@ that_fails_leaves_the_last_one_and_the_metric_alone() {
     echo old >kept/b.snap
     fails 4 'File too large' prlimit --fsize=1536000 "${try[@]}"
     kill -STOP "${PID[1]}"
-    fails 1 'has not answered within 1 seconds' "${try[@]}" --timeout 1
+    fails 1 'did not reply within 1 seconds' "${try[@]}" --timeout 1
     "${try[@]}" &
     await compgen -G 'kept/*.part'
     kill $!
@@ -165,7 +165,7 @@ restore_by_the_tool() {
     gzip -1 <b.snap >b.gz
     fails 1 cut.snap mailraft restore cut.snap
     fails 1 mailraft-move mailraft restore dump.rdb
-    head -c -1 b.gz | fails 1 unpack mailraft restore -
+    head -c -1 b.gz | fails 1 decompress mailraft restore -
     fails 2 'No such file' mailraft restore none
     mailraftd --verify b.gz
     mailraftd --verify - < <(cat b.gz)
@@ -196,9 +196,9 @@ refuse_bad_files() {
 wrong_arguments_are_named() {
     fails 2 'needs a config file or --node' backup b
     fails 2 '--allow-stale needs --backup' mailraftd --allow-stale node1.json
-    fails 2 excludes backup b --check node1.json
+    fails 2 'cannot be used with' backup b --check node1.json
     fails 2 HOST:PORT backup b --node 6379
-    fails 2 'no address for clients' backup b node1.json
+    fails 2 'no client address' backup b node1.json
 }
 
 the_history_lists_the_changes_of_a_key_and_holds_each_moment() {
@@ -223,14 +223,14 @@ the_history_lists_the_changes_of_a_key_and_holds_each_moment() {
     fails 0 'warning: .* history ends at' past --before 2999-01-01T00:00:00Z --backup new.snap
     mailraftd --verify new.snap | grep ' keys=0 '
     for moment in 1 99999 2001-01-01T00:00:00Z; do
-        fails 1 'does not hold' past --before $moment --backup no.snap
+        fails 1 'does not cover' past --before $moment --backup no.snap
     done
     for moment in 0 '' 2030-01-31T14:05:00 2030-02-30T14:05:00Z; do
-        fails 2 'is not right' past --before "$moment" --backup no.snap
+        fails 2 'is invalid' past --before "$moment" --backup no.snap
     done
     fails 2 'needs a file' past --before 2 --backup -
-    fails 2 'write --history' past --before 2
-    fails 3 'needs the data_dir' mailraftd --history .
+    fails 2 'use either --history' past --before 2
+    fails 3 'needs a node.s data directory' mailraftd --history .
     [[ -z $(compgen -G '*no.snap*') ]]
 }
 

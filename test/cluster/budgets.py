@@ -118,7 +118,7 @@ def each_database_shows_its_own_policy_and_a_cache_cannot_set_that_of_the_others
 def budgets_are_taken_from_flags_and_files():
     assert meaning("--cache-databases", "1=1mb 2=2mb") == meaning("-", text='cache-databases "1=1mb 2=2mb"')
     refused(2, "0 to 15", "--cache-databases", "16=1mb")
-    refused(2, "three quarters", "--maxmemory", "8mb", "--cache-databases", "1=7mb")
+    refused(2, "75% of this node", "--maxmemory", "8mb", "--cache-databases", "1=7mb")
     configure(3, max_memory_bytes=LIMIT, cache_databases="1=much")
     refused(2, "cache_databases", "1.json")
     configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb")
@@ -384,12 +384,13 @@ def flushes_are_undone_after_a_flood_has_cut_the_history():
     flood(cache, 30000)
     wait_for("the short history", lambda: tool("status", *config, status=None)["members"][0]["history_cut_short"])
     status = subprocess.run([MAILRAFT, "status", *config], capture_output=True, text=True).stdout
-    assert re.search(r"\n\nThe history of node 1 reaches back \d+ \w+ of 24 h. It lacks space", status), status
+    line = r"\n\nPoint-in-time history on node 1 covers the last \d+ \w+ \(configured: 24 h\). It is short of disk space"
+    assert re.search(line, status), status
     flushes = [str(flush["index"]) for flush in tool("undo", *config, status=4)["flushes"]]
     assert all(tool("undo", index, "--yes", "--keep", *config)["plan"]["has_gap"] for index in flushes)
     assert jobs.mget("missing", "written") == ["old", "new"] and jobs.fcall("one", 0) == 1
     refusal = run("--history", "data1", "--before", str(lost), "--backup", "before.snap").stderr
-    first, last = re.search(r"has a gap at that moment, from \S+ index=(\d+) to \S+ index=(\d+)", refusal).groups()
+    first, last = re.search(r"gap at that point in time, from \S+ index=(\d+) to \S+ index=(\d+)", refusal).groups()
     assert int(first) < lost <= int(last) and not Path("before.snap").exists()
     kill(*nodes)
 

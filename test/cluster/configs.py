@@ -147,7 +147,7 @@ def v1_1_grows_with_its_settings():
     made, configs = grow()
     check_growth(configs)
     assert "debug_commands" not in configs[0]
-    assert "before 1.2" in str(made["warnings"])
+    assert "older than 1.2" in str(made["warnings"])
 
 
 def a_lone_node_grows_with_its_settings():
@@ -311,7 +311,7 @@ def a_password_that_acl_cannot_remove_is_warned_of():
     user.execute_command("ACL", "SETUSER", "default", "resetpass", ">new")
     user.pipeline().execute_command("ACL", "SETUSER", "default", "RESET", "on", ">newer", "+@all", "~*").execute()
     wait_for("the warnings", lambda: log().count("requirepass still logs in") == 2)
-    assert "requirepass still logs in" in notes()[0]["finding"]
+    assert "requirepass password is also still accepted" in notes()[0]["finding"]
     user.execute_command("ACL", "SETUSER", "default", "resetpass")
     assert notes() == []
 

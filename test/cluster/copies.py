@@ -33,7 +33,7 @@ def a_clone_is_named_with_both_addresses():
     assert "mailraft_duplicate_member{" not in page(other, "metrics"), "so far, this could be a node that has moved"
     wait_for("the alarm", lambda: "mailraft_duplicate_member{" in page(other, "metrics"))
     assert f'{{member="{id}",connected="127.0.0.1:710{id}",refused="127.0.0.1:810{id}"}} 1' in page(other, "metrics")
-    assert f"Two processes run as node {id}: 127.0.0.1:710{id} is connected, and 127.0.0.1:810{id}" in status(other)
+    assert f"are running as node {id}: 127.0.0.1:710{id} is connected, and 127.0.0.1:810{id}" in status(other)
     end(clone)
     wait_for("a good status", lambda: "All is well" in status(other))
 
@@ -64,7 +64,7 @@ def roll_back():
     assert member(2).save() and member(3).save()
     launch(1, MAILRAFTD, "1.json")
     wait_for("the mark", Path("data1/contradicted").exists)
-    wait_for("the verdict", lambda: "Node 1 has committed writes that the leader lacked" in status(2))
+    wait_for("the verdict", lambda: "Node 1 has committed writes that the leader was missing" in status(2))
     assert "catching up" not in status(2) and fails(lambda: member(1).get("owner"))
     wait_for("the metric", lambda: metric(1, "mailraft_log_contradicted") == 1)
 

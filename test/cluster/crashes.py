@@ -163,7 +163,7 @@ def write_until_the_crash(connect):
 def back_up(folder, entry):
     done = run(*recipe(folder, *entry), **BUG)
     assert done.returncode == 0 and f"good backup index={int(entry[0]) - 1} " in done.stdout, done
-    return int(re.search(rf"lacks entry {entry[0]}, and the (\d+) ", done.stdout)[1])
+    return int(re.search(rf"omits entry {entry[0]}, and the (\d+) ", done.stdout)[1])
 
 
 def a_lone_node_is_restored_with_every_acknowledged_write():
@@ -207,7 +207,7 @@ def a_cluster_is_restored_with_every_acknowledged_write():
     assert len(entries) >= 2 and len(set(entries.values())) == 1, entries
     # A node can apply a committed entry before its own disk has it. But a majority of the disks has the entry.
     holders = [id for id, entry in entries.items()
-               if f"lacks entry {entry[0]} of term" not in run(*recipe(f"my cluster/node{id}/data", *entry)).stderr]
+               if f"contain entry {entry[0]} of term" not in run(*recipe(f"my cluster/node{id}/data", *entry)).stderr]
     assert len(holders) >= len(entries) - 1, (holders, entries)
     for id in holders:
         back_up(f"my cluster/node{id}/data", entries[id])
@@ -237,7 +237,7 @@ def a_folder_that_lacks_or_has_applied_the_entry_is_refused():
     node = start()
     assert client().get("fatal") == "1" and client().save()
     stop(node)
-    assert "has applied" in refusal(1, *recipe("mailraft-data", index, term))
+    assert "has already applied" in refusal(1, *recipe("mailraft-data", index, term))
 
 
 main(globals())

@@ -512,14 +512,14 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
         {"ca.crt", "", "ca.crt must hold certificates in PEM"},
         {"node1.key", "sesame", "node1.key must hold the certificate's key"},
         {"node1.crt", "", "node1.crt must hold a certificate in PEM"},
-        {"password", "\n", "password must hold one line of 1 to 512 bytes"},
-        {"password", "sesame\nsesame\n", "password must hold one line of 1 to 512 bytes"},
-        {"password", "sesame\nb\nc\n", "or two different ones"},
-        {"password", "sesame\n \n", "or two different ones"},
-        {"password", "\xef\xbb\xbf\nsesame\n", "or two different ones"},
-        {"password", "sesame\r\n\x1a", "or two different ones"},
-        {"password", "sesame\n\xc2\xa0\n", "or two different ones"},
-        {"password", "# the password\nsesame\n", "or two different ones"},
+        {"password", "\n", "password must contain one line of 1 to 512 bytes"},
+        {"password", "sesame\nsesame\n", "password must contain one line of 1 to 512 bytes"},
+        {"password", "sesame\nb\nc\n", "or two different lines"},
+        {"password", "sesame\n \n", "or two different lines"},
+        {"password", "\xef\xbb\xbf\nsesame\n", "or two different lines"},
+        {"password", "sesame\r\n\x1a", "or two different lines"},
+        {"password", "sesame\n\xc2\xa0\n", "or two different lines"},
+        {"password", "# the password\nsesame\n", "or two different lines"},
         {"node1.json", "{\"requirepass\":\"sesame\"", "the file ends"},
     };
     start(1, WITH_TLS("") PASSWORD_FILE);
@@ -531,9 +531,9 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
     assert_kept("key values mismatch");
     cluster_write_configs(cluster, WITH_TLS(""));
     cluster_make_certificates(cluster, NULL);
-    assert_kept("removing requirepass or cluster.secret needs a restart");
+    assert_kept("removing requirepass or cluster.secret requires a restart");
     cluster_write_configs(cluster, ONLY_PEERS PASSWORD_FILE);
-    assert_kept("changing tls needs a restart");
+    assert_kept("changing tls settings requires a restart");
     cluster_write_configs(cluster, "\"requirepass\":{\"file\":\"missing\"}");
     assert_check_says("No such file", 2);
     write_file("ca.crt", ""); /* the files must never be right, or the node would take them */
@@ -794,7 +794,7 @@ Test(credentials, half_written_files_are_not_taken_and_the_alarm_ends_with_them)
     cluster_expect(cluster, 1, "Kept the old credentials: requirepass.file: ");
     await_metric("credentials_reload_failed", 1);
     write_file("password", "new-ses");
-    cr_assert_not_null(strstr(cluster_expect(cluster, 1, "Kept the old credentials: "), "may be cut off"));
+    cr_assert_not_null(strstr(cluster_expect(cluster, 1, "Kept the old credentials: "), "may be only partly written"));
     cr_assert(logs_in("sesame") && !logs_in("new-ses"));
     shell("cp node1.key old.key");
     cluster_make_certificates(cluster, "s/ 365 / 6 /; $a mv node1.key new.key; mv old.key node1.key");

@@ -20,7 +20,7 @@ def keys_expire_through_a_stop_and_a_restore_unless_that_is_turned_off():
     for folder in "restored", "frozen":
         Path(folder).mkdir()
         printed = tool("restore", "saved", "--dir", folder)
-        assert "s old. The start leaps" in printed and "--count-downtime no" in printed, printed
+        assert "s old. Keys that have expired since then" in printed and "--count-downtime no" in printed, printed
     for folder in ".", "restored":
         node = start("--dir", folder)
         assert client().get("token") is None and client().expiretime("later") == date + 1000

@@ -226,11 +226,11 @@ def no_dump_of_the_user_is_lost():
     os.rename("backup", DUMP)
     wait_for("the status", lambda: info("last_bgsave_status") == "err")
     assert_save_fails("another program has changed")
-    assert "The dump cannot be renewed" in findings() and tool("backup", "file.backup")
+    assert "The node cannot update its RDB dump file" in findings() and tool("backup", "file.backup")
     client().shutdown(save=True, force=True)
     assert node.wait(WAIT_S) == 0
     start()
-    assert "dump.rdb is not read" in said() and DUMP.read_bytes() == backup
+    assert "dump.rdb has changed since" in said() and DUMP.read_bytes() == backup
     assert client().save() and kept() == [b"taken", backup] and restored() == 3
 
 
@@ -326,13 +326,13 @@ def files_that_nobody_renews_are_named():
     for _ in range(2):
         node = start(*flags)
         assert client().incr("orders") and client().save() and "dump.rdb is not" not in said()
-        assert "manifest is not renewed" in said() and "manifest is not renewed" in findings()
+        assert "manifest, so a backup" in said() and "manifest, so a backup" in findings()
         stop(node)
     shutil.rmtree("mailraft-data")
-    refused(3, "which mailraft has written", *flags)
+    refused(3, "which mailraft wrote", *flags)
     shutil.rmtree("appendonlydir")
     node = start(*flags)
-    assert client().get("orders") == "3" and client().save() and "is not renewed" not in said() + findings()
+    assert client().get("orders") == "3" and client().save() and "does not update" not in said() + findings()
     stop(node)
 
     config = json.loads(run("--print-config").stdout)
@@ -341,10 +341,10 @@ def files_that_nobody_renews_are_named():
         Path("1.json").write_text(json.dumps(config | {"data_dir": os.path.abspath(folder)}))
         node = spawn(MAILRAFTD, "1.json", log="out")
         wait_for("the node", client().dbsize)
-        assert "dump.rdb is not renewed" in said() and "dump.rdb is not renewed" in findings()
+        assert "dump.rdb, so a backup" in said() and "dump.rdb, so a backup" in findings()
         assert client().config_get("dir", "save") == {"save": ""}
         DUMP.rename("away")
-        wait_for("a content doctor", lambda: "is not renewed" not in findings())
+        wait_for("a content doctor", lambda: "does not update" not in findings())
         os.rename("away", DUMP)
         stop(node)
 

@@ -794,8 +794,8 @@ Test(embedded, opening_returns_what_is_wrong)
     assert_refused(OPTIONS(.config_text = good, .machine = &empty), "needs prepare");
     assert_refused(OPTIONS(.config_text = good, .machine = &(struct mailraft_machine){.apply = apply}), "set its size");
     assert_refused(OPTIONS(.config_text = good, .log_fd = -1), "log_fd");
-    assert_refused(OPTIONS(.config_text = "[]"), "config_text: the file must be one object");
-    assert_refused(OPTIONS(.config_text = good, .id = 2), "id: 2 (from options.id) is no member");
+    assert_refused(OPTIONS(.config_text = "[]"), "config_text: the file must contain one JSON object");
+    assert_refused(OPTIONS(.config_text = good, .id = 2), "id: 2 (from options.id) is not in cluster.members");
     assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"max_clients\":1")), "max_clients: unknown setting");
     assert_refused(OPTIONS(.config_text = TEXT("node.invalid", ""), .id = 1), "cluster.secret: is missing");
     assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"feature_level_max\":2"), .id = 1), "level 1");

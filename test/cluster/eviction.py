@@ -269,14 +269,14 @@ def undo_and_the_history_tell_an_eviction_from_a_deletion():
     client().flushall()
     index = tool("undo")["flushes"][-1]["index"]
     flood(client(), 1000, ex=9999)
-    assert "may be gone again" in tool("undo", str(index), "--yes")["warnings"][0]
+    assert "may already have been evicted" in tool("undo", str(index), "--yes")["warnings"][0]
     stop(node)
 
 
 def only_data_that_cannot_be_evicted_need_attention():
     def complaints():
         texts = [str(tool(name, "--config", "1.json", status=None)) for name in ("status", "doctor")]
-        return ["writes are refused" in text for text in (*texts, page(1, "cluster"))]
+        return ["writes are rejected" in text for text in (*texts, page(1, "cluster"))]
 
     start_cluster(1, "volatile-lru")
     flood(member(1), ex=9999)
@@ -298,9 +298,9 @@ def a_copy_that_makes_the_target_evict_fails():
     start_cluster(3, "allkeys-lru")
     target = follower()
     flood(client())
-    assert "The copy is not complete" in move(SOURCE_URL, url(target), status=1)
+    assert "The copy is incomplete" in move(SOURCE_URL, url(target), status=1)
     assert "Copied keys=5000 " in move("--allow-evictions", "--replace", SOURCE_URL, url(target))
-    assert "plain copy" in move("--allow-evictions", "--follow", SOURCE_URL, url(target), status=2)
+    assert "one-time copy" in move("--allow-evictions", "--follow", SOURCE_URL, url(target), status=2)
     client().flushall()
     client().rpush("large", *[VALUE] * 5000)
     assert "OOM" in move("--allow-evictions", "--replace", SOURCE_URL, url(target), status=1)
@@ -407,7 +407,7 @@ def a_takeover_drops_a_key_that_is_larger_than_its_cache_as_a_whole():
     assert all(cache.xadd("stream", {"field": VALUE * 100}) for _ in range(30)) and cache.xgroup_create("stream", "g")
     assert all(cache.expire(key, 9999) for key in cache.keys()) and cache.sadd("tag", "list")
     stop_redis(server)
-    refused(3, "raise the cache's budget", "--cache-databases", "1=1mb:noeviction")
+    refused(3, "raise the size of the cache", "--cache-databases", "1=1mb:noeviction")
     node, evicted = take_over_cache("--maxmemory", "4mb", "--cache-databases", "1=1mb:volatile-lru")
     assert evicted == 3 and client().dbsize() == 1000 and cache.keys() == ["tag"], cache.keys()
     stop(node)

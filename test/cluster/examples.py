@@ -125,7 +125,7 @@ def build_with(released, source, program="counter"):
 
 def assert_mailraftd_refuses(*options):
     refusal = run(*options, "1.json")
-    assert refusal.returncode == 3 and "to another state machine" in refusal.stderr, refusal
+    assert refusal.returncode == 3 and "another state machine" in refusal.stderr, refusal
 
 
 def upgrade_the_counter(released):

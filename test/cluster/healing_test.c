@@ -472,7 +472,7 @@ Test(healing, an_entry_that_is_damaged_on_all_nodes_needs_an_operator)
         cluster_stop(cluster, id);
     cr_assert_eq(cluster->leader, 0);
 
-    run(cluster, "node1.json " FORCE, 0, "This folder had later entries, but it is damaged");
+    run(cluster, "node1.json " FORCE, 0, "This node had later entries, but its log is corrupt");
     found(cluster, "node1.json " FORCE " --yes");
     assert_has(cluster, 1, 3);
     cluster_free(cluster);
@@ -540,7 +540,7 @@ Test(healing, a_cluster_of_one_passes_over_damage_that_its_snapshot_holds, IS_QU
 {
     struct cluster *cluster = prepare_one();
     damage_piece(cluster, 1, 2, DAMAGE_NOISE);
-    run(cluster, "--verify data1", 0, "the log has damage that has cost no entry");
+    run(cluster, "--verify data1", 0, "the log has corruption, but no entry was lost");
     cluster_start_node(cluster, 1, NULL);
     cluster_expect(cluster, 1, EVENT_PASSED_DAMAGE);
     assert_has(cluster, 1, 6);

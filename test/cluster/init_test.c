@@ -75,27 +75,28 @@ Test(init, sentinels_get_ports_of_their_own_and_further_nodes_get_one_too)
               "has c/node1 admin:localhost:8101,sentinel:localhost:26379}; has c/node1 present_as:replicas\n"
               "has c/node3 admin:localhost:8722,sentinel:localhost:27000}\n"
               "for id in 1 2 3; do \"$daemon\" --check c/node$id/mailraft.json; done\n"
-              "refuses 2 'takes --sentinel' --renew --sentinel --dir c\n"
-              "refuses 2 'takes --sentinel' --add localhost --sentinel --dir c\n"
-              "refuses 2 'choose a lower one' --sentinel localhost:50000");
+              "refuses 2 'sentinel is only for' --renew --sentinel --dir c\n"
+              "refuses 2 'sentinel is only for' --add localhost --sentinel --dir c\n"
+              "refuses 2 'choose a lower client port' --sentinel localhost:50000");
 }
 
 Test(init, wrong_arguments_are_refused_and_write_nothing)
 {
-    run_alone("refuses 2 'missing hosts'\n"
-              "for host in '' a/b 'a b' a:0 a:65536 a,DNS:b redis://a; do refuses 2 'is no host' \"$host\"; done\n"
-              "refuses 2 'has no user' root@a\n"
-              "refuses 2 'leads to no machine' 0.0.0.0\n"
-              "refuses 2 'cannot reach each other' localhost 192.0.2.1\n"
-              "refuses 2 'is taken by node 1' '[::1]:7000' '[0::1]:7000'\n"
-              "refuses 2 'choose a lower one' localhost:65000\n"
-              "refuses 2 'node 1 would refuse its config: cluster.name' localhost --name 'a b'\n"
-              "refuses 2 'need {id}' localhost localhost --data-dir /data\n"
-              "refuses 2 'only one of' --add --renew\n"
-              "refuses 2 'only --grow' localhost --password-file file\n"
-              "refuses 2 --days localhost --days 0\n"
-              "refuses 2 ca.key --renew\n"
-              "refuses 1 \"Couldn't write to missing/c\" localhost --dir missing/c");
+    run_alone(
+        "refuses 2 'no hosts given'\n"
+        "for host in '' a/b 'a b' a:0 a:65536 a,DNS:b redis://a; do refuses 2 'not a valid host' \"$host\"; done\n"
+        "refuses 2 'must not include a user name' root@a\n"
+        "refuses 2 'is a wildcard address' 0.0.0.0\n"
+        "refuses 2 'cannot reach each other' localhost 192.0.2.1\n"
+        "refuses 2 'is already used by node 1' '[::1]:7000' '[0::1]:7000'\n"
+        "refuses 2 'choose a lower client port' localhost:65000\n"
+        "refuses 2 'config of node 1 would be invalid: cluster.name' localhost --name 'a b'\n"
+        "refuses 2 'must contain {id}' localhost localhost --data-dir /data\n"
+        "refuses 2 'only one of' --add --renew\n"
+        "refuses 2 'only with --grow' localhost --password-file file\n"
+        "refuses 2 --days localhost --days 0\n"
+        "refuses 2 ca.key --renew\n"
+        "refuses 1 \"Couldn't write to missing/c\" localhost --dir missing/c");
 }
 
 Test(init, nothing_is_overwritten_or_left_half_written)
@@ -120,13 +121,14 @@ Test(init, a_renewal_keeps_the_hosts_and_modes_and_all_other_files)
         "[[ $(stat -c %a c/node?/node.pem | xargs) == '640 600' ]]\n"
         "openssl x509 -in c/node1/node.pem -checkend $((3652 * 86400))\n"
         "\"$daemon\" --check c/node1/mailraft.json\n"
-        "init localhost --dir other; cp other/ca.key c; refuses 2 'holds no certificate for' --renew --dir c");
+        "init localhost --dir other; cp other/ca.key c; refuses 2 'contains no certificate that matches' --renew --dir "
+        "c");
 }
 
 Test(init, a_further_node_gets_the_settings_and_an_unused_id_and_cannot_found_a_cluster)
 {
     run_alone("init 192.0.2.{1,2,3} --dir c; sed -i s/86400000/1000/ c/node2/mailraft.json\n"
-              "refuses 2 'has node 3 already' --add 192.0.2.3 --dir c\n"
+              "refuses 2 'already has node 3' --add 192.0.2.3 --dir c\n"
               "rm -r c/node3; init --add 192.0.2.3 --dir c --json | grep -F '\"mailraft add 4 --config c/node1/'\n"
               "has c/node4 history_ms:1000,; has c/node4 birth:never\n"
               "for file in password secret ca.crt; do cmp c/node{1,4}/$file; done\n"
@@ -136,13 +138,13 @@ Test(init, a_further_node_gets_the_settings_and_an_unused_id_and_cannot_found_a_
 Test(init, a_replacement_gets_the_place_of_its_predecessor_and_the_timeouts_of_the_cloud)
 {
     run_alone("init 192.0.2.{1,2,3} --dir c --cloud --zones a,b,c --priorities 90,,0 | grep 'needs a new CA'\n"
-              "refuses 2 'there is no c/node7' --replace 7 192.0.2.4 --dir c\n"
+              "refuses 2 'c/node7 does not exist' --replace 7 192.0.2.4 --dir c\n"
               "refuses 2 'one new host' --replace 1 192.0.2.{4,5} --dir c\n"
-              "refuses 2 'only a new cluster' --add 192.0.2.4 --cloud --dir c\n"
+              "refuses 2 'only for a new cluster' --add 192.0.2.4 --cloud --dir c\n"
               "init --replace 1 192.0.2.4 --dir c | grep 'mailraft replace 1 4 --config c/node4/'\n"
               "has c/node4 192.0.2.4:8101,priority:90,zone:a}\n"
               "has c/node4 'election_timeout_ms:{min:600,max:1200},heartbeat_ms:100'\n"
-              "init --add 192.0.2.5 --dir c 2>&1 | grep 'the new ones get none'");
+              "init --add 192.0.2.5 --dir c 2>&1 | grep 'the new nodes have none'");
 }
 
 Test(init, a_new_address_goes_only_into_the_certificate_of_its_node)
@@ -150,7 +152,7 @@ Test(init, a_new_address_goes_only_into_the_certificate_of_its_node)
     run_alone("init 192.0.2.{1,2} --dir c; sed -i s/192.0.2.2/192.0.2.7/g c/node2/mailraft.json; init --renew --dir c\n"
               "names() { openssl x509 -in c/$1/node.pem -noout -ext subjectAltName; }\n"
               "[[ $(names node2) == *192.0.2.2* && $(names node2) == *192.0.2.7* && $(names node1) != *192.0.2.7* ]]\n"
-              "init --renew --dir c --alias 192.0.2.1 2>&1 | grep 'can pose as that member'");
+              "init --renew --dir c --alias 192.0.2.1 2>&1 | grep 'could impersonate that node'");
 }
 
 Test(init, the_advice_is_right_for_a_shell_whatever_the_folder_is_called)
@@ -171,8 +173,8 @@ Test(init, a_node_grows_only_with_its_own_folder_and_password)
         "refuses 1 'needs a password' \"${grow[@]}\" mailraft-data\n"
         "REDISCLI_AUTH=wrong refuses 1 WRONGPASS \"${grow[@]}\" mailraft-data\n"
         "export REDISCLI_AUTH='open sesame'\n"
-        "refuses 2 \"node's data folder\" \"${grow[@]}\" .\n"
-        "refuses 2 'does not run on' \"${grow[@]}\" ../copy\n"
+        "refuses 2 \"node's data directory\" \"${grow[@]}\" .\n"
+        "refuses 2 'does not use the data directory' \"${grow[@]}\" ../copy\n"
         "init \"${grow[@]}\" mailraft-data --dir c\n"
         "[[ $(sort -u c/*/password) == 'open sesame' ]]\n"
         "has c/node1 data_dir:$PWD/mailraft-data,; has c/node1 client:localhost:$port,\n"
@@ -200,7 +202,8 @@ Test(init, a_node_with_tls_does_not_lose_it_unnoticed_when_it_grows)
               "\"$daemon\" --port 0 --tls-port $port --tls-{cert,key}-file=$pem --tls-ca-cert-file old/ca.crt "
               "--unixsocket socket >../log & trap 'kill $!; wait $!' EXIT\n"
               "until grep -qs 'Ready to accept' ../log; do kill -0 $!; sleep 0.01; done\n"
-              "refuses 2 \"also serves port $port\" \"${grow[@]}\" --url unix://$PWD/socket\n"
+              "refuses 2 \"also listens on port $port\" \"${grow[@]}\" --url unix://$PWD/socket\n"
               "init \"${grow[@]}\" --node localhost:$port --tls-ca old/ca.crt --tls-{cert,key}=$pem --dir c >../said\n"
-              "grep 'need NO certificate' ../said; has c/node1 client:localhost:$port,; has c/node1 ca_file:ca.crt},");
+              "grep 'NO LONGER need a certificate' ../said; has c/node1 client:localhost:$port,; has c/node1 "
+              "ca_file:ca.crt},");
 }

@@ -143,7 +143,7 @@ that_is_lost_ends_all_descendants() {
     is_gone
     [[ $(<said) == *'was lost'* && $(cli GET job) == thief ]]
     cli DEL job
-    fails 125 'deleted or taken' lock job -- redis-cli -p "${PORT[1]}" DEL job
+    fails 125 'deleted, or taken' lock job -- redis-cli -p "${PORT[1]}" DEL job
     hold job --ttl 5
     kill -STOP "${PID[1]}"
     ends 125 "$tool"
@@ -180,9 +180,9 @@ needs_only_the_rights_in_the_manual_and_refuses_what_is_no_lock() {
     REDISCLI_AUTH=secret fails 1 NOPERM lock --user cron other -- touch ran
     cli MSET data 1 job:number text
     cli RPUSH list a
-    fails 1 'never expires' lock data -- touch ran
+    fails 1 'has no expiry' lock data -- touch ran
     fails 1 WRONGTYPE lock list -- touch ran
-    fails 1 'cannot hold the tokens' lock job -- touch ran
+    fails 1 'cannot store the lock.s fencing token' lock job -- touch ran
     [[ $(cli GET data) == 1 && $(cli EXISTS job) == 0 ]]
     fails 2 'NAME -- COMMAND' lock job touch ran
     fails 2 bytes lock '' -- touch ran

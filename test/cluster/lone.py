@@ -22,7 +22,7 @@ def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
     assert f'Ready to accept connections data_dir="{Path.cwd()}/mailraft-data"' in Path("out").read_text()
     assert client().set("key", "kept") and not listens(OTHER_HOST)
     end(node)
-    assert "is itself the data_dir of a node" in run("--dir", "mailraft-data").stderr
+    assert "is itself a node's data directory" in run("--dir", "mailraft-data").stderr
 
     node = start("--port", "7000", "--requirepass", "sesame", "--maxmemory", "64mb", "--maxclients", "99",
                  "--notify-keyspace-events", "E$", "--slowlog-max-len", "7", "--latency-monitor-threshold", "8",
@@ -206,7 +206,7 @@ def a_config_may_come_from_a_pipe() -> None:
     shell = subprocess.run(["bash", "-c", '"$0" --print-config <(echo port 7000)', MAILRAFTD], capture_output=True)
     assert b"127.0.0.1:7000" in shell.stdout, shell
     refused(2, "the pipe /dev/stdin is empty", "/dev/stdin")
-    assert "warning: nothing has come from /dev/stdin" in run("--check", "--include", "/dev/stdin").stderr
+    assert "warning: no config was received from /dev/stdin" in run("--check", "--include", "/dev/stdin").stderr
     refused(2, 'unexpected argument "more"', "my.conf", "-", "more")
     refused(2, 'unexpected argument "-"', "my.json", "-")
 
@@ -284,17 +284,20 @@ def a_command_with_the_empty_name_is_unknown_everywhere() -> None:
 
 def what_cannot_be_honoured_is_refused_by_name() -> None:
     for line, words in (
-        ("maxmemory-policy lru", 'maxmemory-policy "lru": write noeviction, allkeys-lru, '),
-        ("user bob on >sesame", "user: is refused"), ("rename-command CONFIG sesame", "rename-command: is refused"),
+        ("maxmemory-policy lru", 'maxmemory-policy "lru": expected noeviction, allkeys-lru, '),
+        ("user bob on >sesame", "user: is not supported"),
+        ("rename-command CONFIG sesame", "rename-command: is not supported"),
         ("rename-command FLUSHAL ''", "rename-command: disabled_commands: there is no command"),
-        ("rename-command FLUSHALL", "rename-command: is refused"),
-        ("aclfile users", 'aclfile "users": is refused'), ("replicaof old 6379", 'replicaof "old 6379": is refused'),
+        ("rename-command FLUSHALL", "rename-command: is not supported"),
+        ("aclfile users", 'aclfile "users": is not supported'),
+        ("replicaof old 6379", 'replicaof "old 6379": is not supported'),
         ("cluster-enabled YES", "cluster-enabled"), ("loadmodule json.so", "loadmodule"), ("databases 17", "databases"),
-        ("tls-key-file-pass sesame", "tls-key-file-pass: is refused"), ("colour red", "unknown directive colour"),
+        ("tls-key-file-pass sesame", "tls-key-file-pass: is not supported"), ("colour red", "unknown directive colour"),
         ("sesame", "unknown directive"), ("requirepass=sesame x", "unknown directive requirepass;"),
         ("requirepass open sesame", "requirepass: needs one value"), ('requirepass "sesame', "a quote is not closed"),
-        ('requirepass "a\\x00sesame"', "requirepass: the value has a zero"), ("port 65536", 'port "65536"'),
-        ("port six", 'port "six": write a whole number'), ("daemonize maybe", 'daemonize "maybe": write yes or no'),
+        ('requirepass "a\\x00sesame"', "requirepass: the value contains a null"), ("port 65536", 'port "65536"'),
+        ("port six", 'port "six": expected a whole number'),
+        ("daemonize maybe", 'daemonize "maybe": expected yes or no'),
         ("maxmemory 1x", "maxmemory: "), ("maxclients 0", "maxclients: "), ("loglevel loud", "loglevel"),
         ("notify-keyspace-events Q", "notify-keyspace-events: "), ("dir missing", 'dir "missing": No such file'),
         ("include missing.conf", 'include "missing.conf"'), ("tls-port 7000", 'tls-port "7000": needs tls-cert-file'),
@@ -306,12 +309,12 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
     refused(2, "--requirepass: needs one value", "--requirepass", "open", "sesame")
     refused(2, "--requirepass: needs one value", "--requirepass", "--port", "7000")
     refused(2, "unknown option --requirepas;", "--requirepas=sesame")
-    refused(2, "no client could connect", "--port", "0")
-    refused(2, "--sentinel: is refused", "--sentinel")
-    refused(2, "input:1: sentinel: is refused", "-", "--sentinel", text="sentinel monitor main 127.0.0.1 6380 2")
-    refused(2, "input:1: user: is refused", "-", text='user default on >sesame\naclfile ""')
-    refused(2, "--save: write only numbers", "--save 60 1 --requirepass sesame")
-    refused(2, "--save: write only numbers", "--save", "", "settings")
+    refused(2, "no client port or socket", "--port", "0")
+    refused(2, "--sentinel: is not supported", "--sentinel")
+    refused(2, "input:1: sentinel: is not supported", "-", "--sentinel", text="sentinel monitor main 127.0.0.1 6380 2")
+    refused(2, "input:1: user: is not supported", "-", text='user default on >sesame\naclfile ""')
+    refused(2, "--save: expected only numbers", "--save 60 1 --requirepass sesame")
+    refused(2, "--save: expected only numbers", "--save", "", "settings")
 
 
 def a_missing_or_broken_json_config_starts_no_lone_node() -> None:
@@ -322,7 +325,7 @@ def a_missing_or_broken_json_config_starts_no_lone_node() -> None:
     for name, text in ("mailraft.json", "port 7000"), ("config", ""), ("config", '{"id": 1,'):
         Path(name).write_text(text)
         refused(2, name + ": ", name)
-    refused(2, "--port is for a lone node", "mailraft.json", "--port", "7000")
+    refused(2, "--port is only for a standalone node", "mailraft.json", "--port", "7000")
 
     config = {"id": 1, "data_dir": "d", "requirepass": "sesame",
               "cluster": {"name": "c", "secret": "sesame" * 3, "members": [{"id": 1, "peer": "127.0.0.1:1"}]}}
@@ -359,10 +362,10 @@ def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
         assert admin.config_rewrite() and "requirepass" not in meaning("my.conf")
         assert admin.config_set("requirepass", "sesame") and admin.config_rewrite()
         assert "\nuser default on" in Path("my.conf").read_text() and "requirepass" in meaning("my.conf")
-        refused(2, "user: is refused", "my.conf", "--requirepass", "")
+        refused(2, "user: is not supported", "my.conf", "--requirepass", "")
         for change, undoing in ("SETUSER alice", "DELUSER alice"), ("SETUSER default -keys", "SETUSER default +@all"):
             assert admin.execute_command("ACL", *change.split()) and admin.config_rewrite()
-            refused(2, "user: is refused", "my.conf")
+            refused(2, "user: is not supported", "my.conf")
             assert admin.execute_command("ACL", *undoing.split())
         end(server)
 
@@ -370,10 +373,10 @@ def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
 # ---- Who may connect ----
 
 def other_machines_need_a_password_or_the_users_word() -> None:
-    refused(2, "other machines can reach 0.0.0.0", "--bind", "*")
-    refused(2, "other machines can reach " + OTHER_HOST, "--bind", "127.0.0.1", "-" + OTHER_HOST)
+    refused(2, "0.0.0.0 is reachable from other machines", "--bind", "*")
+    refused(2, OTHER_HOST + " is reachable from other machines", "--bind", "127.0.0.1", "-" + OTHER_HOST)
     refused(2, "MAILRAFT_PASSWORD is empty", MAILRAFT_PASSWORD="")
-    refused(2, "use only one of", "--requirepass", "sesame", MAILRAFT_PASSWORD="sesame")
+    refused(2, "set only one of", "--requirepass", "sesame", MAILRAFT_PASSWORD="sesame")
     Path("password").write_text("sesame\n")
     for variables in {"MAILRAFT_PASSWORD": "sesame"}, {"MAILRAFT_PASSWORD_FILE": "password"}:
         node = start(**variables)
@@ -391,7 +394,7 @@ def a_variable_opens_the_node_or_lets_it_say_why_not() -> None:
             connection.sendall(b"INCR count\r\n")
             return connection.makefile("rb").readline()
 
-    refused(2, 'MAILRAFT_PROTECTED_MODE "off": write yes, no or deny', MAILRAFT_PROTECTED_MODE="off")
+    refused(2, 'MAILRAFT_PROTECTED_MODE "off": expected yes, no or deny', MAILRAFT_PROTECTED_MODE="off")
     assert meaning(MAILRAFT_PROTECTED_MODE="yes") == meaning(MAILRAFT_PROTECTED_MODE="") == meaning()
     assert meaning(ALLOW_EMPTY_PASSWORD="yes") == meaning()
     for flags in [], ["--bind", "0.0.0.0", "--maxclients", "1"]:
@@ -416,7 +419,7 @@ def each_port_and_socket_takes_only_its_own_clients() -> None:
     tls = ["--tls-port", "6380", "--tls-cert-file", "node1.crt", "--tls-key-file", "node1.key"]
     trusting = {"ssl": True, "ssl_ca_certs": "ca.crt"}
     known = trusting | {"ssl_certfile": "client.crt", "ssl_keyfile": "client.key"}
-    refused(2, "other machines can reach", *tls, "--tls-ca-cert-file", "ca.crt", "--bind", "*")
+    refused(2, "reachable from other machines", *tls, "--tls-ca-cert-file", "ca.crt", "--bind", "*")
 
     node = start(*tls, "--tls-ca-cert-file", "ca.crt", "--bind", "127.0.0.1", "::1")
     assert client(6380, **known).set("key", "kept") and client().get("key") == client(host="::1").get("key") == "kept"

@@ -429,13 +429,13 @@ def a_command_that_we_lack_stops_the_following():
     wait_for("the copy", lambda: node("GET", "a") == b"2")
     origin("INCR", "a")
     origin("EVAL", "redis.call('INCR', 'a'); redis.call('SWAPDB', 0, 1)", 0)
-    assert "has refused the source's SWAPDB" in mover.communicate(timeout=WAIT_S)[1] and mover.returncode == 1
+    assert "rejected the source's SWAPDB" in mover.communicate(timeout=WAIT_S)[1] and mover.returncode == 1
     assert node("GET", "a") == b"3", "all before the transaction has arrived, and nothing of it"
     assert "SWAPDB" in move("--switch", origin.url, node.url, status=1)
     origin("CONFIG", "SET", "repl-backlog-size", 16384)
     origin("SET", "more", "x" * 100000)
     origin("SET", "more", "y" * 100000)
-    assert "--replace empties" in move("--follow", origin.url, node.url, status=1) and node("GET", "a") == b"3"
+    assert "--replace to empty" in move("--follow", origin.url, node.url, status=1) and node("GET", "a") == b"3"
 
 
 def chosen_databases_are_followed():
@@ -446,7 +446,7 @@ def chosen_databases_are_followed():
     assert values(node).keys() == {(0, "own"), (0, BOOKMARK), (1, "old"), (2, "old")}
     write(origin, "SELECT 3", "FLUSHALL", "SET a 3", "SWAPDB 3 4", "SELECT 4", "MOVE a 5", "SELECT 1", "INCR n",
           "MULTI", "INCR n", "SELECT 0", "INCR n", "FLUSHDB", "SELECT 2", "INCR n", "EXEC", "SELECT 0", "SET own 9")
-    assert "another --db or --match" in move("--switch", origin.url, node.url, status=1)
+    assert "different --db, --match" in move("--switch", origin.url, node.url, status=1)
     move("--switch", *chosen, origin.url, node.url)
     await_end(mover, 0)
     assert values(node) == {(0, "own"): b"0", (1, "n"): b"2", (2, "n"): b"1"}
@@ -455,7 +455,8 @@ def chosen_databases_are_followed():
         write(origin, "FLUSHALL", "SET own 9")
         mover = start_following(origin, *chosen)
         write(origin, "SELECT 1", "INCR n", "MULTI", "INCR n", "SELECT 0", crossing, "EXEC")
-        assert f"{crossing.split()[0]} in database 0, because it may use both chosen databases" in await_end(mover, 1)
+        said = await_end(mover, 1)
+        assert f"{crossing.split()[0]} in database 0, because it may use both selected and unselected databases" in said
         assert values(node)[1, "n"] == b"1"
 
 
@@ -465,7 +466,7 @@ def chosen_keys_are_followed():
     mover = start_following(origin, *chosen)
     write(origin, "INCR a1", "INCR b1", "DEL b2 a2", "RENAME a1 a3", "RENAME b1 b3", "SET b4 a", "RPUSH al 2 1",
           "SORT al STORE as", "XGROUP CREATE b5 a 0 MKSTREAM")
-    assert "another --db or --match" in move("--switch", "--match", "b*", origin.url, node.url, status=1)
+    assert "different --db, --match" in move("--switch", "--match", "b*", origin.url, node.url, status=1)
     move("--switch", *chosen, origin.url, node.url)
     await_end(mover, 0)
     assert values(node) == {(0, "a3"): b"2", (0, "al"): [b"2", b"1"], (0, "as"): [b"1", b"2"]}
@@ -473,7 +474,8 @@ def chosen_keys_are_followed():
         node("FLUSHALL")
         mover = start_following(origin, *chosen)
         write(origin, mixing)
-        assert f"{mixing.split()[0]} in database 0, because it may use both chosen keys" in await_end(mover, 1)
+        said = await_end(mover, 1)
+        assert f"{mixing.split()[0]} in database 0, because it may use both selected and unselected keys" in said
 
 
 def a_replica_is_followed_in_the_selected_database():
@@ -537,7 +539,7 @@ def two_copies_that_overlap_stop_both_movers():
         wait_for("the copy", gate.reached.is_set)
     for gate, mover in zip(gates, movers):
         gate.opened.set()
-        assert "was changed during the copy" in await_end(mover, 1)
+        assert "was modified during the copy" in await_end(mover, 1)
     mover = start_following(origin, "--replace")
     move("--switch", origin.url, node.url)
     await_end(mover, 0)

@@ -89,7 +89,7 @@ def no_password_is_shown() -> None:
         assert result.returncode != 0 and b"sesame" not in result.stdout + result.stderr, result
     echoing = start_server("redis7", "--rename-command", "AUTH", "")
     said = move(echoing.url.replace("//", "//app:sesame@"), node.url, status=1)
-    assert "refused the login: ERR unknown command" in said and "sesame" not in said, said
+    assert "rejected the login: ERR unknown command" in said and "sesame" not in said, said
 
 
 def a_user_with_a_prefix_fills_a_target() -> None:
@@ -102,7 +102,7 @@ def a_user_with_a_prefix_fills_a_target() -> None:
         url = target.url.replace("//", "//mover:secret@")
         move(origin.url, url)
         assert_holds(target, data)
-        assert f"has {len(data)} of the keys already" in move(origin.url, url, status=1)
+        assert f"already has {len(data)} of the keys" in move(origin.url, url, status=1)
         move("--replace", origin.url, url)
         assert_holds(target, data)
 
@@ -123,8 +123,8 @@ def packed_and_piped_files_are_read_whole_or_refused() -> None:
     fill(origin, [300])
     dump = saved(origin)
     packed = gzip.compress(dump[:999]) + gzip.compress(dump[999:])
-    for data, reason in ((packed[:-1], "ends too early"), (packed + b"more", "unpack"), (b"", "ends too early"),
-                         (b"y\n" * 9, "no RDB file"), (dump + commands("SET late 1"), "30 bytes behind the end")):
+    for data, reason in ((packed[:-1], "is truncated"), (packed + b"more", "decompress"), (b"", "ends too early"),
+                         (b"y\n" * 9, "is not an RDB file"), (dump + commands("SET late 1"), "30 bytes after the end")):
         assert reason in pipe(data, "-", node.url, status=1) and node("DBSIZE") == 0
     move(write("dump.rdb.gz", packed), node.url)
     assert_holds(node, picture(origin))
@@ -132,7 +132,7 @@ def packed_and_piped_files_are_read_whole_or_refused() -> None:
     streamed = [subprocess.check_output(["redis-cli", "-p", each.port, "--rdb", "-"]) for each in (origin, node)]
     for data in (dump, packed, gzip.compress(backup), *streamed):
         assert " differences=0 " in pipe(data, "--compare", "-", node.url)
-    assert "were not compared" in pipe(dump + b"\0", "--compare", "-", node.url, status=1)
+    assert "was not compared" in pipe(dump + b"\0", "--compare", "-", node.url, status=1)
 
 
 def damaged_keys_are_named_and_passed_over() -> None:
@@ -153,7 +153,7 @@ def damaged_keys_are_named_and_passed_over() -> None:
     path = write("damaged.rdb", dump[:-9] + module + tagged + dump[-9:])
     said = move(path, node.url, status=1)
     for what, name in (("damaged hash", "hash"), ("damaged list", "list"), ("damaged stream", "broken"),
-                       ("ReJSON-RL", "json"), ("metadata", "tagged"), ("wrong length", "miscounted")):
+                       ("ReJSON-RL", "json"), ("metadata", "tagged"), ("length is wrong", "miscounted")):
         assert any(what in line and f'key="{name}"' in line for line in said.splitlines()), said
     assert node("DBSIZE") == 0
     origin("DEL", "hash", "list", "broken")
@@ -297,7 +297,7 @@ def replay_folder(kind: str, *options: str) -> None:
         packed = Path(f"{part}.gz")
         packed.write_bytes(gzip.compress(part.read_bytes()))
         for path in (part, packed):
-            assert "only a part" in move(str(path), node.url, status=1)
+            assert "only one file of" in move(str(path), node.url, status=1)
         packed.unlink()
     next(Path(folder).glob("*.2.base.*")).unlink()
     assert "No such file" in move(folder, node.url, status=1)
@@ -326,20 +326,20 @@ def old_append_only_files_are_read_as_redis_loads_them() -> None:
     ends = [unfinished[:size] for size in (0, 1, 9, 15, 25, len(unfinished) - 14, len(unfinished) - 1)]
     for head, end in [(b"", b"")] + [(preamble, end) for end in ends]:
         said = move(write("old", head + whole + end), node.url)
-        assert (f"last {len(end)} bytes are dropped" in said) == (end != b""), said
+        assert (f"last {len(end)} bytes are ignored" in said) == (end != b""), said
         assert 9000 < node("TTL", "relative") <= 10000 and node("DEL", "relative")
         assert_holds(node, {(0, b"base"): (b"2" if head else b"1", FAR_MS), (0, b"saved"): (b"1", 0),
                             (2, b"list"): ([b"a"], 0)})
         node("FLUSHALL")
-    for end, reason in ((commands("JSON.SET doc . 1"), 'lacks this command: db=2 key="doc"'),
-                        (commands("FT.CREATE index"), 'FT.CREATE with db=2'), (commands("EVAL x 0"), "EVAL"),
+    for end, reason in ((commands("JSON.SET doc . 1"), 'does not support this command: db=2 key="doc"'),
+                        (commands("FT.CREATE index"), 'FT.CREATE on db=2'), (commands("EVAL x 0"), "EVAL"),
                         (commands("INCR list"), "WRONGTYPE"), (bytes(9), f"byte {len(whole)}"),
                         (commands("SELECT 16", "SET far 1"), 'above 15: db=16 key="far"')):
         assert reason in move(write("bad", whole + end), node.url, status=1) and node("DBSIZE") == 0
     write("first", whole + unfinished[:-1])
     manifest = write("cut.manifest", b"file first seq 1 type i\nfile old seq 2 type i\n")
-    assert "no whole command" in move(manifest, node.url, status=1)
-    assert "no valid manifest" in move(write("cut.manifest", b"file old seq 1\n"), node.url, status=1)
+    assert "an invalid command" in move(manifest, node.url, status=1)
+    assert "not a valid manifest" in move(write("cut.manifest", b"file old seq 1\n"), node.url, status=1)
 
 
 main(globals())

@@ -66,7 +66,7 @@ def the_mover_is_no_replica_for_wait_failover_and_shutdown():
         shut_down(origin)
         assert node("EXISTS", "final"), (mover.kill(), mover.communicate()[0])
         mover.kill()
-        assert "counts the mover for min-replicas-to-write" in mover.communicate()[0]
+        assert "counts mailraft-move as a replica for min-replicas-to-write" in mover.communicate()[0]
         node("FLUSHALL")
 
 
@@ -77,7 +77,7 @@ def a_replica_without_its_primary_needs_an_option():
     write(primary, "SET a 1")
     orphan, newborn = start_replica("redis7", primary), start_server("redis7", "--replicaof", "127.0.0.1", SPARE.pop())
     write(orphan, "ACL SETUSER blind on >secret ~* +@all -@admin -@dangerous")
-    assert "does not show by INFO" in move(as_user(orphan, "blind"), node.url, status=1)
+    assert "does not report in INFO" in move(as_user(orphan, "blind"), node.url, status=1)
     shut_down(primary, "NOW")
     wait_for("the broken link", lambda: info(orphan, "master_link_status") == "down")
     for options in ([], ["--scan"], ["--compare"], ["--follow"]):
@@ -102,7 +102,8 @@ def a_proxy_that_hides_keys_and_a_server_that_loads_are_refused():
     listener = socket.create_server(("127.0.0.1", 0))
     threading.Thread(target=play_proxy, args=(listener,), daemon=True).start()
     url = f"redis://127.0.0.1:{listener.getsockname()[1]}"
-    assert "counts 2 keys in database 0, but SCAN shows only 1" in move(url, node.url, status=1) and node("DBSIZE") == 0
+    assert "reports 2 keys in database 0, but SCAN returns only 1" in move(url, node.url, status=1)
+    assert node("DBSIZE") == 0
     move("--incomplete", url, node.url)
     assert values(node) == {(0, "a"): b"1"}
 
@@ -126,7 +127,7 @@ def users_with_few_rights_copy_and_follow():
         move("--match", "shop:*", "--db", "0", as_user(origin, "shop"), node.url)
         assert values(node).keys() == {(0, "shop:cart"), (0, "shop:lock")}
         node("FLUSHALL")
-        assert "FUNCTION DUMP (--incomplete" in move(as_user(origin, "reader"), node.url, status=1)
+        assert "FUNCTION DUMP (use --incomplete" in move(as_user(origin, "reader"), node.url, status=1)
         write(origin, "SELECT 19", "SET high 1", "SELECT 0")
         assert 'db=19 key="high"' in move("--incomplete", as_user(origin, "reader"), node.url, status=1)
 
@@ -156,7 +157,7 @@ def large_values_long_commands_and_a_busy_source_are_followed():
     wait_for("the middle of the command", gate.reached.is_set)
     first.kill()
     assert b"+" in node("GET", BOOKMARK)
-    assert "only a part of the last command" in move("--switch", "--without-source", origin.url, node.url, status=1)
+    assert "only part of the last command" in move("--switch", "--without-source", origin.url, node.url, status=1)
     mover = start_following(origin)
     origin("SET", "page", large, "NX", "PXAT", FAR_MS)
     origin("APPEND", "log", large[:1_500_000])
@@ -207,7 +208,7 @@ def a_target_is_released_without_its_source():
     await_end(mover, 0)
     assert 0 < node("TTL", "lock") <= 600 and 0 < node("HTTL", "session", "FIELDS", 1, "a")[0] <= 600
     assert node("DBSIZE") == 3
-    assert "follows no source" in move("--switch", "--without-source", origin.url, node.url, status=1)
+    assert "is not the target of a --follow" in move("--switch", "--without-source", origin.url, node.url, status=1)
 
 
 def writes_and_expiries_disturb_neither_comparing_nor_a_switch_from_a_replica():
@@ -225,7 +226,7 @@ def writes_and_expiries_disturb_neither_comparing_nor_a_switch_from_a_replica():
             assert " differences=1 " in said, said
             node("DEL", "stray")
             said = move("--switch", origin.url, node.url, status=1)
-            assert f"Clients still write to 127.0.0.1:{primary.port}" in said, said
+            assert f"Clients are still writing to 127.0.0.1:{primary.port}" in said, said
         move("--switch", origin.url, node.url)
         await_end(mover, 0)
         assert node("GET", "count") == primary("GET", "count")
@@ -251,7 +252,7 @@ def a_master_is_followed_by_its_name_through_a_failover():
     write(primary, "INCR count")
     sentinel, other = start_sentinel("redis8", primary), start_sentinel("redis8", primary)
     assert "--master" in move(sentinel.url, node.url, status=1)
-    assert "knows no master" in move("--master", "none", sentinel.url, node.url, status=1)
+    assert "has no master" in move("--master", "none", sentinel.url, node.url, status=1)
     wait_for("the Sentinels to meet", lambda: sentinel("SENTINEL", "SENTINELS", "shop"))
     mover = start_following(sentinel, "--master", "shop")
     write(primary, "INCR count")
@@ -284,7 +285,7 @@ def start_cluster(kind):
         if slots:
             nodes[-1]("CLUSTER", "ADDSLOTSRANGE", *slots)
         if len(nodes) == 1:
-            assert "only 8191 of the Cluster's 16384 slots" in move(nodes[0].url, node.url, status=1)
+            assert "only 8191 of the Redis Cluster's 16384 slots" in move(nodes[0].url, node.url, status=1)
         for earlier in nodes[:-1]:
             earlier("CLUSTER", "MEET", "127.0.0.1", nodes[-1].port, bus)
     wait_for("the replica's role", lambda: nodes[2]("CLUSTER", "REPLICATE", nodes[0]("CLUSTER", "MYID")))
@@ -314,7 +315,7 @@ def move_a_cluster(kind):
     assert "Nothing to copy" in move(second.url, node.url), "a script that names each shard goes on"
     move("--compare", "--scan", first.url, node.url)
     node("INCR", "key1")
-    assert "Use --replace or --keep" in move(second.url, node.url, status=1)
+    assert "Use --replace to overwrite them, or --keep to skip them" in move(second.url, node.url, status=1)
     write(node, "FLUSHALL", "FUNCTION FLUSH")
     move("--one-shard", "--db", "0", second.url, node.url)
     assert 0 < node("DBSIZE") == second("DBSIZE") < 20
@@ -347,7 +348,7 @@ def move_a_cluster(kind):
     wait_for("the new copy", lambda: node("DBSIZE") == replica("DBSIZE") + 1 and b" " in node("GET", BOOKMARK))
     second("CLUSTER", "SETSLOT", 4001, "MIGRATING", replica("CLUSTER", "MYID"))
     assert "slots" in await_end(mover, 1).lower()
-    assert "are moving" in move(first.url, FOLDER + "/all.rdb", status=1) and not os.path.exists(FOLDER + "/all.rdb")
+    assert "migrated" in move(first.url, FOLDER + "/all.rdb", status=1) and not os.path.exists(FOLDER + "/all.rdb")
     for shard in (replica, second):
         shard("CLUSTER", "SETSLOT", 4001, "NODE", replica("CLUSTER", "MYID"))
     assert "have moved since" in move("--switch", second.url, node.url, status=1)
@@ -357,7 +358,7 @@ def move_a_cluster(kind):
     wait_for("the new copy", lambda: (now := node("GET", BOOKMARK)) != before and b" " in now)
     key = replica("KEYS", "*")[0]
     replica("RESTORE-ASKING", key, 0, replica("DUMP", key), "REPLACE")  # as MIGRATE sends it, between two looks
-    assert "moves slots" in await_end(mover, 1) and node("GET", BOOKMARK) == b"failed"
+    assert "is migrating slots" in await_end(mover, 1) and node("GET", BOOKMARK) == b"failed"
 
 
 def a_cluster_of_redis_7_moves_with_all_shards():

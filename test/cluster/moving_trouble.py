@@ -84,7 +84,8 @@ def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
     start_following(origin, "--leave-out").kill()
     write(origin, "INCR count", "MULTI", "INCR count", "XNACK stream g FAIL IDS 1 1 FORCE", "INCR count", "EXEC")
     said = move("--follow", origin.url, node.url, status=1)
-    assert 'XNACK of db=1 key="stream", because it lacks this command' in said and "--leave-out goes on" in said, said
+    assert 'XNACK of db=1 key="stream", because it does not support this command' in said, said
+    assert "Use --leave-out to continue" in said, said
     assert values(node)[1, "count"] == b"1"
 
     mover = start_following(origin, "--leave-out")
@@ -101,7 +102,7 @@ def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
     assert " differences=0 left_out=3 " in move("--compare", origin.url, node.url, status=1)
     move("--compare", "--leave-out", origin.url, node.url)
     said = move("--switch", origin.url, node.url)
-    assert left_out(said) == {"first", "stream", "array"} and "except the keys" in said, said
+    assert left_out(said) == {"first", "stream", "array"} and "except for the keys" in said, said
     await_end(mover, 0)
     assert_holds(node, without(origin, *left_out(said)) | {(0, b"stream"): (b"kept", 0)})
 
@@ -114,14 +115,14 @@ def each_stop_names_a_way_on_that_works():
           "XACK stream g 1", "APPEND copy 1", "COPY stream copy REPLACE", "INCR kept", "EXEC")
     assert "XNACK" in await_end(mover, 1)
     said = move("--follow", "--leave-out", *options, origin.url, node.url, status=1)
-    assert 'derives db=0 key="copy" from db=0 key="stream"' in said and "A further --exclude" in said, said
+    assert 'computes db=0 key="copy" from db=0 key="stream"' in said and "Add an --exclude" in said, said
     options += ["--exclude", "copy"]
     mover = start_following(origin, *options)
     await_followed(origin, mover)
     assert node("EXISTS", "copy", "stream", "array3") == 0 and node("GET", "kept") == b"1"
     write(origin, "SWAPDB 0 1")
     said = await_end(mover, 1)
-    assert left_out(said) == {"copy"} and "SWAPDB" in said and "--follow --replace begins again" in said, said
+    assert left_out(said) == {"copy"} and "SWAPDB" in said and "--follow --replace empties the target" in said, said
     mover = start_mover("--follow", "--replace", *options, origin.url, node.url)
     wait_for("the new copy", lambda: not node("EXISTS", "kept") and b" " in node("GET", BOOKMARK))
     mover.kill()
@@ -158,13 +159,13 @@ def an_append_only_file_passes_over_what_we_cannot_repeat():
              "XADD x1 1 a 1", "XNACK x1 g FAIL IDS 1 1", "XADD x1 2 a 2", "XADD x2 NEWER 1 MAXLEN 5 1 a 1",
              "JSON.MSET x3 . 1 x4 . 2", "SADD set a b", "SMOVE set x3 a"]
     said = move(file(*lines), node.url, status=1)
-    assert 'XNACK has changed, because it lacks this command: db=0 key="x1"' in said, said
-    assert 'one of its options: db=0 key="x2"' in said and node("DBSIZE") == 0, said
+    assert 'XNACK, because it does not support this command: db=0 key="x1"' in said, said
+    assert 'one of the command\'s options: db=0 key="x2"' in said and node("DBSIZE") == 0, said
     for options, more, count in ((["--leave-out"], [], 4), (["--exclude", "x*"], ["RENAME x1 x5"], 0)):
         assert f"keys=2 kept=0 expired=0 left_out={count} " in move(*options, file(*lines, *more), node.url)
         assert node("GET", "reused") == b"1" and node("SMEMBERS", "set") == [b"b"] and node("FLUSHALL")
         said = move(*options, file(*lines, "RENAME x1 kept"), node.url, status=1)
-        assert 'derives db=0 key="kept" from db=0 key="x1"' in said and "--exclude" in said, said
+        assert 'computes db=0 key="kept" from db=0 key="x1"' in said and "--exclude" in said, said
     assert "SWAPDB" in move("--leave-out", file(*lines, "SWAPDB 0 1"), node.url, status=1) and node("DBSIZE") == 0
 
 
@@ -200,7 +201,7 @@ def a_switch_whose_target_has_died_ends_and_can_be_repeated():
     wait_for("the switch", gate.reached.is_set)
     gate.listener.shutdown(socket.SHUT_RDWR)
     gate.opened.set()
-    assert "is not complete. Repeat it" in await_end(switch, 1)
+    assert "Run --switch again" in await_end(switch, 1)
     move("--switch", origin.url, node.url)
     assert_holds(node, picture(origin))
 

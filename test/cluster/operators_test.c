@@ -214,7 +214,7 @@ Test(operators, cluster_gives_up_at_once_when_its_nodes_have_ended_before_a_lead
     struct process script = {0};
     cluster_settle(cluster);
     start_script(&script, cluster, "exec bin/cluster --json --timeout 3600 --dir \"$1\" --conf \"${1%/*}/node1.json\"");
-    const char *line = process_expect(&script, "{\"error\":\"no leader, and no node runs any more; node 1 ended with ");
+    const char *line = process_expect(&script, "{\"error\":\"no leader, and no node is running; node 1 exited with ");
     cr_assert_not_null(strstr(line, "status 3: mailraftd: data_dir "), "%s", line);
     cr_assert_eq(process_await_end(&script), 1);
     process_fini(&script);

@@ -68,9 +68,9 @@ Test(programs, a_wrong_command_line_is_told_in_one_line_with_status_2)
     ASSERT_USAGE_ERROR("unknown option -y; see mailraftd --help", "--check", "-yx");
     ASSERT_USAGE_ERROR("--check=x takes no value; see mailraftd --help", "--check=x");
     ASSERT_USAGE_ERROR("--id needs a value; see mailraftd --help", "--id");
-    ASSERT_USAGE_ERROR("--id \"0\" is not right; write a whole number from 1 to 2147483647", "--id", "0", "x");
-    ASSERT_USAGE_ERROR("--id \"2x\" is not right; write a whole number from 1 to 2147483647", "--id", "2x", "x");
-    ASSERT_USAGE_ERROR("--id \"2147483648\" is not right; write a whole number from 1 to 2147483647", "--id",
+    ASSERT_USAGE_ERROR("--id \"0\" is invalid; expected a whole number from 1 to 2147483647", "--id", "0", "x");
+    ASSERT_USAGE_ERROR("--id \"2x\" is invalid; expected a whole number from 1 to 2147483647", "--id", "2x", "x");
+    ASSERT_USAGE_ERROR("--id \"2147483648\" is invalid; expected a whole number from 1 to 2147483647", "--id",
                        "2147483648", "x");
     for (int i = 0; i < 4; i++) {
         static const char *const WRONG[] = {"2", "=127.0.0.1:1", "2=127.0.0.1", "0=127.0.0.1:1"};
@@ -78,7 +78,7 @@ Test(programs, a_wrong_command_line_is_told_in_one_line_with_status_2)
         char expected[120];
         cr_assert_eq(RUN(&process, "--reach", WRONG[i], "x"), 2);
         snprintf(expected, sizeof(expected),
-                 "mailraftd: --reach \"%s\" is not right; write ID=HOST:PORT, or ID=[IPV6]:PORT\n", WRONG[i]);
+                 "mailraftd: --reach \"%s\" is invalid; expected ID=HOST:PORT, or ID=[IPV6]:PORT\n", WRONG[i]);
         cr_assert_str_eq(printed(&process, 1), expected);
         process_fini(&process);
     }
@@ -158,13 +158,13 @@ Test(programs, reach_replaces_a_members_address)
     cluster_write_config(cluster, 1, (int[]){cluster_node(cluster, 1)->port, nowhere}, NULL);
     cluster_path(cluster, "node1.json", path);
     cr_assert_eq(RUN(&other, "--reach", "1=127.0.0.1:1", "--check", path), 2);
-    cr_assert_str_eq(printed(&other, 1), "mailraftd: --reach names 1, which is no other member of the cluster\n");
+    cr_assert_str_eq(printed(&other, 1), "mailraftd: --reach: node 1 is not one of the other members of the cluster\n");
     process_fini(&other);
     cr_assert_eq(RUN(&other, "--reach", "3=127.0.0.1:1", path), 2);
-    cr_assert_str_eq(printed(&other, 1), "mailraftd: --reach names 3, which is no other member of the cluster\n");
+    cr_assert_str_eq(printed(&other, 1), "mailraftd: --reach: node 3 is not one of the other members of the cluster\n");
     process_fini(&other);
     cr_assert_eq(RUN(&other, "--reach", "2=127.0.0.1:1", "--reach", "2=127.0.0.1:2", path), 2);
-    cr_assert_str_eq(printed(&other, 1), "mailraftd: --reach names 2 twice\n");
+    cr_assert_str_eq(printed(&other, 1), "mailraftd: --reach was given twice for node 2\n");
     process_fini(&other);
     cluster_start_node(cluster, 2, NULL);
     snprintf(reach, sizeof(reach), "2=127.0.0.1:%d", cluster_node(cluster, 2)->port);
@@ -572,14 +572,14 @@ Test(programs, cluster_says_who_leads_and_what_to_type_after_the_log_of_the_firs
     cluster_path(cluster, "", path);
     START_SCRIPT(&script, "--conf", path);
     char leader = process_expect(&script, EVENT_LEADER)[1]; /* the line begins with "[id]" */
-    snprintf(expected, sizeof expected, "Node %c leads in term ", leader);
+    snprintf(expected, sizeof expected, "Node %c is the leader in term ", leader);
     process_expect(&script, expected);
     process_expect(&script, "redis-cli -p ");
     snprintf(expected, sizeof expected, "Type \"kill %c\" ", leader);
     process_expect(&script, expected);
     process_write(&script, "quit\n");
     cr_assert_eq(process_await_end(&script), 0, "%s", printed(&script, 1));
-    cr_assert_null(strstr(strstr(printed(&script, 0), " leads in term "), EVENT_BORN));
+    cr_assert_null(strstr(strstr(printed(&script, 0), " is the leader in term "), EVENT_BORN));
     process_fini(&script);
     cluster_free(cluster);
 }
@@ -717,7 +717,7 @@ Test(programs, cluster_quits_when_its_relay_ends_and_the_relay_ends_with_cluster
     START_SCRIPT(&script, "--json");
     process_expect(&script, "{\"leader\":");
     cr_assert_eq(kill(read_pid(pid_path), SIGKILL), 0);
-    process_expect(&script, "{\"error\":\"the relay between the nodes ended with status 137\"}");
+    process_expect(&script, "{\"error\":\"the relay between the nodes exited with status 137\"}");
     cr_assert_eq(process_await_end(&script), 1);
     process_fini(&script);
     START_SCRIPT(&script, "--json");

@@ -123,7 +123,7 @@ Test(way_back, the_survivor_of_three_goes_on_and_refuses_the_old_members)
 
     uint64_t fewer = line_number(run(cluster, behind, FORCE, NULL, 0, "last_term="), "last_index");
     cr_assert_gt(line_number(run(cluster, survivor, FORCE, NULL, 0, "last_term="), "last_index"), fewer);
-    run(cluster, survivor, FORCE, NULL, 0, "its data_dir must not be used any more");
+    run(cluster, survivor, FORCE, NULL, 0, "its data directory must never be used again");
     start_founder(cluster, survivor, run(cluster, survivor, FORCE, "--yes", 0, FOUNDED));
 
     cluster_start_node(cluster, leader, NULL);

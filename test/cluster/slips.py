@@ -42,7 +42,7 @@ def hold(*words):
 def no_command_takes_a_redis_for_mailraft():
     start_redis("--save", "")
     for line in ("lock job -- touch ran", "status", "doctor", "why", "add 2", "remove 2", "transfer", "backup file"):
-        assert "is no mailraft" in tool(*line.split(), status=1)["error"], line
+        assert "is not a mailraft" in tool(*line.split(), status=1)["error"], line
     assert client().dbsize() == 0 and not Path("ran").exists()
 
 
@@ -125,7 +125,7 @@ def an_id_is_given_out_once_and_a_vote_must_count():
         await_state(3, "lost-folder")
         for words in (["add", "3"], ["replace", "2", "3"]):
             assert "mailraft remove 3" in tool(*words, "--timeout", "2", *config(1), status=1)["error"]
-        assert "survives no failure" in tool("remove", "3", *config(1))["warnings"][0]
+        assert "cannot tolerate another node failure" in tool("remove", "3", *config(1))["warnings"][0]
         tool("add", "3", *config(1))
         tool("status", "--wait", "100", *config(3))
 
@@ -244,7 +244,7 @@ def an_emptied_node_comes_back_by_the_variable_and_its_retired_folder_is_refused
         tool("status", "--wait", "100", *config(3))
     path = Path(config(3)[1])
     path.write_text(path.read_text().replace('"cluster": {', '"cluster": {"birth": "majority", '))
-    for value, words in ("yes", "could found a second cluster"), ("1", "write yes or no"):
+    for value, words in ("yes", "could bootstrap a second cluster"), ("1", "expected yes or no"):
         os.environ["MAILRAFT_AUTO_REJOIN"] = value
         done = subprocess.run([MAILRAFTD, path], capture_output=True, text=True, timeout=WAIT_S)
         assert done.returncode == 2 and words in done.stderr, done

@@ -145,7 +145,7 @@ def beyond_max_clients_a_port_with_tls_sends_no_text_and_status_counts_the_refus
     assert "max_clients" in str(tool("status", "--config", "1.json", status=None))
     assert user.info()["rejected_connections"] > before
     user.connection_pool.disconnect()
-    assert "since its start, because it had reached max_clients" in str(
+    assert "since startup, because it had reached max_clients" in str(
         tool("status", "--wait", "60", "--config", "1.json"))
 
 

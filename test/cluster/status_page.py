@@ -159,7 +159,7 @@ def open_at_a_follower(browser, cluster):
     threading.Thread(target=cluster.write, args=[home], daemon=True).start()
     browser.look(1040, "light")
     browser.call("Page.navigate", url=pages[home - 1])
-    leader = int(browser.expect("#summary", r"All is wellNode (\d) leads")[1])
+    leader = int(browser.expect("#summary", r"All is wellNode (\d) is the leader")[1])
     assert leader != home
     browser.expect(f"#members tr:nth-child({home}) td",
                    r"\|follower\|ok\|\d+\|\d+\|[\d.,]+ ms\|[\d.]+ .?i?B\|[\d.,]+ .iB$")
@@ -171,7 +171,7 @@ def open_at_a_follower(browser, cluster):
 def watch_a_failover(browser, cluster, home, old):
     linger(8)
     cluster.type(f"kill {old}")
-    trouble = rf"Node {old} does not answerNode ([^{old}]) leads term (\d+)\. 2 of 3"
+    trouble = rf"Node {old} is not respondingNode ([^{old}]) is the leader \(term (\d+)\)\. 2 of 3"
     new, term = browser.expect("#summary", trouble).groups()
     browser.expect(f"#members tr:nth-child({old}) td", r"\|no answer\|down\|")
 
@@ -236,13 +236,13 @@ def watch_a_cache(browser, cluster, home):
 
 def lose_the_node(browser, cluster, home):
     cluster.type(f"kill {home}")
-    browser.expect("#summary", f"This page has lost node {home}")
+    browser.expect("#summary", f"This page cannot reach node {home}")
     browser.picture("lost")
     cluster.type(f"restart {home}")
     browser.expect("#summary", "All is well")
     for id in cluster.members.keys() - {home}:
         cluster.type(f"kill {id}")
-    browser.expect("#summary", f"Node {home} reaches no leader1 of 3 voters answers, and an election needs 2")
+    browser.expect("#summary", f"Node {home} cannot reach a leader1 of 3 voters is responding, and an election needs 2")
     browser.picture("down", scheme="dark")
 
 

@@ -74,12 +74,12 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     client().execute_command("DEBUG POPULATE 5000 key 300")
     client(db=3).set("fleeting", "value", ex=100000)
     client().save()
-    refused(1, "its Redis may still run")
+    refused(1, "the Redis server that uses it may still be running")
     stop_redis(server)
     dump = Path("dump.rdb").read_bytes()
 
     Path("dump.rdb").write_bytes(dump[:-100])
-    refused(3, "dump.rdb was not taken over")
+    refused(3, "dump.rdb was not imported")
     Path("dump.rdb").write_bytes(dump)
     refused(3, "raise maxmemory", "--maxmemory", "1mb")
     Path("dump.rdb").rename("old.rdb")
@@ -105,7 +105,7 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     stop(node)
     Path("old.rdb").write_bytes(dump)
     stop(start("--dbfilename", "old.rdb"))
-    assert "old.rdb is not read" in said()
+    assert "old.rdb has changed since" in said()
 
 
 def small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over() -> None:
@@ -137,7 +137,7 @@ def take_over_append_only_data(program: str, *names: str) -> None:
     for _ in range(2):
         node = start(*flags, "--appendonly", "yes", TMPDIR="/missing")
         assert client().get("in") == "the base" and 0 < client(db=2).ttl("owner") <= 100000
-        assert said().count("warning") == said().count("manifest is not renewed") == 1
+        assert said().count("warning") == said().count("manifest, so a backup") == 1
         stop(node)
     assert all(path.read_bytes() == content for path, content in before.items())
 
@@ -149,7 +149,7 @@ def append_only_data_is_taken_over_if_the_node_is_told_so() -> None:
     write_dump("dump.rdb", "the dump")
     assert owner_with("--appendonly", "yes") == "the dump"
     write_append_file("appendonly.aof", "Redis 6")
-    assert owner_with("--appendonly", "yes") == "the dump" and "appendonly.aof is not read" in said()
+    assert owner_with("--appendonly", "yes") == "the dump" and "appendonly.aof has changed since" in said()
     shutil.rmtree("mailraft-data")
     Path("appendonlydir").mkdir()
     write_append_file("appendonlydir/appendonly.aof.1.incr.aof", "a part without its manifest")
@@ -181,7 +181,7 @@ def each_option_in_an_advice_is_one_of_mailraftd_and_helps() -> None:
     assert advice("--appendonly", "yes", "--appendfilename", "queue.aof") == set()
     assert advice("--appendfilename", "queue.aof") == {"--appendonly", "--appendfilename"}
     assert owner_with("--dbfilename", "dump.rdb") == "the dump"
-    assert "does not read " + os.path.abspath("queue.aof") in said()
+    assert "does not import " + os.path.abspath("queue.aof") in said()
 
 
 def a_printed_config_takes_over_the_same_data() -> None:
@@ -198,17 +198,17 @@ def a_printed_config_takes_over_the_same_data() -> None:
     early = meaning()
     early["data_dir"] += "/"
     Path("data.db").write_bytes(b"REDIS0010\xff" + bytes(8))
-    assert run_with(early) is None and f"starts empty. It does not read {Path.cwd()}/data.db" in said()
+    assert run_with(early) is None and f"starts empty. It does not import {Path.cwd()}/data.db" in said()
     shutil.rmtree("mailraft-data")
     write_dump("dump.rdb", "the dump")
     write_append_file("appendonly.aof", "the append-only file")
-    assert run_with(early) == "status 3" and "print the config again" in said()
+    assert run_with(early) == "status 3" and "generate the config again" in said()
     assert "add --appendonly yes" in run("--print-config").stderr
     assert run_with(meaning()) == "status 3" and "add --appendonly yes" in said()
     config = meaning("--appendonly", "yes")
     assert not list(Path().glob("mailraft-data*")) and run_with(config) == "the append-only file"
     write_append_file("appendonly.aof", "a later Redis")
-    assert run_with(config) == "the append-only file" and "appendonly.aof is not read" in said()
+    assert run_with(config) == "the append-only file" and "appendonly.aof has changed since" in said()
     assert run_with(early) == "the append-only file" and "take_over" not in meaning()
 
     Path("shared").mkdir()
@@ -245,7 +245,7 @@ def servers_that_share_a_folder_get_their_own_keys() -> None:
             assert node.wait(WAIT_S) == 0
     assert owner_with() is None and "the node starts empty" in said()
     assert owner_with("--dbfilename", "./shop.rdb") == owner_with("--dbfilename", f"{Path.cwd()}/shop.rdb") == "shop"
-    assert "was taken over into" in run("--dbfilename", "shop2.rdb", *servers["jobs"]).stderr
+    assert "was already imported into" in run("--dbfilename", "shop2.rdb", *servers["jobs"]).stderr
     assert owner_with("--dbfilename", "shop2.rdb", "--appendfilename", "jobs.aof") is None
     assert files_of_redis() == before
 
@@ -266,15 +266,15 @@ def a_folder_without_an_owner_belongs_to_the_next_node() -> None:
     assert "is in use" in run("--port", "7000", "--dbfilename", "blog.rdb").stderr
     stop(node)
     assert owner_with("--dbfilename", "shop.rdb") == "written later" and "warning" not in said()
-    assert owner_with("--dbfilename", "blog.rdb") is None and "another dbfilename" in said()
+    assert owner_with("--dbfilename", "blog.rdb") is None and "a different dbfilename" in said()
     for _ in range(2):  # the flag may be forgotten
-        assert owner_with() is None and "another dbfilename" in said()
+        assert owner_with() is None and "a different dbfilename" in said()
 
     Path("mailraft-data.owner").unlink()
-    assert owner_with("--dbfilename", "renamed.rdb") == "written later" and "is taken to be the data" in said()
+    assert owner_with("--dbfilename", "renamed.rdb") == "written later" and "is assumed to belong to" in said()
     write_append_file("other.aof", "a server with the same dbfilename")
     result = run("--dbfilename", "renamed.rdb", "--appendonly", "yes", "--appendfilename", "other.aof")
-    assert result.returncode == 3 and "a --dbfilename of its own" in result.stderr, result
+    assert result.returncode == 3 and "its own --dbfilename" in result.stderr, result
 
 
 # ---- The start ----
@@ -325,7 +325,7 @@ def data_that_changes_while_it_is_read_is_refused() -> None:
     node = launch("--appendonly", "yes")
     with open("appendonlydir/base", "w"):
         write_append_file("appendonlydir/appendonly.aof.2.incr.aof", "a Redis that has written")
-    assert node.wait(WAIT_S) == 3 and "has changed while it was read" in said(), said()
+    assert node.wait(WAIT_S) == 3 and "changed while it was being imported" in said(), said()
 
 
 def a_restart_says_pong_only_when_it_serves() -> None:

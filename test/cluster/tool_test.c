@@ -25,19 +25,32 @@ Test(tool, refuses_wrong_arguments_at_once_and_shows_no_password)
         {"status --config", "--config needs a value"},
         {"status --config none.json", "none.json"},
         {"status --url http://u:hidden@localhost", "a URL must begin with"},
-        {"status --url redis://u:hidden@localhost:0", "a URL needs a host"},
+        {"status --url redis://u:hidden@localhost:0", "the URL needs a host"},
         {"status --url unix://", "needs the path of a socket"},
         {"redis://u:hidden@localhost", "unknown command"},
-        {"add 4 0", "a node's id must be a whole number"},
+        {"add 4 0", "a node id must be a whole number"},
         {"replace 1", "replace takes OLD NEW"},
         {"remove 1 --learner", "unknown option --learner"},
-        {"doctor --skip ports,colour --skip memory", "--skip needs names of checks"},
+        {"doctor --skip ports,colour --skip memory", "--skip needs a comma-separated list of check names"},
     };
     struct cluster *cluster = serving_new(1, NULL);
     for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++)
         cr_assert_null(strstr(tool_expect(cluster, 2, WRONG[i][1], "mailraft %s", WRONG[i][0]), "hidden"));
     tool_expect(cluster, 4, "Connection refused\",\"exit_status\":4}", "mailraft --json remove 1 --config node1.json");
     tool_expect(cluster, 1, "Couldn't write to standard output", "mailraft --help >/dev/full");
+    cluster_free(cluster);
+}
+
+/* With --help at its start, a command line is parsed but not run. */
+Test(tool, the_help_of_each_command_ends_with_examples_whose_options_exist)
+{
+    struct cluster *cluster = serving_new(1, "");
+    tool_expect(cluster, 0, "checked lock",
+                "for name in $(mailraft --help | sed -n 's/^  \\([a-z][a-z]*\\) .*/\\1/p'); do "
+                "mailraft $name --help | sed '1,/^Examples:$/d; s/^ *\\(sudo \\)\\?mailraft //; s/ |.*//' >examples; "
+                "[ -s examples ] && ! grep -vw \"^$name\" examples || exit 1; "
+                "while read -r line; do mailraft --help $line >/dev/null || exit 1; done <examples; "
+                "echo checked $name; done");
     cluster_free(cluster);
 }
 
@@ -51,7 +64,7 @@ Test(tool, finds_address_password_and_tls_in_a_config_or_in_its_options)
     tool_expect(cluster, 0, "test: All is well",
                 "sed 's/^{\"id\":1,/{/' node1.json >mailraft.json; mailraft status --tls-cert client.crt --tls-key "
                 "client.key " WAIT);
-    tool_await(cluster, 4, "try --tls-cert and --tls-key", "mailraft why");
+    tool_await(cluster, 4, "Try another with --tls-cert and --tls-key", "mailraft why");
     tool_await(cluster, 0, "was elected", "mailraft why --url rediss://:q7Xr%%40w:2%%2FLp9@localhost:%d %s", port, tls);
     tool_await(cluster, 0, "was elected",
                "echo " PASSWORD " | mailraft why --password-file - --url unix://$PWD/socket1");
@@ -67,7 +80,7 @@ Test(tool, finds_address_password_and_tls_in_a_config_or_in_its_options)
     tool_expect(cluster, 0, "OK",
                 "REDISCLI_AUTH=" PASSWORD " redis-cli -s socket1 ACL SETUSER ops on '>k3' +raft +info");
     tool_expect(cluster, 0, "All is well", "REDISCLI_AUTH=k3 mailraft status --user ops %s " WAIT, tls);
-    tool_expect(cluster, 2, "a user needs a password", "mailraft status --user ops");
+    tool_expect(cluster, 2, "no password was given for the user", "mailraft status --user ops");
     cluster_free(cluster);
 }
 
@@ -101,14 +114,15 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down, IS_SLOW)
                "mailraft why 999999 --json --config node1.json");
     cluster_kill(cluster, 1);
     cluster_settle(cluster);
-    tool_await(cluster, 3, "test: Node 1 does not answer.\n", "mailraft status --config node1.json");
+    tool_await(cluster, 3, "test: Node 1 is not responding.\n", "mailraft status --config node1.json");
     tool_await(cluster, 4, "Node 1 was replaced by node", "mailraft why --config node1.json");
-    tool_await(cluster, 4, "Node 1 was not seen, because it does not answer",
+    tool_await(cluster, 4, "Node 1 was not checked, because it is not responding",
                "mailraft doctor --config node1.json --skip health,machines,timeouts,memory");
     cluster_kill(cluster, 2);
-    tool_await(cluster, 3, "\"leader\":null,\"term\":null,\"health\":\"bad\",\"headline\":\"Node 3 reaches no leader\"",
+    tool_await(cluster, 3,
+               "\"leader\":null,\"term\":null,\"health\":\"bad\",\"headline\":\"Node 3 cannot reach a leader\"",
                "mailraft status --json --config node1.json");
-    tool_expect(cluster, 4, "Nothing was changed", "mailraft remove 1 --timeout 1 --config node1.json");
+    tool_expect(cluster, 4, "nothing was changed", "mailraft remove 1 --timeout 1 --config node1.json");
     cluster_free(cluster);
 }
 
@@ -119,7 +133,7 @@ Test(tool, works_in_an_outage_of_a_node_that_disconnects_its_clients, IS_SLOW)
     tool_expect(cluster, 0, "All is well", "mailraft status --config node1.json " WAIT);
     cluster_kill(cluster, 2);
     tool_await(cluster, 1, "closed the connection", "redis-cli -p %d PING", cluster_node(cluster, 1)->client_port);
-    tool_await(cluster, 3, "no leader", "mailraft status --config node1.json");
+    tool_await(cluster, 3, "cannot reach a leader", "mailraft status --config node1.json");
     tool_expect(cluster, 3, "old.snap", "mailraft backup --allow-stale old.snap --config node1.json");
     cluster_free(cluster);
 }
@@ -158,7 +172,7 @@ Test(tool, a_stranger_gets_no_survey_but_still_a_status)
     cluster_start_node(cluster, 1, NULL);
     cluster_expect(cluster, 1, "Listening for clients");
     tool_await(cluster, 3, "this node does not know its users yet", "mailraft status --config node1.json");
-    tool_await(cluster, 3, "none has seen an election", "mailraft status --config node1.json");
+    tool_await(cluster, 3, "the cluster has not held its first election", "mailraft status --config node1.json");
     cluster_free(cluster);
 }
 
@@ -172,12 +186,12 @@ Test(tool, doctor_finds_what_the_nodes_configs_and_network_hold)
     tool_await(cluster, 0, "No problem was found.",
                "mailraft doctor --config node1.json --skip voters,machines --skip timeouts");
     const char *report = tool_expect(cluster, 3, "two voters", "mailraft doctor --config node1.json");
-    cr_assert_not_null(strstr(report, "Nodes 1, 2: 2 voters run on the machine of node 1."), "%s", report);
+    cr_assert_not_null(strstr(report, "Nodes 1, 2: 2 voters run on the same machine (that of node 1)."), "%s", report);
 
     proxy_order(proxy, "delay 1 2 100");
     tool_await(cluster, 0, "long enough",
-               "mailraft doctor --config node1.json | grep -E '(These take|a round trip takes) [2-9][0-9][0-9]\\.' && "
-               "echo long enough");
+               "mailraft doctor --config node1.json | grep -E '(Measured: round trip|a network round trip takes) "
+               "[2-9][0-9][0-9]\\.' && echo long enough");
     proxy_stop(proxy);
     cluster_free(cluster);
 }
@@ -208,17 +222,18 @@ Test(tool, waits_for_a_new_node_and_goes_on_when_its_own_node_dies, IS_SLOW)
     process_expect(&tool, "Waiting: node 4 is not connected to leader");
     cluster_kill(cluster, 1);
     cluster_start_node(cluster, 4, NULL);
-    process_expect(&tool, "Node 4 is a voter.");
-    process_expect(&tool, "Node 1 is removed.");
+    process_expect(&tool, "Node 4 is now a voter.");
+    process_expect(&tool, "Node 1 has been removed.");
     cr_assert_eq(process_await_end(&tool), 0);
     process_fini(&tool);
     tool_expect(cluster, 0, "All is well", "mailraft status --config node2.json " WAIT);
-    tool_expect(cluster, 3, "Node 1, for which node1.json was read, is not a member",
+    tool_expect(cluster, 3, "Node 1, the local node according to node1.json, is not a member of the cluster",
                 "mailraft status --config node1.json");
-    tool_expect(cluster, 0, "Node 4 is a voter", "mailraft add 4 --config node4.json");
+    tool_expect(cluster, 0, "Node 4 is now a voter", "mailraft add 4 --config node4.json");
     tool_expect(cluster, 1, "node 1 is not a member", "mailraft remove 1 --config node4.json");
-    tool_expect(cluster, 0, "Node 4 leads.", "mailraft transfer 4 --config node2.json");
-    cr_assert_null(strstr(tool_expect(cluster, 0, " leads.", "mailraft transfer --config node2.json"), "Node 4"));
+    tool_expect(cluster, 0, "Node 4 is now the leader.", "mailraft transfer 4 --config node2.json");
+    cr_assert_null(
+        strstr(tool_expect(cluster, 0, " is now the leader.", "mailraft transfer --config node2.json"), "Node 4"));
     cluster_free(cluster);
 }
 
@@ -231,12 +246,12 @@ Test(tool, learns_the_outcome_of_a_change_whose_answer_was_lost, IS_SLOW)
     bad_machine_init(&bad, cluster, "armed", "stall");
     cluster_start_node(cluster, 4, bad.environment);
     cluster_expect(cluster, 4, "This node is not a member yet");
-    tool_expect(cluster, 0, "Node 4 is a learner", "mailraft add 4 --learner --config node2.json");
+    tool_expect(cluster, 0, "Node 4 is now a learner", "mailraft add 4 --learner --config node2.json");
     tool_expect(cluster, 0, "All is well", "mailraft status --config node2.json " WAIT);
     bad_machine_arm(&bad);
     assert_answer_of(cluster, 1, "OK", "SET a 1");
     tool_await(cluster, 3, "Node 4 is catching up", "mailraft status --config node2.json");
-    tool_await(cluster, 4, "The change may go on", "mailraft replace 3 4 --config node2.json --timeout 1");
+    tool_await(cluster, 4, "The change may still be running", "mailraft replace 3 4 --config node2.json --timeout 1");
 
     struct process tool = {0};
     tool_start(cluster, &tool, "mailraft replace 3 4 --config node2.json --json");

@@ -28,7 +28,7 @@ END
     undo | grep "index=$index flushed db=0,2,15 keys=9"
     undo "$index" --yes | grep 'restored=9 kept=0'
     mailraft-move --compare before.snap "redis://127.0.0.1:${PORT[2]}" | grep 'keys=9 differences=0'
-    undo "$index" | grep '9 present with the old value'
+    undo "$index" | grep '9 already have their old value'
     cli <<<'SET "\x00\xff" 2'
     undo "$index" --keep --json | grep '"key_hex":"00ff"'
 }
@@ -41,14 +41,14 @@ leaves_what_has_changed_since_alone_unless_it_is_told_to_replace_it() {
     cli DEL deleted
     cli SET clock 1 PX 1500
     await says '^0$' cli EXISTS clock
-    fails 3 '2 of the keys have changed' undo "$index" --yes >out
+    fails 3 '2 of the keys changed' undo "$index" --yes >out
     grep 'key="written" was written since' out
     grep 'key="deleted" was deleted since' out
     [[ $(values written deleted job expired fresh) == new,,old,,new ]]
     cli DEL job
     undo "$index" --yes --keep | grep 'restored=0 kept=3'
     undo "$index" --yes --replace --match '*ed' | grep 'restored=1 kept=0'
-    undo "$index" --yes --replace --match 'w*' | grep '1 written since: REPLACED'
+    undo "$index" --yes --replace --match 'w*' | grep '1 written since the flush: will be OVERWRITTEN'
     [[ $(values written deleted job expired fresh) == old,old,,,new ]]
 }
 
@@ -75,12 +75,12 @@ brings_back_only_what_that_entry_has_removed() {
 asks_first_and_keeps_a_key_that_is_written_while_it_asks() {
     cli MSET a old b old
     flush FLUSHALL
-    echo y | fails 2 'use --yes' undo "$index"
+    echo y | fails 2 'Use --yes' undo "$index"
     if echo n | script -qec "mailraft undo --config node1.json $index" /dev/null; then false; fi
     [[ $(cli DBSIZE) == 0 ]]
     # shellcheck disable=SC2094 # the answer waits for the question
     {
-        await grep -qs 'Carry this plan out' out
+        await grep -qs 'Apply this plan' out
         cli SET a new >/dev/null
         echo y
     } | script -qec "mailraft undo --config node1.json $index --replace" /dev/null >out || status=$?
@@ -97,7 +97,7 @@ undo_as_a_user() { # undo_as_a_user FEATURE-LEVEL
     flush FLUSHALL
     line=(mailraft undo "$index" --data-dir data1 --url "rediss://helper@localhost:${PORT[1]}" --tls-ca ca.crt)
     echo wrong | fails 1 WRONGPASS "${line[@]}" --password-file - --yes
-    echo secret | fails 1 'safe to repeat.*key="z": NOPERM' "${line[@]}" --password-file - --yes
+    echo secret | fails 1 'safe to run the command again.*key="z": NOPERM' "${line[@]}" --password-file - --yes
     cli ACL SETUSER helper '~*'
     echo y | script -qec "echo secret | ${line[*]} --password-file -" /dev/null >out
     [[ $(<out) == *'restored=1 kept=0'* && $(values a z) == 1,2 ]]
@@ -134,20 +134,20 @@ undo_across_the_gap() {
 be_refused() { # be_refused PORT-OF-ANOTHER-CLUSTER
     flush FLUSHALL
     cli SET a 1
-    fails 1 'no flush at entry' undo $((index + 1)) --yes
-    fails 1 'has no entry' undo 99999 --yes
+    fails 1 'no flush at log entry' undo $((index + 1)) --yes
+    fails 1 'has no log entry' undo 99999 --yes
     fails 2 'whole number' undo x
     fails 2 'needs the INDEX' undo --yes
-    fails 1 'another cluster' undo "$index" --yes --node "127.0.0.1:$1"
-    fails 1 'needs the data_dir' undo --data-dir none
+    fails 1 'a different cluster' undo "$index" --yes --node "127.0.0.1:$1"
+    fails 1 'needs a node.s data directory' undo --data-dir none
     cp node1.json mailraft.json # a URL keeps the tool from reading it
     fails 2 --data-dir mailraft undo --url "redis://127.0.0.1:${PORT[1]}"
     mkdir lone
     ln -s ../data1 lone/mailraft-data
-    env -C lone mailraft undo --url "redis://127.0.0.1:${PORT[1]}" | grep "your options.*undo $index$"
+    env -C lone mailraft undo --url "redis://127.0.0.1:${PORT[1]}" | grep "use the same options.*undo $index$"
     compgen -G 'data1/log/*01.seg'
     write_and_drop_the_first_file
-    fails 1 'does not hold the data before' mailraft undo "$index" --yes
+    fails 1 'does not go back far enough to undo' mailraft undo "$index" --yes
     [[ $(cli KEYS '*' | sort | paste -sd ,) == a,n ]]
 }
 
@@ -155,6 +155,6 @@ list_without_the_node() {
     cli FLUSHALL
     cli SET a 1
     kill -9 "${PID[1]}"
-    fails 4 'not complete' undo >out
+    fails 4 'is incomplete' undo >out
     grep 'flushed db=0' out
 }

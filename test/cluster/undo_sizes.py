@@ -81,7 +81,7 @@ def beside_too_much_other_data_undo_names_a_way_that_works():
     index = flush(user)
     for _ in "from the log", "from a snapshot":
         status, errors = undo_within_limit(index)
-        assert status == 1 and "Too little of the 160 MiB" in errors and user.dbsize() == 0, errors
+        assert status == 1 and "Not enough of the 160 MiB" in errors and user.dbsize() == 0, errors
         user.set("lost", "value")
         wait_for("a snapshot", user.save)
         index = flush(user)
@@ -98,7 +98,7 @@ def a_stream_that_is_too_large_to_send_is_refused_beforehand():
     for _ in range(550):
         member(1).xadd("events", {"field": "v" * 100_000})
     status, errors = undo_within_limit(flush(member(1)))
-    assert status == 1 and "Too little" in errors and member(1).dbsize() == 0, errors
+    assert status == 1 and "Not enough" in errors and member(1).dbsize() == 0, errors
 
 
 def a_small_history_keeps_a_flush_and_takes_large_entries():
@@ -116,7 +116,7 @@ def a_small_history_keeps_a_flush_and_takes_large_entries():
 
 def the_doctor_says_if_a_flush_could_not_be_undone():
     def is_warned():
-        return "A flush could not be undone" in str(tool("doctor", *CONFIG, status=None))
+        return "The point-in-time history is too small to undo a FLUSHALL" in str(tool("doctor", *CONFIG, status=None))
 
     configure(1, max_memory_bytes="100mb", history_ms=86400000, history_bytes="8mb")
     run_nodes(1)

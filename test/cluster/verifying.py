@@ -191,7 +191,7 @@ def a_pause_has_its_node_and_its_length():
     server.send_signal(signal.SIGSTOP)
     lines = Path("progress").read_text().count("\n")
     wait_for("three seconds", lambda: Path("progress").read_text().count("\n") >= lines + 3)
-    assert "127.0.0.1:6379 waits" in Path("progress").read_text().splitlines()[lines + 2]
+    assert "waiting for 127.0.0.1:6379" in Path("progress").read_text().splitlines()[lines + 2]
     server.send_signal(signal.SIGCONT)
     run.await_calls(40)
     assert client().hlen(*client().keys()) <= 6, "marks that are judged are deleted"
@@ -214,7 +214,7 @@ def a_master_that_stays_demoted_is_a_pause_and_no_pass():
     run.process.stdout.close()  # as if Ctrl-C had ended tee
     assert end(run.process, signal.SIGINT) == 4
     result = json.loads(Path("progress").read_text().splitlines()[-1])
-    assert "still fail: READONLY" in result["doubts"][0] and result["pauses"][-1]["until_the_end"], result
+    assert "still failing: READONLY" in result["doubts"][0] and result["pauses"][-1]["until_the_end"], result
 
 
 def a_missing_key_proves_nothing_if_it_may_be_evicted():
@@ -226,7 +226,7 @@ def a_missing_key_proves_nothing_if_it_may_be_evicted():
         client().flushall()
         run.await_calls(40)
         result = run.finish(status)
-    assert not found(result) and "evicted" in result["doubts"][0], result
+    assert not found(result) and "eviction policy" in result["doubts"][0], result
 
 
 def too_little_evidence_is_no_pass():
@@ -235,26 +235,26 @@ def too_little_evidence_is_no_pass():
 
     node = start_alone()
     assert "fewer than 100 writes" in doubts("--rate", "5")
-    assert "6380 has answered fewer" in doubts(MASTER, REPLICA)
+    assert "6380 replied to fewer" in doubts(MASTER, REPLICA)
     client().set("large", "v" * 3000000)
     client().config_set("maxmemory", "2mb")
     run = Run()
     run.await_calls(1, outcome="failed")
-    assert "still fail: OOM" in " ".join(run.finish(4)["doubts"])
+    assert "still failing: OOM" in " ".join(run.finish(4)["doubts"])
     client().delete("large")
     run = Run()
     run.await_calls(100)
     run.await_calls(20, op="read")
     end(node)
     result = run.finish(4)
-    assert "final read" in result["doubts"][-1] and "Couldn't remove" in result["error"], result
+    assert "final read" in result["doubts"][-1] and "Couldn't delete" in result["error"], result
 
 
 def each_url_has_its_own_login_and_mistakes_end_it_at_once():
     for port in 6379, 6380:
         run_redis(port, "--requirepass", "sesame")
     result = tool("verify", "redis://:sesame@127.0.0.1:6379", REPLICA, status=1)
-    assert "6380 refused the login" in result["error"] and "sesame" not in str(result), result
+    assert "6380 rejected the login" in result["error"] and "sesame" not in str(result), result
     done = subprocess.run([MAILRAFT, "verify", "--duration", "1", "--password-file", "-", "--calls", "/dev/full", MASTER,
                            REPLICA], input="sesame", text=True, capture_output=True, timeout=WAIT_S)
     assert "MEDIAN" in done.stdout and "Couldn't write all calls" in done.stderr and done.returncode != 0, done
@@ -264,7 +264,7 @@ def each_url_has_its_own_login_and_mistakes_end_it_at_once():
     assert Path("mine").read_text() == "kept"
     client(password="sesame").execute_command("ACL SETUSER default resetkeys")
     doubts = tool("verify", "redis://:sesame@127.0.0.1", status=4)["doubts"]
-    assert "NOPERM" in doubts[0] and "cut short" in doubts[-1], doubts
+    assert "NOPERM" in doubts[0] and "stopped early" in doubts[-1], doubts
     assert "refused" in tool("verify", "redis://127.0.0.1:6381", status=4)["error"]
 
 

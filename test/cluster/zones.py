@@ -88,7 +88,7 @@ def a_hand_over_costs_no_client_an_error():
     why = member(old).execute_command("RAFT WHY")[0]
     assert "was replaced by node 1 " in why and "because it gave way to a voter with a higher priority" in why, why
 
-    assert tool("--node", "127.0.0.1:7001", "transfer", "1")["text"][0] == "Node 1 leads."
+    assert tool("--node", "127.0.0.1:7001", "transfer", "1")["text"][0] == "Node 1 is now the leader."
     kill(*nodes)
 
 
@@ -100,19 +100,19 @@ def the_doctor_names_a_zone_with_a_majority():
     node = "--node", "127.0.0.1:7001"
     assert placements(tool(*node, "status", "--wait", "60")) == [("1", 50), ("1", 50), ("007", 50)]
     [finding] = zone_findings(*node)
-    assert finding["nodes"] == [1, 2] and "The zone 1 holds 2 of the 3 voters" in finding["finding"], finding
+    assert finding["nodes"] == [1, 2] and "Zone 1 contains 2 of the 3 voters" in finding["finding"], finding
     assert member(3).execute_command("HELLO")[-2:] == ["availability_zone", "007"]
     assert member(1).execute_command("RAFT MEMBERS")[2].endswith(" zone=007")
     assert tool(*node, "transfer", "2")["members"][2]["zone"] == "007"
     kill(*nodes)
-    refused(2, "--zone: the name is no zone", "--zone", "a b", "1.json")
+    refused(2, "--zone: the name is not a valid zone", "--zone", "a b", "1.json")
 
 
 def init_refuses_wrong_values_and_gives_new_nodes_their_own():
     for option, value, words in [("--priorities", "100,50", "one value for each host"),
                                  ("--priorities", "1,2,3,4", "one value for each host"),
                                  ("--priorities", "101,0,0", "0 to 100"), ("--priorities", "high,,", "0 to 100"),
-                                 ("--zones", "a,b,c d", '"c d" is no zone')]:
+                                 ("--zones", "a,b,c d", '"c d" is not a valid zone')]:
         assert words in tool("init", "--dir", "my cluster", option, value, *HOSTS, status=2)["error"]
         assert not Path("my cluster").exists()
     init("--priorities", ",,0", *HOSTS)

@@ -4,11 +4,11 @@
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $name) }}
-{{- fail (printf "The release's name for its objects is %q. %s Set fullnameOverride." $name
-    "It must begin with a letter, and have at most 40 letters, digits and dashes.") }}
+{{- fail (printf "The objects of this release would be named %q. %s Set fullnameOverride." $name
+    "The name must begin with a letter, and have at most 40 letters, digits and dashes.") }}
 {{- end }}
 {{- if has $name (list "y" "n" "yes" "no" "on" "off" "true" "false" "null") }}
-{{- fail (printf "The release cannot be named %q, because YAML does not read that as a text." $name) }}
+{{- fail (printf "The release cannot be named %q, because YAML does not read that name as a string." $name) }}
 {{- end }}
 
 {{- /* All charts of a release share the dictionary .Release, so each copy of this one can note its name there. */}}
@@ -24,7 +24,8 @@
 {{- $old := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $.Release.Name $id) }}
 {{- $new := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
 {{- if and (eq (dig "metadata" "labels" "app" "" $old) $.Release.Name) (not $new) }}
-{{- fail (print "With the value enabled, an empty cluster would start beside the claim " $old.metadata.name
+{{- fail (print "The value `enabled` renames the objects, so the cluster would start without the data in the claim "
+    $old.metadata.name
     ". Set fullnameOverride=" $.Release.Name " to keep that data, or fullnameOverride=" $name " for a new cluster.") }}
 {{- end }}
 {{- end }}
@@ -41,7 +42,7 @@
 {{- end }}
 
 {{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
-{{- fail "enabled=false works only for a dependency that has this value as its condition in Chart.yaml." }}
+{{- fail "enabled=false works only if this chart is a dependency, with that value as its condition in Chart.yaml." }}
 {{- end }}
 {{- range $key, $list := pick .Values "priorities" "zones" }}
 {{- if gt (len ($list | default list)) $replicas }}
@@ -50,19 +51,19 @@
 {{- end }}
 {{- range list .Values.commonLabels .Values.podLabels (.Values.jobs).podLabels }}
 {{- if hasKey (. | default dict) "app" }}
-{{- fail "The label \"app\" cannot be set, because the Services and the StatefulSet select by it." }}
+{{- fail "The label \"app\" cannot be set, because the Services and the StatefulSet use it as their selector." }}
 {{- end }}
 {{- end }}
 {{- if ne (empty .Values.backup.user) (empty .Values.backup.secretName) }}
-{{- fail "backup.user and backup.secretName need each other." }}
+{{- fail "backup.user and backup.secretName must be set together." }}
 {{- end }}
 {{- if and .Values.settings.tls (not .Values.tls.secretName) }}
 {{- fail "settings.tls needs tls.secretName." }}
 {{- end }}
 {{- $settings := include "mailraft.settings" . | fromJson }}
 {{- if and $settings.redeliver_pops (lt (int ($settings.feature_level_max | default 9)) 9) }}
-{{- fail (print "queues and settings.redeliver_pops need a settings.feature_level_max of at least 9. To run with "
-    "unprotected jobs until then, set settings.redeliver_pops=\"\".") }}
+{{- fail (print "queues and settings.redeliver_pops need a settings.feature_level_max of at least 9. To run "
+    "without job redelivery until then, set settings.redeliver_pops=\"\".") }}
 {{- end }}
 {{- if and (eq ($settings.script_errors | default "undo") "keep") (lt (int ($settings.feature_level_max | default 10)) 10) }}
 {{- fail "settings.script_errors=keep needs a settings.feature_level_max of at least 10." }}
@@ -71,21 +72,21 @@
 {{- fail "backup.restore needs backup.claimName." }}
 {{- end }}
 {{- if and .Values.backup.restore $live }}
-{{- fail "backup.restore makes a new cluster. Uninstall this one first." }}
+{{- fail "backup.restore creates a new cluster. Uninstall the existing release first." }}
 {{- end }}
 
 {{- /* The claim of a further pod shows a larger cluster even after it was uninstalled. */}}
 {{- $further := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-%d" $name (add1 $replicas)) }}
 {{- $before := dig "spec" "replicas" 0 $live | int }}
 {{- if and (or $further (and $before (ne $before $replicas))) (ne (int .Values.resizeTo) $replicas) }}
-{{- fail (printf "The cluster has pods or volumes for another number of members than %d. %s Confirm with resizeTo=%d."
-    $replicas "Run mailraft remove before you take pods away, and mailraft add after you add some." $replicas) }}
+{{- fail (printf "The existing pods or volumes are for a cluster whose size is not %d. %s Confirm with resizeTo=%d."
+    $replicas "Run mailraft remove before scaling down, and mailraft add after scaling up." $replicas) }}
 {{- end }}
 
 {{- /* A pod that was removed from the cluster is not ready. */}}
 {{- range $id := untilStep (int (add1 $replicas)) (int (add1 $before)) 1 }}
 {{- if include "mailraft.isReady" (list $ $id) }}
-{{- fail (printf "Pod %s-%d is still a member. Send RAFT REMOVE %d first." $name $id $id) }}
+{{- fail (printf "Pod %s-%d is still a cluster member. Run mailraft remove %d first." $name $id $id) }}
 {{- end }}
 {{- end }}
 
@@ -95,7 +96,7 @@
 {{- $checksum := include "mailraft.node" . | sha256sum | trunc 16 }}
 {{- $restarts := ne (dig "metadata" "annotations" "checksum/pod" "" $live) $checksum }}
 {{- if and (gt $before 1) $restarts $noneToSpare $lastIsReady (not .Values.allowOutage) }}
-{{- fail "A rolling update would take the majority away. Wait until all pods are ready, or set allowOutage=true." }}
+{{- fail "A rolling update would cause a loss of quorum. Wait until all pods are ready, or set allowOutage=true." }}
 {{- end }}
 
 {{- $survivor := (.Values.survivor).id | default 0 | int }}
@@ -106,10 +107,10 @@
 {{- fail "Use either survivor.id or backup.restore." }}
 {{- end }}
 {{- if and $survivor (eq (dig "cluster" "birth" "" .Values.settings) "majority") }}
-{{- fail "Set settings.cluster.birth=all. Otherwise the empty pods could found a cluster without the survivor." }}
+{{- fail "Set settings.cluster.birth=all. Otherwise the empty pods could bootstrap a cluster without the survivor." }}
 {{- end }}
 {{- if and $survivor (gt (dig "status" "readyReplicas" 0 $live | int) (div $before 2 | int)) }}
-{{- fail "Most pods are ready, so the cluster needs no survivor." }}
+{{- fail "A majority of the pods are ready, so the cluster does not need recovery. Set survivor.id=0." }}
 {{- end }}
 
 {{- /* Beside the survivor's new cluster, pods with old volumes could form a second one, with the old data. */}}

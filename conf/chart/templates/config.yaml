@@ -22,7 +22,7 @@ apiVersion: v1
 kind: ConfigMap
 {{ include "mailraft.metadata" (dict "top" .) }}
 data:
-  # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
+  # An extra argument for mailraftd, or "--" for none. Unlike a change to `args`, a change here does not restart pods.
   option: {{ ternary "--rejoin-empty" "--" (eq .Values.rejoinEmpty true) | quote }}
   mailraft.json: |
     {{- toPrettyJson $config | nindent 4 }}

@@ -25,7 +25,7 @@ kind: ServiceMonitor
 spec:
   selector: {matchLabels: {app: {{ $name }}}}
   endpoints:
-    - port: admin # of the headless Service, which also lists unready pods. It takes plain HTTP even with TLS.
+    - port: admin # on the headless Service, which also lists unready pods. It accepts plain HTTP even with TLS.
       path: /metrics
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $job }}}

@@ -12,7 +12,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 {{ include "mailraft.metadata" (dict "top" . "annotations" (dict "checksum/pod" $checksum)) }}
 spec:
-  replicas: {{ .Values.replicas }} # another number also needs another config, and RAFT ADD or RAFT REMOVE
+  replicas: {{ .Values.replicas }} # to change this, also update the config, and add or remove members
   ordinals: {start: 1}
   podManagementPolicy: Parallel # the first pod cannot become ready alone
   serviceName: {{ $name }}-nodes

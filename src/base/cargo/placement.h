@@ -33,7 +33,7 @@ void placement_override(struct placement *placement, const struct placement *str
 bool placement_equal(const struct placement *left, const struct placement *right);
 
 /* Errors continue like this after a wrong value. */
-#define WRONG_PRIORITY "is not right; write a whole number from 0 to 100"
-#define WRONG_ZONE     "is no zone; write a text of up to 64 printable ASCII characters without spaces and quotes"
+#define WRONG_PRIORITY "is invalid; expected a whole number from 0 to 100"
+#define WRONG_ZONE     "is not a valid zone; expected up to 64 printable ASCII characters without spaces or quotes"
 
 #endif

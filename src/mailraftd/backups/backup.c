@@ -56,7 +56,7 @@ static bool take_config(struct client_settings *client, const struct config *con
         client->key = config->tls_files.key;
     }
     return client->address.port != 0 ||
-           error_raise(err, &CONFIG_ERROR, "node %d has no address for clients; name another one with --node",
+           error_raise(err, &CONFIG_ERROR, "node %d has no client address; specify another node with --node",
                        config->node.id);
 }
 
@@ -94,9 +94,11 @@ static bool choose_paths(struct backup *work, struct mailraft_error *err)
     bool is_output = strcmp(settings->target, "-") == 0;
     struct stat status;
     if (settings->target[0] == '\0' || strlen(settings->target) > DISK_PATH_MAX - 64)
-        return error_raise(err, &CONFIG_ERROR, "a backup needs the path of a file or a folder, or -");
+        return error_raise(err, &CONFIG_ERROR,
+                           "the backup target must be a file, a directory, or - for standard output");
     if (is_output && isatty(STDOUT_FILENO))
-        return error_raise(err, &CONFIG_ERROR, "standard output is a terminal, which would spoil the backup");
+        return error_raise(err, &CONFIG_ERROR,
+                           "standard output is a terminal; redirect the backup to a file or a pipe");
     if (is_output || stat(settings->target, &status) != 0 || !S_ISDIR(status.st_mode)) {
         snprintf(work->path, sizeof work->path, "%s", settings->target);
         return true;
@@ -115,8 +117,8 @@ static bool choose_paths(struct backup *work, struct mailraft_error *err)
 
 static bool refuse(const struct backup *work, const char *advice, struct mailraft_error *err)
 {
-    return error_raise(err, &SERVER_ERROR, "No backup was made. The node says: %.300s%s", answer_string(work->reply),
-                       advice);
+    return error_raise(err, &SERVER_ERROR, "No backup was taken. The node replied: %.300s%s",
+                       answer_string(work->reply), advice);
 }
 
 static bool exchange(struct backup *work, const char *const *words)
@@ -155,7 +157,7 @@ static bool save_stale(struct backup *work, struct mailraft_error *err)
         return refuse(work, "", err);
     do {
         if (clock_now_us() - since_us > (int64_t)work->settings.client.timeout_s * 1000000)
-            return error_raise(err, &SERVER_ERROR, "The node has not written a snapshot within --timeout");
+            return error_raise(err, &SERVER_ERROR, "The node did not finish its snapshot within --timeout");
         nanosleep(&(struct timespec){.tv_nsec = LOOK_EVERY_NS}, NULL);
         if (!ask(work, (const char *[]){"INFO", "persistence", NULL}, err))
             return false;
@@ -167,7 +169,7 @@ static bool save_stale(struct backup *work, struct mailraft_error *err)
     /* A backup does not need a lone node's dump. From 0.4 on, the field aof_... reports on the snapshot alone. */
     return strstr(answer_string(work->reply), "rdb_last_bgsave_status:ok") != NULL ||
            strstr(answer_string(work->reply), "aof_last_bgrewrite_status:ok") != NULL ||
-           error_raise(err, &SERVER_ERROR, "The snapshot failed, and the node's log says why");
+           error_raise(err, &SERVER_ERROR, "The snapshot failed; see the node's log for the reason");
 }
 
 static bool save(struct backup *work, struct mailraft_error *err)
@@ -187,7 +189,8 @@ static bool save(struct backup *work, struct mailraft_error *err)
         return refuse(work, "", err);
     if (work->settings.allows_stale)
         return save_stale(work, err);
-    return refuse(work, ". Its data may be old. Ask another node, or take old data with --allow-stale", err);
+    return refuse(work, ". The node's data may be stale. Try another node, or accept stale data with --allow-stale",
+                  err);
 }
 
 /* ---- Steps 2 and 3: the file ---- */
@@ -238,7 +241,7 @@ static bool check(struct backup *work, const struct snapshot_source *source, str
     work->head = (struct snapshot){.index = 0};
     bool good = snapshot_reader_open_source(reader, source, &work->head, err);
     if (good && work->head.index < work->needed_index)
-        good = error_raise(err, &SERVER_ERROR, "The node has sent an older snapshot than the one that it has written");
+        good = error_raise(err, &SERVER_ERROR, "The node sent an older snapshot than the one it had just written");
     good = good && snapshot_reader_check(reader, err);
     snapshot_reader_close(reader);
     memory_free(reader);
@@ -291,7 +294,7 @@ static bool write_metric(struct backup *work, struct mailraft_error *err)
     struct stat backup, metric;
     if (stat(work->path, &backup) == 0 && stat(work->settings.metrics_file, &metric) == 0 && S_ISREG(backup.st_mode) &&
         backup.st_dev == metric.st_dev && backup.st_ino == metric.st_ino)
-        return error_raise(err, &STORAGE_ERROR, "--metrics-file names the backup itself");
+        return error_raise(err, &STORAGE_ERROR, "--metrics-file must not be the backup file itself");
     if (!draft_open(draft, work->settings.metrics_file, 0644, err)) /* the node exporter is another user */
         return false;
     bool good = draft_write(draft, text, (size_t)length, err) && draft_sync(draft, err) && draft_publish(draft, err);
@@ -316,7 +319,8 @@ bool backup_fetch(const struct backup_settings *settings, struct backup_result *
     good = good && !work->remote.failed && write_backup(work, err);
     fill_result(work, good, result);
     if (good && work->needed_index > 0 && work->settings.metrics_file != NULL)
-        good = write_metric(work, err) || error_prefix(err, "The backup is complete, but the alert will not know");
+        good = write_metric(work, err) || error_prefix(err, "The backup is complete, but the metrics file was not "
+                                                            "updated, so the MailraftBackupOld alert may fire");
     remote_close(&work->remote);
     buffer_fini(&work->part);
     snapshot_fini(&work->head);

@@ -61,7 +61,7 @@ struct inlet *inlet_open(const char *path, const struct mailraft_error_class *cl
     if (inlet->file == NULL || fstat(fileno(inlet->file), &status) != 0) {
         error_raise_os(err, class, "Couldn't open %s", inlet->name);
     } else if (S_ISDIR(status.st_mode) || isatty(fileno(inlet->file))) {
-        error_raise(err, class, "%s is no file or pipe", inlet->name);
+        error_raise(err, class, "%s is not a file or a pipe", inlet->name);
     } else {
         inlet->size = S_ISREG(status.st_mode) && !is_packed_file(inlet->file) ? (uint64_t)status.st_size : 0;
         return inlet;
@@ -100,7 +100,7 @@ static bool refill(struct inlet *inlet, struct mailraft_error *err)
     inlet->has_begun = true;
     inlet->is_packed = memcmp(inlet->bytes, GZIP_MAGIC, strlen(GZIP_MAGIC)) == 0;
     return !inlet->is_packed || inflateInit2(stream, GZIP_BITS) == Z_OK ||
-           error_raise(err, &DAMAGED_ERROR, "Couldn't unpack %s: zlib has failed", inlet->name);
+           error_raise(err, &DAMAGED_ERROR, "Couldn't decompress %s: zlib failed", inlet->name);
 }
 
 static void pass_on(z_stream *stream)
@@ -118,8 +118,8 @@ static bool unpack(struct inlet *inlet, struct mailraft_error *err)
     inlet->is_in_member = outcome != Z_STREAM_END;
     if (outcome == Z_STREAM_END)
         outcome = inflateReset(&inlet->stream);
-    return outcome == Z_OK || error_raise(err, &DAMAGED_ERROR, "Couldn't unpack %s: %s", inlet->name,
-                                          inlet->stream.msg != NULL ? inlet->stream.msg : "it ends too early");
+    return outcome == Z_OK || error_raise(err, &DAMAGED_ERROR, "Couldn't decompress %s: %s", inlet->name,
+                                          inlet->stream.msg != NULL ? inlet->stream.msg : "the file is truncated");
 }
 
 bool inlet_read(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)

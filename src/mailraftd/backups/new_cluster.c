@@ -17,12 +17,13 @@ static void print_old_data(const char *path, const struct refound_report *report
     time_t logged_s = (time_t)(report->last_wall_us / 1000000);
     struct tm date;
     strftime(logged, sizeof logged, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&logged_s, &date));
-    printf("%s holds data of cluster_uuid=%s\n"
-           "Its last entry has last_term=%" PRIu64 " last_index=%" PRIu64 " and was logged at %s.\n"
+    printf("%s contains data of cluster_uuid=%s\n"
+           "Its last log entry has last_term=%" PRIu64 " last_index=%" PRIu64 " and was logged at %s.\n"
            "The new cluster gets all entries up to this one. Later writes are lost, even if they were acknowledged.\n",
            path, id_format(report->former.uuid.bytes, uuid), report->last_term, report->last_index, logged);
     if (report->is_cut)
-        printf("This folder had later entries, but it is damaged behind this one. Prefer another survivor.\n");
+        printf("This node had later entries, but its log is corrupt after this one. Use another surviving node if you "
+               "can.\n");
 }
 
 struct downtime_notice new_cluster_notice(const struct node_settings *node, const struct refound_report *report)
@@ -31,12 +32,14 @@ struct downtime_notice new_cluster_notice(const struct node_settings *node, cons
         .remedy = node->is_lone ? "To keep all keys, start the node with --count-downtime no."
                                 : "To keep all keys, start the node with \"count_downtime\": false in its config."};
     if (!node->counts_downtime)
-        notice.remedy = "To let them expire, set \"count_downtime\": true before the first start.";
+        notice.remedy = "To let them expire, set \"count_downtime\": true before you first start the node.";
     int64_t seconds = report->downtime_us > 0 ? report->downtime_us / 1000000 : 0;
-    snprintf(notice.effect, sizeof notice.effect, "The data are %" PRId64 " h %" PRId64 " min %" PRId64 " s old. %s",
-             seconds / 3600, seconds / 60 % 60, seconds % 60,
-             node->counts_downtime ? "The start leaps over that time, and removes the keys that have expired."
-                                   : "Keys that should have expired meanwhile stay.");
+    char age[64] = "";
+    if (seconds >= 60)
+        snprintf(age, sizeof age, "%" PRId64 " h %" PRId64 " min ", seconds / 3600, seconds / 60 % 60);
+    snprintf(notice.effect, sizeof notice.effect, "The data is %s%" PRId64 " s old. %s", age, seconds % 60,
+             node->counts_downtime ? "Keys that have expired since then are deleted at startup."
+                                   : "Keys that would have expired since then are kept.");
     return notice;
 }
 
@@ -45,8 +48,8 @@ static void print_old_members(const struct members *members, raft_id own_id)
     char address[ADDRESS_TEXT_MAX];
     for (int i = 0; i < members->count; i++)
         if (members->list[i].id != own_id)
-            printf("Node %d at %s must be stopped, and its data_dir must not be used any more.\n", members->list[i].id,
-                   address_format(&members->list[i].peer, address, sizeof address));
+            printf("Node %d at %s must be stopped, and its data directory must never be used again.\n",
+                   members->list[i].id, address_format(&members->list[i].peer, address, sizeof address));
 }
 
 static void print_report(const struct node_settings *node, const char *backup, bool only_plans,
@@ -55,12 +58,13 @@ static void print_report(const struct node_settings *node, const char *backup, b
     char uuid[ID_TEXT_MAX];
     switch (report->source) {
     case REFOUND_NOTHING:
-        printf("Nothing was restored, because data_dir %s has data. To replace it, move that folder away first.\n",
+        printf("Nothing was restored, because data_dir %s already contains data. To replace it, move that directory "
+               "elsewhere first.\n",
                node->data_dir);
         return;
     case REFOUND_INTERRUPTED:
-        printf("An earlier --restore or --force-new-cluster was interrupted. The new cluster gets the data of that "
-               "one.\n");
+        printf("An earlier --restore or --force-new-cluster was interrupted. The new cluster gets the data from that "
+               "earlier run.\n");
         break;
     case REFOUND_OLD_DATA:
         print_old_data(backup != NULL ? backup : node->data_dir, report);
@@ -70,14 +74,16 @@ static void print_report(const struct node_settings *node, const char *backup, b
     struct downtime_notice notice = new_cluster_notice(node, report);
     printf("%s\n%s\n", notice.effect, notice.remedy);
     if (only_plans)
-        printf(
-            "Of several survivors, use only one: that with the highest last_term, and then the highest last_index.\n"
-            "After a rollback of machines, use the one whose writes you want to keep instead.\n"
-            "Nothing was changed. To make node %d the only member of a new cluster, repeat the command with --yes.\n",
-            node->id);
+        printf("If several nodes survived, use only the one with the highest last_term, or for equal terms the highest "
+               "last_index.\n"
+               "If machines were rolled back, use the node whose writes you want to keep instead.\n"
+               "Nothing was changed. To make node %d the only member of a new cluster, run the command again with "
+               "--yes.\n",
+               node->id);
     else
         printf("Node %d is now the only member of a new cluster: cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 "\n"
-               "Start it as usual. Then start each other node with an empty data_dir, and add it: mailraft add ID\n",
+               "Start this node as usual. Then start each of the other nodes with an empty data directory, and add it: "
+               "mailraft add ID\n",
                node->id, id_format(report->founded.uuid.bytes, uuid), report->founded.index, report->founded.term);
 }
 
@@ -147,8 +153,8 @@ static bool apply_own(void *context, const struct mailraft_entry *const *entries
             continue;
         if (!store_contents_read(&contents, entries[i]->command, entries[i]->size, true))
             return error_raise(err, &DAMAGED_ERROR,
-                               "The data belong to another state machine, such as that of a "
-                               "program with the library. Only that program can recover them");
+                               "The data was written by another state machine, such as a program that embeds "
+                               "libmailraft. Only that program can recover it");
         has_seen_own_data = true;
     }
     return store.apply(context, entries, count, standing, err);

@@ -90,8 +90,8 @@ static bool read_moment(const char *text, raft_index *before_index, int64_t *bef
     if (!number_read(text_from(text), &index) || index < 1)
         return read_time(text, before_us) ||
                error_raise(err, &CONFIG_ERROR,
-                           "--before \"%.80s\" is not right; write an index from the list, or a time such as "
-                           "2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00",
+                           "--before \"%.80s\" is invalid; expected a log index from the --history listing, or a time "
+                           "such as 2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00",
                            text);
     *before_index = (raft_index)index;
     return true;
@@ -104,10 +104,10 @@ static bool refuse_for_memory(struct rewinding *work, struct mailraft_error *err
     work->has_failed = true;
     return error_raise(
         err, &FULL_ERROR,
-        "Too little of the %" PRIu64 " MiB of memory is free to replay the history. Add as much memory "
-        "as the data took. Or copy the data folder to a larger machine. There, mailraftd --history COPY "
-        "lists the flushes, --before INDEX --backup FILE saves the data, and mailraft-move --keep --db N FILE "
-        "URL brings them back",
+        "Not enough of the %" PRIu64
+        " MiB of memory is free to replay the history. Add as much memory as the dataset used, or copy the data "
+        "directory to a larger machine. On that machine, list the flushes with mailraftd --history COPY, save the data "
+        "by adding --before INDEX --backup FILE, and restore the keys with mailraft-move --keep --db N FILE URL",
         work->memory.limit.bytes >> 20);
 }
 
@@ -168,7 +168,7 @@ static bool replay(struct rewinding *work, bool (*each)(void *context, struct en
 static bool refuse_folder(struct mailraft_error *err)
 {
     err->class = &DAMAGED_ERROR;
-    return error_prefix(err, "Reading a history needs the data_dir of a node, and the right to read it");
+    return error_prefix(err, "Reading the history needs a node's data directory, and permission to read it");
 }
 
 bool rewind_refresh(struct rewinding *work, struct entry_id committed)
@@ -184,7 +184,7 @@ static bool open_folder(struct rewinding *work, const char *data_dir)
 {
     char path[DISK_PATH_MAX];
     if (strlen(data_dir) > CONFIG_PATH_MAX)
-        return error_raise(work->err, &CONFIG_ERROR, "the path of the data_dir is too long");
+        return error_raise(work->err, &CONFIG_ERROR, "the path of the data directory is too long");
     snprintf(path, sizeof path, "%s/identity", data_dir);
     return (identity_read(path, &work->identity, work->err) && archive_list(&work->archive, data_dir, work->err)) ||
            refuse_folder(work->err);
@@ -381,7 +381,7 @@ static bool check_gap(const struct rewinding *work)
         if (is_read && !is_wanted(work, next.index, wall_us_of(&next)))
             return error_raise(work->err, &SERVER_ERROR,
                                "The history in %s " REWIND_GAP ", from %s index=%" PRIu64 " to %s index=%" PRIu64
-                               ". Another node may have more",
+                               ". Try another node",
                                work->archive.data_dir, rewind_format_time(wall_us_of(last), from), last->index,
                                rewind_format_time(wall_us_of(&next), to), next.index);
     }
@@ -396,11 +396,10 @@ static bool reach_moment(struct rewinding *work)
     work->played_index = rewind_index(work);
     if (has_moment(work))
         return true;
-    return check_gap(work) &&
-           error_raise(work->err, &SERVER_ERROR,
-                       "The history in %s does not hold that moment. Without --before and --backup, the command lists "
-                       "where it begins and ends. Another node may have more",
-                       work->archive.data_dir);
+    return check_gap(work) && error_raise(work->err, &SERVER_ERROR,
+                                          "The history in %s does not cover that point in time. Run the command "
+                                          "without --before and --backup to see what it covers, or try another node",
+                                          work->archive.data_dir);
 }
 
 bool rewind_seek(struct rewinding *work, raft_index index)
@@ -468,9 +467,10 @@ bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *
         work != NULL && rewind_play(work, &(struct rewind_observer){print_beginning, print_changes, &list, NULL});
     rewind_close(work);
     if (good && list.last.index == 0)
-        return error_raise(err, &SERVER_ERROR,
-                           "%s has no history: no entry is known to be committed. That needs feature level 5",
-                           settings->data_dir);
+        return error_raise(
+            err, &SERVER_ERROR,
+            "%s has no usable history, because no log entry is known to be committed. History needs feature level 5",
+            settings->data_dir);
     if (good)
         print_entry(&list, "ends\n");
     return good;
@@ -485,8 +485,8 @@ static void warn_if_history_ends_early(const struct rewinding *work)
     char time[REWIND_TIME_MAX];
     if (work->before_us != INT64_MAX && !work->is_reached)
         fprintf(stderr,
-                "mailraftd: warning: this node's history ends at %s, before that time. If the cluster has written "
-                "since, the backup lacks those writes\n",
+                "mailraftd: warning: this node's history ends at %s, before the requested time. Any writes after that "
+                "are missing from the backup\n",
                 rewind_format_time(wall_us_of(&work->state.head), time));
 }
 
@@ -518,9 +518,10 @@ static bool read_entry_id(const char *text, struct entry_id *id, struct mailraft
     bool is_read = number_read(text_take_until(&rest, ':'), &index) && number_read(rest, &term);
     *id = (struct entry_id){(raft_index)index, (raft_term)term};
     return text == NULL || (is_read && index > 0 && term > 0) ||
-           error_raise(
-               err, &CONFIG_ERROR,
-               "--committed \"%.80s\" is not right; write the index and entry_term of the crash, such as 4711:3", text);
+           error_raise(err, &CONFIG_ERROR,
+                       "--committed \"%.80s\" is invalid; expected the index and entry_term from the crash report, "
+                       "such as 4711:3",
+                       text);
 }
 
 /* Checks that the log has the entry of --committed, and finds the log's last index. Applies nothing. */
@@ -533,15 +534,17 @@ static bool find_committed(struct rewinding *work, raft_index *last_index)
         base = (struct entry_id){newest.number, newest.term};
     }
     if (base.index >= wanted.index)
-        return error_raise(work->err, &SERVER_ERROR,
-                           "The snapshot in %s holds entry %" PRIu64 ". So a node has applied that entry, and a backup "
-                           "from before it could lack acknowledged writes",
-                           archive->data_dir, wanted.index);
+        return error_raise(
+            work->err, &SERVER_ERROR,
+            "The snapshot in %s includes entry %" PRIu64
+            ", so a node has already applied that entry. A backup from before it could be missing acknowledged writes",
+            archive->data_dir, wanted.index);
     return archive_find_committed(archive, base, last_index, work->err) &&
-           (*last_index != 0 || error_raise(work->err, &SERVER_ERROR,
-                                            "The log in %s lacks entry %" PRIu64 " of term %" PRIu64
-                                            ". Use the data folder of another node, best of one that has reported it",
-                                            archive->data_dir, wanted.index, wanted.term));
+           (*last_index != 0 ||
+            error_raise(work->err, &SERVER_ERROR,
+                        "The log in %s does not contain entry %" PRIu64 " of term %" PRIu64
+                        ". Use the data directory of another node, preferably one whose crash report names that entry",
+                        archive->data_dir, wanted.index, wanted.term));
 }
 
 bool rewind_write(const struct rewind_settings *settings, const char *path, struct mailraft_error *err)
@@ -560,7 +563,7 @@ bool rewind_write(const struct rewind_settings *settings, const char *path, stru
     work->archive.committed = committed;
     bool good = (committed.index == 0 || find_committed(work, &last_index)) && write_backup(work, path);
     if (good && last_index > rewind_index(work))
-        printf("The backup lacks entry %" PRIu64 ", and the %" PRIu64 " entries that follow it in this log.\n",
+        printf("The backup omits entry %" PRIu64 ", and the %" PRIu64 " entries that follow it in this log.\n",
                rewind_index(work) + 1, last_index - rewind_index(work) - 1);
     rewind_close(work);
     return good;

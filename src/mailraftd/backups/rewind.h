@@ -12,8 +12,8 @@
 #include "rdb/sink.h"
 #include "storage/archive.h"
 
-#define REWIND_TIME_MAX 40                         /* bytes of a time as text */
-#define REWIND_GAP      "has a gap at that moment" /* is in the error for such a moment */
+#define REWIND_TIME_MAX 40                                /* bytes of a time as text */
+#define REWIND_GAP      "has a gap at that point in time" /* is in the error for such a moment */
 
 /* ---- Step by step ---- */
 

@@ -38,8 +38,8 @@ FILE *spill_create(const char *other_folder, uint64_t bytes, struct mailraft_err
     FILE *file = create_in(folder != NULL && folder[0] != '\0' ? folder : "/var/tmp", bytes);
     if (file == NULL && (file = create_in(other_folder, bytes)) == NULL)
         error_raise(err, &STORAGE_ERROR,
-                    "The data do not fit into the memory twice. Set TMPDIR to a folder on a disk with %" PRIu64
-                    " MiB free",
+                    "There is not enough memory for a second copy of the dataset. Set TMPDIR to a directory on a disk "
+                    "with %" PRIu64 " MiB free",
                     (bytes >> 20) + 1);
     return file;
 }
@@ -51,7 +51,8 @@ bool spill_write(FILE *file, struct sync_steps *steps, const struct mailraft_buf
     int fd = fileno(file); /* only reads use the stream's buffer */
     bool good = sync_steps_write(steps, fd, &head, sizeof head) &&
                 sync_steps_write(steps, fd, portion->bytes, portion->size) && (more || fseeko(file, 0, SEEK_SET) == 0);
-    return good || error_raise_os(err, &STORAGE_ERROR, "Couldn't write a temporary file; set TMPDIR");
+    return good || error_raise_os(err, &STORAGE_ERROR,
+                                  "Couldn't write a temporary file; set TMPDIR to a directory with more free space");
 }
 
 bool spill_read(FILE *file, bool frees, struct mailraft_buffer *portion, bool *more, struct mailraft_error *err)

@@ -103,7 +103,7 @@ static bool verify_log(const char *path, const struct identity *identity, struct
     opened->ballot = ballot;
     bool good = recovery_run(&settings, opened, NULL, err);
     if (good && opened->damage.class != NULL)
-        printf("%s: the log has damage that has cost no entry\n", path);
+        printf("%s: the log has corruption, but no entry was lost\n", path);
     if (good)
         printf("%s: good data_dir id=%" PRId32 " cluster=%s log_begins_after=%" PRIu64 " last_log=%" PRIu64 "@%" PRIu64
                " files=%" PRIu64 "\n",

@@ -32,7 +32,7 @@ bool daemon_fork(struct forked *child, struct mailraft_error *err)
     char byte;
     signal(SIGCHLD, SIG_DFL); /* our own parent may have ignored it, and then the exit status would be lost */
     if (pipe2(ends, O_CLOEXEC) != 0)
-        return error_raise_os(err, &SERVER_ERROR, "Couldn't make a pipe");
+        return error_raise_os(err, &SERVER_ERROR, "Couldn't create a pipe");
     child->pid = fork();
     if (child->pid == 0) {
         close(ends[0]);
@@ -186,7 +186,7 @@ static void announce(struct log *log)
     /* Scripts wait for these words of Redis. */
     log_info(log, "Ready to accept connections data_dir=\"%s\"", line_escape(self.data_dir, shown, sizeof shown));
     if (self.settings->log_file[0] != '\0')
-        fprintf(stderr, "mailraftd: process %d is ready. Its data is in %s, and its log in %s\n", getpid(),
+        fprintf(stderr, "mailraftd: process %d is ready. Its data is in %s, and it logs to %s\n", getpid(),
                 self.data_dir, self.settings->log_file);
     if (self.settings->detaches) /* a caller that reads our standard error waits for its end */
         dup2(STDOUT_FILENO, STDERR_FILENO);

@@ -13,8 +13,12 @@
 #define REFUSED(names, form, usual, reason) {names, DIRECTIVE_REFUSED, VALUE_##form, usual, reason}
 /* clang-format on */
 
-#define USERS_ARE_DATA "users are data here. Leave it out, and make each user once with ACL SETUSER"
-#define FIXED_CIPHERS  "the ciphers are fixed: those of TLS 1.3, and those of TLS 1.2 with forward secrecy and AEAD"
+#define USERS_ARE_DATA                                                                                                 \
+    "mailraft stores users with the data, not in a config. Remove this directive, and create each user once with ACL " \
+    "SETUSER"
+#define FIXED_CIPHERS                                                                                                  \
+    "the ciphers are not configurable: mailraft uses the TLS 1.3 ciphers, and the TLS 1.2 ciphers with forward "       \
+    "secrecy and AEAD"
 
 static const struct directive DIRECTIVES[] = {
     /* The addresses for clients, and their protection. */
@@ -34,16 +38,22 @@ static const struct directive DIRECTIVES[] = {
     REFUSED("user", WORDS, NULL, USERS_ARE_DATA),
     REFUSED("aclfile", TEXT, "", USERS_ARE_DATA),
     REFUSED("rename-command", WORDS, NULL, /* lone.c takes the empty name */
-            "a command can only be forbidden: write its name and \"\". To keep it for some clients, use ACL SETUSER"),
-    REFUSED("acl-pubsub-default", TEXT, "resetchannels", "a new user has no channels. Add allchannels to its rules"),
-    REFUSED("tls-auth-clients-user", TEXT, "off", "a certificate logs no user in. Let clients use AUTH"),
-    REFUSED("tls-ca-cert-dir", TEXT, "", "put the authorities into one file, and name it in tls-ca-cert-file"),
-    REFUSED("tls-key-file-pass", SECRET, "", "the key must have no passphrase. Remove it with openssl pkey"),
+            "commands can be disabled but not renamed: use \"\" as the new name. To allow a command for some clients "
+            "only, use ACL SETUSER"),
+    REFUSED("acl-pubsub-default", TEXT, "resetchannels",
+            "new users have no access to Pub/Sub channels. Add allchannels to their ACL rules"),
+    REFUSED("tls-auth-clients-user", TEXT, "off", "clients cannot log in with a certificate. Let them use AUTH"),
+    REFUSED("tls-ca-cert-dir", TEXT, "",
+            "put the CA certificates into one file, and set tls-ca-cert-file to that file"),
+    REFUSED("tls-key-file-pass", SECRET, "",
+            "encrypted private keys are not supported. Remove the passphrase with openssl pkey"),
     REFUSED("tls-ciphers", TEXT, "", FIXED_CIPHERS),
     REFUSED("tls-ciphersuites", TEXT, "", FIXED_CIPHERS),
-    REFUSED("unixsocketgroup", TEXT, "", "give that group to the socket's folder, and set the folder's setgid bit"),
-    REFUSED("socket-mark-id", NUMBER, "0", "sockets get no mark, so rules of a firewall would miss them"),
-    REFUSED("rdma-port", NUMBER, "0", "there is no RDMA"),
+    REFUSED("unixsocketgroup", TEXT, "",
+            "set that group on the socket's directory instead, together with the directory's setgid bit"),
+    REFUSED("socket-mark-id", NUMBER, "0",
+            "mailraft does not mark sockets, so firewall rules that rely on the mark would not match"),
+    REFUSED("rdma-port", NUMBER, "0", "RDMA is not supported"),
     HARMLESS(SECRET, "tls-client-key-file-pass"),
     HARMLESS(WORDS, "rdma-bind"),
     HARMLESS(TEXT, "bind-source-addr enable-module-command enable-protected-configs mptcp "
@@ -60,12 +70,14 @@ static const struct directive DIRECTIVES[] = {
     LONE("logfile", TEXT, ""),
     TRANSLATED("availability-zone", TEXT, ""),
     TRANSLATED("loglevel", TEXT, "notice"),
-    REFUSED("loadmodule", WORDS, NULL, "modules need Redis's own C interface"),
-    REFUSED("sentinel", WORDS, NULL, "a cluster elects its own leader, and each node answers Sentinel's clients"),
+    REFUSED("loadmodule", WORDS, NULL, "Redis modules are not supported"),
+    REFUSED("sentinel", WORDS, NULL,
+            "mailraft needs no separate Sentinel: a cluster elects its own leader, and every node can serve Sentinel "
+            "clients"),
     WARNED("syslog-enabled", YES_NO, "no", "the log goes to standard output or to logfile"),
-    WARNED("log-format", TEXT, "legacy", "the log has one format"),
-    WARNED("oom-score-adj", TEXT, "no", "let the service manager set the score"),
-    WARNED("locale-collate", TEXT, "", "texts are compared by their bytes"),
+    WARNED("log-format", TEXT, "legacy", "the log format is not configurable"),
+    WARNED("oom-score-adj", TEXT, "no", "set the OOM score in the service manager instead"),
+    WARNED("locale-collate", TEXT, "", "strings are always compared byte by byte"),
     HARMLESS(WORDS, "ignore-warnings latency-tracking-info-percentiles oom-score-adj-values shutdown-on-sigint "
                     "shutdown-on-sigterm"),
     HARMLESS(TEXT, "always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist "
@@ -97,15 +109,18 @@ static const struct directive DIRECTIVES[] = {
     /* The data, and limits. */
     TRANSLATED("databases", NUMBER, "16"),
     TRANSLATED("maxmemory", TEXT, "0"),
-    REFUSED("import-mode", YES_NO, "no", "keys always expire. mailraft-move --follow holds the dates by itself"),
+    REFUSED("import-mode", YES_NO, "no",
+            "key expiry cannot be disabled. mailraft-move --follow postpones expiry by itself during a migration"),
     TRANSLATED("busy-reply-threshold lua-time-limit", NUMBER, "5000"),
     WARNED("proto-max-bulk-len", TEXT, NULL,
-           "a request may have 32 MiB, or 8 on a small node, unless a JSON config sets max_request_bytes"),
-    WARNED("lua-enable-insecure-api lua-enable-deprecated-api", YES_NO, "no", "scripts run in a fixed sandbox"),
-    WARNED("client-output-buffer-limit", WORDS,
-           "normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60",
-           "a subscriber may be 64 MiB behind, or a quarter of a small node's memory, and another client may leave "
-           "replies unread for 30 seconds. A JSON config can set client_output_bytes and client_stall_ms"),
+           "the request size limit is 32 MiB, or 8 MiB on a node with little memory. To change it, set "
+           "max_request_bytes in a JSON config"),
+    WARNED("lua-enable-insecure-api lua-enable-deprecated-api", YES_NO, "no", "the Lua sandbox is not configurable"),
+    WARNED(
+        "client-output-buffer-limit", WORDS,
+        "normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60",
+        "a subscriber may fall behind by 64 MiB (or 25% of a small node's memory), and other clients may leave replies "
+        "unread for 30 seconds. To change these limits, set client_output_bytes and client_stall_ms in a JSON config"),
     HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "
                    "active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper "
                    "active-expire-effort activedefrag activerehashing array-slice-size array-sparse-kmax "
@@ -122,11 +137,14 @@ static const struct directive DIRECTIVES[] = {
 
     /* Replicas and Redis Cluster. The harmless ones matter only together with a refused one. */
     REFUSED("replicaof slaveof", WORDS, "no one",
-            "Raft replicates the data. mailraft init makes a cluster, and mailraft-move --follow follows a Redis"),
+            "mailraft replicates with Raft instead. Create a cluster with mailraft init, or replicate from a Redis "
+            "server with mailraft-move --follow"),
     REFUSED("min-replicas-to-write min-slaves-to-write", NUMBER, "0",
-            "a lone node has no replicas. In a cluster from mailraft init, each write waits for a majority"),
+            "a standalone node has no replicas. In a cluster created by mailraft init, every write waits for a "
+            "majority of the nodes"),
     REFUSED("cluster-enabled", YES_NO, "no",
-            "there are no shards. For clients of Redis Cluster, write \"present_as\": \"cluster\" in a JSON config"),
+            "mailraft does not shard data. To serve Redis Cluster clients, set \"present_as\": \"cluster\" in a JSON "
+            "config"),
     HARMLESS(SECRET, "masterauth primaryauth"),
     HARMLESS(TEXT, "dual-channel-replication-enabled masteruser min-replicas-max-lag min-slaves-max-lag primaryuser "
                    "propagation-error-behavior repl-backlog-size repl-backlog-ttl repl-disable-tcp-nodelay "

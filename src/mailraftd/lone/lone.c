@@ -75,7 +75,7 @@ static int choose(struct translation *work, const char *name, const char *const 
         const char *joint = choices[i + 1] != NULL ? ", " : " or ";
         snprintf(list + strlen(list), sizeof list - strlen(list), "%s%s", i > 0 ? joint : "", choices[i]);
     }
-    REFUSE(work, name, "write %s", list);
+    REFUSE(work, name, "expected %s", list);
     return -1;
 }
 
@@ -152,7 +152,7 @@ static bool check_refused(const struct translation *work)
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
         if (given->directive->treatment == DIRECTIVE_REFUSED && !is_usual(given) && !is_usual_user(work, given) &&
             forbidden_length(given) == 0)
-            return redis_conf_refuse(given, work->err, "is refused: %s", given->directive->reason);
+            return redis_conf_refuse(given, work->err, "is not supported: %s", given->directive->reason);
     return true;
 }
 
@@ -172,10 +172,10 @@ static bool translate_dir(struct translation *work)
     const char *dir = value_of(work, "dir");
     struct stat status;
     if (realpath(dir != NULL ? dir : ".", path) == NULL || stat(path, &status) != 0)
-        return dir != NULL ? REFUSE(work, "dir", "%s; make that folder, or name another one", strerror(errno))
-                           : error_raise_os(work->err, &CONFIG_ERROR, "Couldn't find the current folder");
+        return dir != NULL ? REFUSE(work, "dir", "%s; create that directory, or choose another one", strerror(errno))
+                           : error_raise_os(work->err, &CONFIG_ERROR, "Couldn't find the current directory");
     if (!S_ISDIR(status.st_mode))
-        return REFUSE(work, "dir", "is no folder");
+        return REFUSE(work, "dir", "is not a directory");
     snprintf(data_dir, sizeof data_dir, "%s/" REDIS_DIR_FOLDER, strcmp(path, "/") == 0 ? "" : path);
     return put_whole_path(work, "data_dir", data_dir) && put_whole_path(work, "take_over.dir", path);
 }
@@ -244,7 +244,7 @@ static bool translate_password(struct translation *work)
     work->has_password = is_set(text) || is_set(file) || is_set(variable);
     if (is_set(text) + is_set(file) + is_set(variable) > 1)
         return error_raise(work->err, &CONFIG_ERROR,
-                           "use only one of requirepass, MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE");
+                           "set only one of requirepass, MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE");
     if (!work->has_password && (file != NULL || variable != NULL)) /* a secret has probably failed to arrive */
         return error_raise(work->err, &CONFIG_ERROR, "MAILRAFT_PASSWORD%s is empty; give it a value, or unset it",
                            variable != NULL ? "" : "_FILE");
@@ -268,7 +268,7 @@ static bool translate_protection(struct translation *work)
     if (work->is_open)
         put(work, "trusted_network", json_object_new_boolean(true));
     return strcasecmp(mode, "yes") == 0 || strcasecmp(mode, "no") == 0 || strcasecmp(mode, "deny") == 0 ||
-           error_raise(work->err, &CONFIG_ERROR, "MAILRAFT_PROTECTED_MODE \"%.40s\": write yes, no or deny", mode);
+           error_raise(work->err, &CONFIG_ERROR, "MAILRAFT_PROTECTED_MODE \"%.40s\": expected yes, no or deny", mode);
 }
 
 static bool names_other_protocols(const char *words)
@@ -289,11 +289,11 @@ static bool translate_tls(struct translation *work)
     if (checks && !has_authority)
         return REFUSE(work, "tls-port", "needs tls-ca-cert-file, or tls-auth-clients no");
     if (!is(work, "tls-protocols", "") && strcasestr(value_of(work, "tls-protocols"), "TLSv1.2") == NULL)
-        return REFUSE(work, "tls-protocols", "is refused: TLS 1.2 and 1.3 are always accepted");
+        return REFUSE(work, "tls-protocols", "is not supported: TLS 1.2 and 1.3 are always accepted");
     if (names_other_protocols(value_of(work, "tls-protocols")))
-        warn(work, "tls-protocols", "the node accepts TLS 1.2 and 1.3, and no others");
+        warn(work, "tls-protocols", "the node always accepts TLS 1.2 and 1.3, and no other versions");
     if (is(work, "tls-auth-clients", "optional"))
-        warn(work, "tls-auth-clients", "the node asks for no certificate, and so checks none");
+        warn(work, "tls-auth-clients", "the node does not request client certificates, so it verifies none");
     put(work, "tls.peers", json_object_new_boolean(false));
     put(work, "tls.client_certificates", json_object_new_boolean(checks));
     return put_path(work, "tls.cert_file", "tls-cert-file") && put_path(work, "tls.key_file", "tls-key-file") &&
@@ -325,7 +325,9 @@ static bool add_host(struct translation *work, const char *word, struct hosts *h
             return true;
     if (word[0] == '-' && !ports_is_here(&address)) {
         if (strcmp(host, "::") != 0 && strcmp(host, "::1") != 0) /* a machine without IPv6 is no surprise */
-            fprintf(stderr, "mailraftd: warning: %s: this machine lacks one of the addresses with a -\n",
+            fprintf(stderr,
+                    "mailraftd: warning: %s: an optional address (one that begins with -) does not exist on this "
+                    "machine, and is skipped\n",
                     redis_conf_find(work->conf, "bind")->place);
         return true;
     }
@@ -339,11 +341,10 @@ static bool add_host(struct translation *work, const char *word, struct hosts *h
         return true;
     if (work->denies)
         put(work, "protected_mode", json_object_new_boolean(true));
-    return work->denies ||
-           REFUSE(work, "bind",
-                  "other machines can reach %s, and clients need no password; set requirepass or MAILRAFT_PASSWORD, "
-                  "or --protected-mode no if only trusted machines can reach it",
-                  host);
+    return work->denies || REFUSE(work, "bind",
+                                  "%s is reachable from other machines, but no password is set; set requirepass or "
+                                  "MAILRAFT_PASSWORD, or use --protected-mode no if only trusted machines can reach it",
+                                  host);
 }
 
 /* Without `bind`, Redis serves other machines if it has a password or is not in protected mode. So does this node. */
@@ -364,7 +365,7 @@ static bool find_port(struct translation *work, const char *name, uint16_t *port
 {
     long long number = strtoll(value_of(work, name), NULL, 10);
     *port = (uint16_t)number;
-    return *port == number || REFUSE(work, name, "write a number from 0 to 65535");
+    return *port == number || REFUSE(work, name, "expected a number from 0 to 65535");
 }
 
 static struct json_object *address_new(struct address address, uint16_t port)
@@ -417,12 +418,12 @@ static bool translate_addresses(struct translation *work)
     if (!find_port(work, "port", &port) || !find_port(work, "tls-port", &tls_port))
         return false;
     if (port != 0 && port == tls_port)
-        return REFUSE(work, "tls-port", "is also the port without TLS; add --port 0, or choose another one");
+        return REFUSE(work, "tls-port", "is the same as the non-TLS port; add --port 0, or choose another port");
     if ((port != 0 || tls_port != 0) && !find_hosts(work, &hosts))
         return false;
     if (hosts.count == 0 && is(work, "unixsocket", ""))
         return error_raise(work->err, &CONFIG_ERROR,
-                           "no client could connect; set port and bind, tls-port, or unixsocket");
+                           "no client port or socket is configured; set port and bind, tls-port, or unixsocket");
     do {
         if (!ports_reserve(&peer, work->err))
             return false;
@@ -444,7 +445,7 @@ static bool copy_value(struct translation *work, const struct given_directive *g
     if (number < 0)
         return false;
     if (row.key->is_lenient && (!number_read(text_from(value), &number) || number < 0))
-        warn(work, name, "is no count, and is ignored");
+        warn(work, name, "is not a valid count, and is ignored");
     else if (row.key->kind != KEY_FLAG || is(work, name, row.key->initial ? "no" : "yes"))
         put(work, row.path,
             config_key_from_redis(row.key, row.key->choices != NULL ? row.key->choices[number] : value));
@@ -465,19 +466,19 @@ static bool translate_data(struct translation *work)
     const char *memory = value_of(work, "maxmemory");
     long long databases = strtoll(value_of(work, "databases"), NULL, 10);
     if (databases < 1 || databases > DATABASE_COUNT)
-        return REFUSE(work, "databases", "is refused: there are always %d", DATABASE_COUNT);
+        return REFUSE(work, "databases", "is not supported: there are always %d databases", DATABASE_COUNT);
     if (databases < DATABASE_COUNT)
-        warn(work, "databases", "clients can use all 16");
+        warn(work, "databases", "all 16 databases remain available to clients");
     if (choose(work, "enable-debug-command", DEBUGGERS) < 0)
         return false;
     if (is(work, "enable-debug-command", "local") && may_serve_others(work))
-        warn(work, "enable-debug-command", "DEBUG stays forbidden, because other machines may connect");
+        warn(work, "enable-debug-command", "DEBUG stays disabled, because other machines can connect");
     if (is(work, "enable-debug-command", "yes"))
         put(work, "debug_commands", json_object_new_boolean(true));
     if (memory[0] != '0' || strtoll(memory, NULL, 10) != 0)
         put(work, "max_memory_bytes", json_object_new_string(memory));
     else if (config_size_of(memory, strlen(memory)) != 0)
-        warn(work, "maxmemory", "is no whole number with a unit, and counts as 0");
+        warn(work, "maxmemory", "is not a whole number with an optional unit, and is treated as 0");
     return true;
 }
 
@@ -488,9 +489,9 @@ static void translate_script_limit(struct translation *work)
         put(work, "lua_time_limit_ms", json_object_new_int64(limit_ms > 0 ? limit_ms : 0));
     _Static_assert(CONFIG_SCRIPT_MS_USUAL == 60000 && SCRIPT_MS_MAX == 300000, "the warnings tell the truth");
     if (limit_ms <= 0)
-        warn(work, "lua-time-limit", "a script is undone after a minute");
+        warn(work, "lua-time-limit", "a script is still aborted and rolled back after 1 minute");
     else if (limit_ms > SCRIPT_MS_MAX)
-        warn(work, "lua-time-limit", "a script is undone after 5 minutes");
+        warn(work, "lua-time-limit", "a script is still aborted and rolled back after 5 minutes");
 }
 
 static void translate_forbidden(struct translation *work)
@@ -567,7 +568,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     add_lone_settings(&work, config);
     print_warnings(conf);
     if (config->service.clients.denial != NULL)
-        fputs("mailraftd: warning: there is no password, so other machines get only an error. " WORDS_CURE "\n",
+        fputs("mailraftd: warning: no password is set, so clients on other machines are rejected. " WORDS_CURE "\n",
               stderr);
     return work.object;
 }

@@ -15,7 +15,7 @@ bool ports_reserve(struct address *address, struct mailraft_error *err)
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || bind(fd, &at.any, at.size) != 0 || getsockname(fd, &at.any, &at.size) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0) {
-        error_raise_os(err, &BIND_ERROR, "Couldn't get a free port of 127.0.0.1");
+        error_raise_os(err, &BIND_ERROR, "Couldn't find a free port on 127.0.0.1");
         if (fd >= 0)
             close(fd);
         return false;

@@ -137,24 +137,26 @@ static bool check_form(const struct given_directive *given, const struct text *w
     int64_t number;
     for (size_t i = 0; i < count; i++)
         if (memchr(words[i].bytes, '\0', words[i].size) != NULL)
-            return error_raise(err, &CONFIG_ERROR, "%s: the value has a zero byte", given->place);
+            return error_raise(err, &CONFIG_ERROR, "%s: the value contains a null byte", given->place);
     bool is_ignored =
         given->directive->treatment == DIRECTIVE_HARMLESS || given->directive->treatment == DIRECTIVE_WARNED;
     if (form == VALUE_WORDS && is_ignored && has_swallowed(given->value))
-        fprintf(stderr, "mailraftd: warning: %s is ignored, and so is the flag or file among its values\n",
+        fprintf(stderr,
+                "mailraftd: warning: %s is ignored, including the flag or file name that appears among its values\n",
                 given->place);
     if (form == VALUE_WORDS)
         return true;
     if (form == VALUE_NUMBERS) /* anything else may be a flag with a password, or a config, that would be lost */
         return given->value[strspn(given->value, "0123456789 ")] == '\0' ||
-               error_raise(err, &CONFIG_ERROR, "%s: write only numbers, or \"\"", given->place);
+               error_raise(err, &CONFIG_ERROR, "%s: expected only numbers, or \"\"", given->place);
     if (count != 1)
         return error_raise(err, &CONFIG_ERROR, "%s: needs one value%s", given->place,
-                           count == 0 ? "" : "; put a value with spaces in quotes, and a comment on a line of its own");
+                           count == 0 ? ""
+                                      : "; quote a value that contains spaces, and put comments on their own lines");
     if (form == VALUE_YES_NO && !text_is(words[0], "yes") && !text_is(words[0], "no"))
-        return redis_conf_refuse(given, err, "write yes or no");
+        return redis_conf_refuse(given, err, "expected yes or no");
     return form != VALUE_NUMBER || number_read(words[0], &number) ||
-           redis_conf_refuse(given, err, "write a whole number");
+           redis_conf_refuse(given, err, "expected a whole number");
 }
 
 /* Lets a file be read before all others. */
@@ -195,7 +197,7 @@ static bool include(struct redis_conf *conf, const struct given_directive *given
     glob_t found;
     int result = find_matches(path, strlen(path) - strlen(given->value), &found);
     bool good = result == 0 || result == GLOB_NOMATCH || errno == ENOENT ||
-                redis_conf_refuse(given, err, "Couldn't list its folder: %s", strerror(errno));
+                redis_conf_refuse(given, err, "Couldn't list its directory: %s", strerror(errno));
     for (size_t left = result == 0 ? found.gl_pathc : 0; left > 0; left--)
         push_file(conf, found.gl_pathv[left - 1]);
     globfree(&found);
@@ -206,7 +208,7 @@ static bool change_dir(struct redis_conf *conf, const struct given_directive *gi
 {
     char path[DISK_PATH_MAX];
     if (given->value[0] == '\0')
-        return redis_conf_refuse(given, err, "write the path of a folder");
+        return redis_conf_refuse(given, err, "expected the path of a directory");
     if (!redis_conf_path(conf, given->value, path, err))
         return error_prefix(err, "%s", given->place);
     keep(conf, given_new(given->directive, given->place, (struct text[]){text_from(path)}, 1));
@@ -224,8 +226,8 @@ static void warn_of_lost_budgets(const struct given_directive *earlier, const st
         loses |= old[i] != 0 && new[i] == 0;
     if (loses)
         fprintf(stderr,
-                "mailraftd: warning: %s \"%.200s\" is ignored, because a later cache-databases replaces it. Write all "
-                "budgets in one list, such as \"1=512mb 2=64mb\"\n",
+                "mailraftd: warning: %s \"%.200s\" is ignored, because a later cache-databases overrides it. Put all "
+                "caches in one list, such as \"1=512mb 2=64mb\"\n",
                 earlier->place, earlier->value);
 }
 
@@ -245,7 +247,7 @@ static void warn_of_lost_patterns(const struct given_directive *earlier, const s
         loses |= !has_word(later->value, text_take_until(&rest, ' '));
     if (loses)
         fprintf(stderr,
-                "mailraftd: warning: %s \"%.200s\" is ignored, because a later redeliver-pops replaces it. Write all "
+                "mailraftd: warning: %s \"%.200s\" is ignored, because a later redeliver-pops overrides it. Put all "
                 "patterns in one list, such as \"queue:* celery\"\n",
                 earlier->place, earlier->value);
 }
@@ -287,8 +289,8 @@ static bool take_words(struct redis_conf *conf, const char *where, const struct 
     }
     /* A lone word may be a password that has slipped into a line of its own. So may what follows an = or a colon. */
     int shown = count > 1 ? (int)strcspn(name, "=:") : 0;
-    return error_raise(err, &CONFIG_ERROR, "%sunknown directive%s%.*s; write a name, a space and a value", where,
-                       shown > 0 ? " " : "", shown, name);
+    return error_raise(err, &CONFIG_ERROR, "%sunknown directive%s%.*s; expected a directive name, a space and a value",
+                       where, shown > 0 ? " " : "", shown, name);
 }
 
 /* Redis splits a line of its config as it splits an inline command. */
@@ -304,7 +306,8 @@ static bool read_line(struct redis_conf *conf, const char *where, const char *te
     struct resp_reader *reader = resp_reader_new(RESP_LINE_MAX);
     size_t used, count = 0;
     bool good = resp_read(reader, line.bytes, line.size, &used) == RESP_WHOLE ||
-                error_raise(err, &CONFIG_ERROR, "%sa quote is not closed, or no space follows it", where);
+                error_raise(err, &CONFIG_ERROR,
+                            "%sa quote is not closed, or the closing quote is not followed by a space", where);
     const struct text *words = good ? resp_arguments(reader, &count) : NULL;
     good = good && (count == 0 || take_words(conf, where, words, count, err));
     resp_reader_free(reader);
@@ -378,7 +381,7 @@ static bool begin_text(struct conf_file *file, size_t size, struct mailraft_erro
 {
     file->rest = file->text;
     return strlen(file->text) == size ||
-           error_raise(err, &CONFIG_ERROR, "%s has a zero byte; save it as UTF-8, not as UTF-16", name_of(file));
+           error_raise(err, &CONFIG_ERROR, "%s contains a null byte; save it as UTF-8, not as UTF-16", name_of(file));
 }
 
 static bool open_file(struct redis_conf *conf, struct conf_file *file, struct mailraft_error *err)
@@ -390,7 +393,7 @@ static bool open_file(struct redis_conf *conf, struct conf_file *file, struct ma
                                         : read_path(file->path, file->text, &size, err)))
         return false;
     if (size == 0 && (is_standard_input(file->path) || is_pipe(file->path)))
-        fprintf(stderr, "mailraftd: warning: nothing has come from %s\n", name_of(file));
+        fprintf(stderr, "mailraftd: warning: no config was received from %s\n", name_of(file));
     return begin_text(file, size, err);
 }
 
@@ -424,7 +427,8 @@ static bool check_piped(const struct conf_file *file, struct mailraft_error *err
 {
     const char *first = skip_mark(file->text) + strspn(skip_mark(file->text), BLANKS);
     if (*first == '\0')
-        return error_raise(err, &CONFIG_ERROR, "the pipe %s is empty; has the command before it failed?", file->path);
+        return error_raise(err, &CONFIG_ERROR, "the pipe %s is empty; did the command that writes to it fail?",
+                           file->path);
     return *first != '{' ||
            error_raise(err, &CONFIG_ERROR, "%s is not a regular file", file->path); /* JSON needs one */
 }

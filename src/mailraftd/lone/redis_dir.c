@@ -336,8 +336,8 @@ static void warn_if_newer(const char *source, const char *data_dir)
 {
     if (redis_dir_is_newer(source, data_dir))
         fprintf(stderr,
-                "mailraftd: warning: %s is not read, although it has changed since %s was made. To take it over in "
-                "place of the node's data, stop the node and move that folder away\n",
+                "mailraftd: warning: %s has changed since %s was created, but it is not imported again. To replace the "
+                "node's data with it, stop the node and move that data directory elsewhere\n",
                 source, data_dir);
 }
 
@@ -349,8 +349,8 @@ static bool check_beside_node(const struct redis_dir *dir, const char *data_dir,
     if (append_data != NULL && dir->is_append_only && read_owner(data_dir, owner)[0] != '\0' &&
         !names_our_append_files(owner, dir, ""))
         return error_raise(err, &LOCKED_ERROR,
-                           "%s belongs to a server whose append-only data is not %s. Give this server a --dbfilename "
-                           "of its own. If it is the same server, remove %s" OWNER,
+                           "%s belongs to a different server, which does not use the append-only data %s. Give this "
+                           "server its own --dbfilename. If it is in fact the same server, remove %s" OWNER,
                            data_dir, append_data, data_dir);
     warn_if_newer(path_in(dump, dir->path, "%s", dir->dump), data_dir);
     if (append_data != NULL)
@@ -388,8 +388,8 @@ void redis_dir_warn_of_outdated(const struct outdated_files *files)
     for (int i = 0; i < OUTDATED_COUNT; i++)
         if (files->paths[i][0] != '\0')
             fprintf(stderr,
-                    "mailraftd: warning: %s is not renewed, so a backup or a Redis would get old data from it. See "
-                    "\"Backups\" and \"Back to Redis\" in the manual's page on redis-server\n",
+                    "mailraftd: warning: mailraft does not update %s, so a backup or a Redis server that reads it "
+                    "would get stale data. See \"Backups\" and \"Back to Redis\" in redis-server.md in the manual\n",
                     files->paths[i]);
 }
 
@@ -402,8 +402,8 @@ static bool check_append_data(const struct redis_dir *dir, const char *append_da
     path_in(dump, dir->path, "%s", dir->dump);
     return !dump_file_is_from_mailraft(dump) || !is_later(modified_of(dump), latest_of(append_data, modified_of)) ||
            error_raise(err, &LOCKED_ERROR,
-                       "%s is older than %s, which mailraft has written. To take over the dump, move the append-only "
-                       "files away. To take over those, move the dump away",
+                       "%s is older than %s, which mailraft wrote. To import the dump, move the append-only files "
+                       "elsewhere. To import the append-only files, move the dump elsewhere",
                        append_data, dump);
 }
 
@@ -416,19 +416,20 @@ static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mail
         return true;
     if (!is_certain || dir->has_given_names || find_in(dir->path, is_other_owner, dir, owner)) {
         fprintf(stderr,
-                "mailraftd: warning: the node starts %s. It does not read %s, because it was given no such name\n",
-                has_dump ? "with its dump" : "empty", path);
+                "mailraftd: warning: the node starts %s. It does not import %s, because that file name is not in its "
+                "config\n",
+                has_dump ? "with the data from its dump file" : "empty", path);
         return true;
     }
     if (is_append)
         return error_raise(err, &LOCKED_ERROR,
-                           "%s is the append-only data of a Redis, which may be newer than a dump. To take it over, "
-                           "add --appendonly yes, and that Redis's --appendfilename and --appenddirname. If it is "
-                           "another server's, add --dbfilename %s",
+                           "%s is a Redis append-only file, which may be newer than a dump. To import it, add "
+                           "--appendonly yes and the --appendfilename and --appenddirname that Redis used. If it "
+                           "belongs to another server, add --dbfilename %s",
                            path, dir->dump);
     return error_raise(err, &LOCKED_ERROR,
-                       "%s looks like the data of a Redis. To take it over, add --dbfilename '%s'. To start empty, "
-                       "add --dbfilename %s",
+                       "%s looks like a Redis data file. To import it, add --dbfilename '%s'. To start with an empty "
+                       "dataset, add --dbfilename %s",
                        path, strrchr(path, '/') + 1, dir->dump);
 }
 
@@ -444,23 +445,23 @@ bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, ch
         return check_beside_node(dir, data_dir, has_append_data && !is_taken ? path : NULL, err);
     if (redis_dir_has_node(dir->path))
         return error_raise(err, &LOCKED_ERROR,
-                           "%s is itself the data_dir of a node. Start that node with its config, or with the folder "
-                           "above as --dir if it is a lone node",
+                           "%s is itself a node's data directory. Start that node with its JSON config or, if it is a "
+                           "standalone node, with the parent directory as --dir",
                            dir->path);
     if (has_append_data && !check_append_data(dir, path, err))
         return false;
     if (has_append_data && !dir->is_append_only)
         return error_raise(
             err, &LOCKED_ERROR,
-            "%s is the append-only data of a Redis, which may be newer than a dump. If it is this server's, "
-            "add --appendonly yes. If it is outdated or another server's, add an --appendfilename that "
-            "no file has",
+            "%s is a Redis append-only file, which may be newer than a dump. To import it, add --appendonly yes. If it "
+            "is outdated or belongs to another server, set --appendfilename to an unused name",
             path);
     if (has_append_data && is_taken)
-        return error_raise(err, &LOCKED_ERROR,
-                           "%s was taken over into %s, by a server with another dbfilename. If it is this server's, "
-                           "move that folder away. Otherwise give this server an --appendfilename that no file has",
-                           path, owner);
+        return error_raise(
+            err, &LOCKED_ERROR,
+            "%s was already imported into %s by a server with a different dbfilename. If the file belongs to this "
+            "server, move that directory elsewhere. Otherwise set --appendfilename to an unused name",
+            path, owner);
     bool has_source = has_append_data || may_exist(path_in(path, dir->path, "%s", dir->dump));
     if (!has_append_data && !check_strays(dir, has_source, err))
         return false;
@@ -481,11 +482,11 @@ bool redis_dir_check_config(const char *data_dir, struct mailraft_error *err)
     if (redis_dir_has_node(data_dir))
         return true;
     return redis_dir_find_source(&dir, data_dir, source, err) &&
-           (source[0] == '\0' ||
-            error_raise(err, &LOCKED_ERROR,
-                        "the node would start empty beside %s. To take that over, print the config again with "
-                        "--print-config and that Redis's flags. To start empty, choose another data_dir",
-                        source));
+           (source[0] == '\0' || error_raise(err, &LOCKED_ERROR,
+                                             "the node would start empty, although there is Redis data in %s. To "
+                                             "import that data, generate the config again with --print-config and the "
+                                             "flags that Redis used. To start empty, choose another data_dir",
+                                             source));
 }
 
 /* ---- Becoming the owner ---- */
@@ -519,9 +520,9 @@ static void adopt(const struct redis_dir *dir, const char *data_dir)
     if (find_in(dir->path, is_other_dump, dir, path) ||
         (!has_usual_dump(dir) && !may_exist(path_in(path, dir->path, "%s", dir->dump))))
         fprintf(stderr,
-                "mailraftd: warning: %s is taken to be the data of the server with dbfilename %s. If it is another "
-                "server's, stop this node, remove %s" OWNER
-                " and any folder that the other server has made since, and start that server first\n",
+                "mailraftd: warning: %s is assumed to belong to the server with dbfilename %s. If it belongs to "
+                "another server, stop this node, remove %s" OWNER
+                " and any data directory that the other server has created since, and start that server first\n",
                 data_dir, dir->dump, data_dir);
 }
 
@@ -534,13 +535,14 @@ static bool claim(const struct redis_dir *dir, const char *data_dir, struct mail
     if (has_owner && !names_our_dump(owner, dir))
         return error_raise(err, &LOCKED_ERROR,
                            "%s belongs to the server with dbfilename %.*s. Give this server another data_dir. If it is "
-                           "the same server, remove %s" OWNER,
+                           "in fact the same server, remove %s" OWNER,
                            data_dir, (int)strcspn(owner, "\n"), owner, data_dir);
     /* The warning stays for as long as a forgotten --dbfilename may be the cause. */
     if (strcmp(data_dir, first) != 0 && redis_dir_has_node(first) && (!has_node || !dir->has_given_names))
         fprintf(stderr,
-                "mailraftd: warning: %s has the data of a server with another dbfilename, so this one uses %s\n", first,
-                data_dir);
+                "mailraftd: warning: %s contains the data of a server with a different dbfilename, so this server uses "
+                "%s\n",
+                first, data_dir);
     if (has_node && !has_owner)
         adopt(dir, data_dir);
     if (has_node || has_owner || write_owner(dir, data_dir, err) ||

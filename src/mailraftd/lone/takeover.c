@@ -211,19 +211,21 @@ static bool fill(const struct takeover *takeover, struct mailraft_error *err)
         _exit(run_node(takeover, &client, &password));
     }
     if (node.status >= 0)
-        return error_raise(err, &DAMAGED_ERROR, "%s was not taken over, because no node could run in %s",
+        return error_raise(err, &DAMAGED_ERROR, "%s was not imported, because the node could not run in %s",
                            config->source, takeover->folder);
     bool is_copied = run_mover(takeover, &client, &password);
     kill(node.pid, SIGTERM);
     return (daemon_await(node.pid) == 0 && is_copied) ||
-           error_raise(err, &DAMAGED_ERROR, "%s was not taken over, for the reason above", config->source);
+           error_raise(err, &DAMAGED_ERROR, "%s was not imported, for the reason above", config->source);
 }
 
 static bool check_unchanged(const char *source, struct timespec before, struct mailraft_error *err)
 {
     struct timespec now = redis_dir_changed(source);
     return (now.tv_sec == before.tv_sec && now.tv_nsec == before.tv_nsec) ||
-           error_raise(err, &LOCKED_ERROR, "%s has changed while it was read. Stop its Redis, and start again", source);
+           error_raise(err, &LOCKED_ERROR,
+                       "%s changed while it was being imported. Stop the Redis server that uses it, and try again",
+                       source);
 }
 
 /* Fails before the copy if the rename would fail after it. */
@@ -231,8 +233,8 @@ static bool make_way(const char *data_dir, struct mailraft_error *err)
 {
     return rmdir(data_dir) == 0 || errno == ENOENT ||
            error_raise_os(err, &LOCKED_ERROR,
-                          "A takeover makes the data folder anew, so that must be empty and no mount point. Couldn't "
-                          "remove %s",
+                          "Importing Redis data recreates the data directory, so that directory must be empty and must "
+                          "not be a mount point. Couldn't remove %s",
                           data_dir);
 }
 
@@ -267,7 +269,7 @@ static bool fork_importer(struct takeover *takeover, struct mailraft_error *err)
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
-        return error_raise_os(err, &SERVER_ERROR, "Couldn't make a pair of sockets");
+        return error_raise_os(err, &SERVER_ERROR, "Couldn't create a socket pair");
     takeover->near_end = ends[0];
     takeover->far_end = ends[1];
     pid_t parent = getpid(), importer = fork();
@@ -374,13 +376,13 @@ static bool explain_failure(const struct takeover *takeover, const struct child_
     const struct config *config = takeover->config;
     *err = takeover->failure;
     if (output->lacks_disk)
-        return error_raise(err, &STORAGE_ERROR, "%s was not taken over, because the disk is full", config->source);
+        return error_raise(err, &STORAGE_ERROR, "%s was not imported, because the disk is full", config->source);
     if (output->lacks_memory)
-        return error_raise(err, &DAMAGED_ERROR, "%s was not taken over, because it does not fit; raise %s%s",
-                           config->source, output->lacks_budget ? "the cache's budget or " : "",
+        return error_raise(err, &DAMAGED_ERROR, "%s was not imported, because it does not fit in memory; raise %s%s",
+                           config->source, output->lacks_budget ? "the size of the cache or " : "",
                            config->path != NULL ? "max_memory_bytes" : "maxmemory");
     if (err->class == NULL)
-        error_raise(err, &SERVER_ERROR, "%s was not taken over, because a child process was killed", config->source);
+        error_raise(err, &SERVER_ERROR, "%s was not imported, because a child process was killed", config->source);
     return false;
 }
 
@@ -390,7 +392,7 @@ bool takeover_run(struct takeover *takeover, struct log *log, struct mailraft_er
     char shown[LINE_MAX_BYTES / 2];
     struct child_output output = {.progress = "Reading"};
     int64_t began_us = clock_now_us();
-    fprintf(stderr, "mailraftd: taking over %s\n", source);
+    fprintf(stderr, "mailraftd: importing %s\n", source);
     log_info(log, "Taking over source=\"%s\"", line_escape(source, shown, sizeof shown));
     if (write(takeover->near_end, "", 1) == 1)
         await_children(takeover, &output, log, began_us);

@@ -131,11 +131,12 @@ static bool run(struct parser *parser, int64_t *database, struct replay *replay,
         return true;
     if (is_command(parser, "select"))
         return (parser->count == 2 && number_read(words[1], database) && *database >= 0) ||
-               error_raise(err, &DAMAGED_ERROR, "SELECT has no valid number");
+               error_raise(err, &DAMAGED_ERROR, "SELECT has an invalid database number");
     struct text command = words[0], first = words[1]; /* the replay changes the words */
     struct mailraft_error cause;
     return replay_run(replay, (uint64_t)*database, words, parser->count, &cause) ||
-           error_raise(err, &SERVER_ERROR, "%.*s with %s: %s. Let a Redis load the data, and copy from there",
+           error_raise(err, &SERVER_ERROR,
+                       "%.*s on %s: %s. Load the file into a Redis server, and copy from that server instead",
                        (int)command.size, (const char *)command.bytes, report_name((uint64_t)*database, first, name),
                        cause.message);
 }
@@ -179,15 +180,17 @@ static bool run_all(const struct spool *file, struct parser *parser, bool is_las
         uint64_t offset = file->size - parser->left.size;
         enum parsed parsed = take_finished_command(parser);
         if (parsed == PARSED_CUT && is_last) {
-            report_line("%s ends within a command or transaction. Its last %" PRIu64 " bytes are dropped, as by Redis.",
+            report_line("%s ends in the middle of a command or transaction. Its last %" PRIu64
+                        " bytes are ignored, as Redis would ignore them.",
                         file->name, file->size - offset);
             break;
         }
         if (parsed != PARSED_WHOLE)
-            return error_raise(err, &DAMAGED_ERROR, "%s has no whole command at byte %" PRIu64 ". See redis-check-aof",
+            return error_raise(err, &DAMAGED_ERROR,
+                               "%s has an invalid command at byte %" PRIu64 ". Check the file with redis-check-aof",
                                file->name, offset);
         if (!run(parser, &database, replay, err))
-            return error_prefix(err, "Couldn't replay byte %" PRIu64 " of %s", offset, file->name);
+            return error_prefix(err, "Couldn't replay the command at byte %" PRIu64 " of %s", offset, file->name);
         if (done % METER_EVERY == 0)
             meter_show(&meter, offset);
     }
@@ -235,7 +238,8 @@ bool aof_read_file(const struct spool *file, bool may_be_part, struct replay *re
 {
     if (!may_be_part && has_manifest(file->name))
         return error_raise(err, &DAMAGED_ERROR,
-                           "%s is only a part of the data. Name its folder, or take this part alone with --leave-out",
+                           "%s is only one file of a multi-part append-only file. Pass its directory instead, or use "
+                           "--leave-out to copy only this file",
                            file->name);
     return read_file(file, true, replay, err);
 }
@@ -258,9 +262,9 @@ static bool find_manifest(const char *folder, char path[DISK_PATH_MAX], struct m
         if (ends_with(names.names[i], MANIFEST) && !text_begins(text_from(names.names[i]), "temp-") && found++ == 0)
             snprintf(path, DISK_PATH_MAX, "%s/%s", folder, names.names[i]);
     disk_names_free(&names);
-    return found == 1 || error_raise(err, &STORAGE_ERROR, "The folder %s has %s", folder,
-                                     found == 0 ? "no manifest of append-only files. Name a file, or the appendonlydir"
-                                                : "several manifests. Name one of them");
+    return found == 1 || error_raise(err, &STORAGE_ERROR, "The directory %s has %s", folder,
+                                     found == 0 ? "no append-only file manifest. Pass a file, or the appendonlydir"
+                                                : "several manifests. Pass the one to use");
 }
 
 /* Appends the name in a line, with its zero, to the list of its type. Returns false if the line is not valid. */
@@ -302,7 +306,7 @@ static bool list_files(const char *path, struct mailraft_buffer *names, struct m
     mailraft_buffer_put(names, rest.bytes, rest.size);
     buffer_fini(&rest);
     unmap(bytes);
-    return (good && names->size > 0) || error_raise(err, &DAMAGED_ERROR, "%s is no valid manifest", path);
+    return (good && names->size > 0) || error_raise(err, &DAMAGED_ERROR, "%s is not a valid manifest", path);
 }
 
 bool aof_read_folder(const char *path, struct replay *replay, struct mailraft_error *err)

@@ -185,7 +185,7 @@ static struct passed_command pass_over(struct replay *replay, const struct sourc
 static bool pass_refused(struct replay *replay, const struct source_command *command, const char *reason)
 {
     char what[200];
-    snprintf(what, sizeof what, "a key that %.*s has changed, because %s", (int)command->words[0].size,
+    snprintf(what, sizeof what, "a key modified by %.*s, because %s", (int)command->words[0].size,
              (const char *)command->words[0].bytes, reason);
     return pass_over(replay, command, what).changed > 0;
 }
@@ -221,16 +221,16 @@ static bool run_kept(struct replay *replay, const struct source_command *command
     struct text *words = command->words;
     const struct command *row = command_named(words, command->count);
     if (row == NULL || row->op == 0)
-        return pass_refused(replay, command, "it lacks this command") ||
-               error_raise(err, &SERVER_ERROR, "mailraft lacks this command");
+        return pass_refused(replay, command, "it does not support this command") ||
+               error_raise(err, &SERVER_ERROR, "mailraft does not support this command");
     if (!command_takes(row, command->count) || command->count > STORE_ARGUMENTS_MAX)
         return pass_refused(replay, command, "the command has too many arguments") ||
-               error_raise(err, &SERVER_ERROR, "it has too few or too many arguments");
+               error_raise(err, &SERVER_ERROR, "it has the wrong number of arguments");
     if (store_op_is_script(row->op) && !text_is(words[0], "function"))
-        return error_raise(err, &SERVER_ERROR, "a script could have other effects here");
+        return error_raise(err, &SERVER_ERROR, "a script could have different effects when it is replayed");
     if (command->database >= DATABASE_COUNT) {
         if (!text_is(words[0], "del") && !text_is(words[0], "unlink"))
-            pass_over(replay, command, "a key of an append-only file in a database above 15");
+            pass_over(replay, command, "an append-only file's key in a database above 15");
         return true;
     }
     if (run_held(replay, command->database, words, command->count, err))
@@ -252,12 +252,12 @@ bool replay_run(struct replay *replay, uint64_t database, struct text *words, si
     enum sifting sifting = sieve_sift(&sieve, &command, err);
     if (sifting != SIFTING_FAILS)
         return sifting == SIFTING_DROPS || run_kept(replay, &command, err);
-    struct passed_command passed = pass_over(replay, &command, "a key that is derived from one that it cannot hold");
+    struct passed_command passed = pass_over(replay, &command, "a key that is computed from another unsupported key");
     if (passed.chosen == 0)
         return passed.changed > 0;
     const struct mailraft_error reason = *err;
-    return error_raise(err, &SERVER_ERROR, "%s, which mailraft cannot hold%s", reason.message,
-                       replay->plan->is_takeover ? "" : ". --exclude passes over the first of these");
+    return error_raise(err, &SERVER_ERROR, "%s, which mailraft cannot store%s", reason.message,
+                       replay->plan->is_takeover ? "" : ". Use --exclude to skip the first of these keys");
 }
 
 /* ---- The keys of an RDB part ---- */
@@ -280,7 +280,7 @@ static bool take_loaded(void *context, const struct rdb_part *part, struct mailr
     struct replay *replay = context;
     if (replay->key.database == RDB_LIBRARIES)
         return replay_run(replay, 0, (struct text[5]){WORD("FUNCTION"), WORD("LOAD"), part->name}, 3, err) ||
-               error_prefix(err, "Couldn't load a library of functions");
+               error_prefix(err, "Couldn't load a function library");
     replay->has_parts = true;
     return rdb_writer_sink(&replay->writer).part(&replay->writer, part, err);
 }

@@ -84,7 +84,7 @@ static bool give_up(struct delivery *delivery)
     if (error_is(following->err, &NETWORK_ERROR))
         return false;
     if (refusal->is_undone && refusal->is_lack && !following->plan->leaves_out)
-        return following_stop(following, "--leave-out goes on without that key");
+        return following_stop(following, "Use --leave-out to continue without that key");
     return following_stop(following, refusal->is_undone && refusal->has_key ? FOLLOWING_EXCLUDE_ADVICE : NULL);
 }
 
@@ -217,8 +217,8 @@ static enum sifting sift(struct delivery *delivery, struct source_command *piece
     struct mailraft_error *err = delivery->following->err;
     enum sifting sifting = names_count(sieve->context) == 0 ? SIFTING_KEEPS : sieve_sift(sieve, piece, err);
     if (sifting == SIFTING_FAILS) {
-        error_prefix(err, "Couldn't follow the source's %.*s, because keys are left out", (int)piece->words[0].size,
-                     (const char *)piece->words[0].bytes);
+        error_prefix(err, "Couldn't replicate the source's %.*s, because some keys are excluded from the copy",
+                     (int)piece->words[0].size, (const char *)piece->words[0].bytes);
         delivery->refusal = blame(delivery, piece, false);
     }
     return sifting;
@@ -234,7 +234,8 @@ static bool add_sifted(struct delivery *delivery, struct source_command piece, b
         return sifting == SIFTING_DROPS;
     if (portion_is_unreadable(piece.words, piece.count)) {
         delivery->refusal = blame(delivery, &piece, true);
-        return error_raise(delivery->following->err, &SERVER_ERROR, "Couldn't follow the source's RESTORE of %s: %.*s",
+        return error_raise(delivery->following->err, &SERVER_ERROR,
+                           "Couldn't replicate the source's RESTORE of %s: %.*s",
                            report_name(piece.database, piece.words[1], name), (int)piece.words[3].size,
                            (const char *)piece.words[3].bytes);
     }

@@ -31,7 +31,7 @@ bool following_lose_turn(struct following *following)
     following->has_seen_progress |= !following->plan->lacks_source;
     following->has_lost_turn = following->target.failed = true;
     return error_raise(following->err, &NETWORK_ERROR,
-                       "Another mover, such as that of --switch, has changed the target");
+                       "Another mailraft-move process, for example one with --switch, has modified the target");
 }
 
 static bool has_bookmark(struct remote *target, const char *text)
@@ -68,7 +68,7 @@ bool following_commit(struct following *following, const char *text)
     struct answer answer = portion_apply(portion, from, to, &following->target, following->bookmark.text, text);
     if (answer.type == '-') {
         portion_blame(portion, &from, to, &answer.text);
-        remote_refuse(&following->target, "the script that sets the bookmark", answer.text);
+        remote_refuse(&following->target, "the script that saves the replication offset", answer.text);
     }
     portion_clear(portion);
     if (following->target.failed)
@@ -126,8 +126,9 @@ bool following_stop(struct following *following, const char *advice)
 {
     const struct mailraft_error reason = *following->err;
     following->is_stuck = true;
-    return error_raise(following->err, &SERVER_ERROR, "%s. %s%s--follow --replace begins again with a new copy",
-                       reason.message, advice != NULL ? advice : "", advice != NULL ? ", and " : "");
+    return error_raise(following->err, &SERVER_ERROR,
+                       "%s. %s%s--follow --replace empties the target and starts a new copy", reason.message,
+                       advice != NULL ? advice : "", advice != NULL ? ". Alternatively, " : "");
 }
 
 /* ---- The commands of a shard ---- */
@@ -140,8 +141,9 @@ static bool check_for_cluster(struct following *following, const struct remote *
     if (!moves && !text_is(command, "flushall") && !text_is(command, "flushdb") && !text_is(command, "sflush"))
         return true;
     following->spoils_target = true;
-    return error_raise(following->err, &SERVER_ERROR, "%s %s. When that has ended, begin again with --follow --replace",
-                       stream->name, moves ? "moves slots" : "was flushed, but the target holds other shards, too");
+    return error_raise(
+        following->err, &SERVER_ERROR, "%s %s. When that has finished, start again with --follow --replace",
+        stream->name, moves ? "is migrating slots" : "was flushed, but the target also holds the keys of other shards");
 }
 
 static void take_select(struct following *following, struct text number)
@@ -265,7 +267,7 @@ static bool mirror_libraries(struct following *following, struct feed *feed)
     } while (following_reconnect(following));
     return !following->target.failed ||
            (!error_is(following->err, &NETWORK_ERROR) &&
-            following_stop(following, "The same options go on once the source has deleted that library"));
+            following_stop(following, "Delete that library on the source, then run the same command again"));
 }
 
 /* Applies the next commands of a shard. */
@@ -334,14 +336,16 @@ bool following_refuse_layout(struct following *following)
     const char *source = following->plan->source.name, *target = following->target.name;
     if (following->bookmark.count == 1)
         return error_raise(following->err, &SERVER_ERROR,
-                           "%s follows one server, but %s has several shards. Go on with --one-shard, or begin again "
-                           "with --follow --replace",
+                           "%s was replicating a single server, but %s has several shards. Continue with --one-shard, "
+                           "or start again with --follow --replace",
                            target, source);
     if (following->shards.topology != TOPOLOGY_CLUSTER)
-        return error_raise(following->err, &SERVER_ERROR,
-                           "%s follows all shards of a Cluster. Name one of its nodes, without --one-shard", target);
+        return error_raise(
+            following->err, &SERVER_ERROR,
+            "%s was replicating all shards of a Redis Cluster. Pass one of the cluster's nodes, without --one-shard",
+            target);
     return error_raise(following->err, &SERVER_ERROR,
-                       "Slots of %s have moved since %s began to follow it. Begin again with --follow --replace",
+                       "Slots of %s have moved since replication to %s began. Start again with --follow --replace",
                        source, target);
 }
 
@@ -365,18 +369,20 @@ bool following_check_shards(struct following *following, bool must_know)
 static void warn(struct following *following, const char *name, struct text info)
 {
     if (remote_info_number(info, "min_slaves_good_slaves") >= 0 && !following->has_warned) {
-        report_line("Warning: %s counts the mover for min-replicas-to-write. Raise that by 1 while it is followed",
+        report_line("Warning: %s counts mailraft-move as a replica for min-replicas-to-write. Raise that setting by 1 "
+                    "while --follow runs",
                     name);
         following->has_warned = true;
     }
     if (following->shards.topology == TOPOLOGY_CLUSTER && text_is(remote_info_value(info, "server_name"), "valkey") &&
         !following->has_warned_of_slots) {
-        report_line("Warning: while a Cluster of Valkey is followed, CLUSTER SETSLOT may fail with NOREPLICAS");
+        report_line("Warning: while --follow replicates a Valkey cluster, CLUSTER SETSLOT may fail with NOREPLICAS");
         following->has_warned_of_slots = true;
     }
     if (text_is(remote_info_value(info, "master_failover_state"), "waiting-for-sync") &&
         remote_info_number(info, "connected_slaves") == 1)
-        report_line("Warning: %s holds back all writes for a FAILOVER, but has no replica. Send it FAILOVER ABORT",
+        report_line("Warning: %s is blocking all writes for a FAILOVER, but has no replica to fail over to. Send it "
+                    "FAILOVER ABORT",
                     name);
 }
 
@@ -408,7 +414,7 @@ static bool look_at_shard(struct following *following, size_t shard, int64_t *la
     warn(following, feed->source.name, info);
     if (behind <= 0 &&
         remote_info_number(info, "shutdown_in_milliseconds") >= 0) /* it would wait for our acknowledgement */
-        return error_raise(following->err, &NETWORK_ERROR, "%s shuts down, and the target has all its writes",
+        return error_raise(following->err, &NETWORK_ERROR, "%s is shutting down, and the target has all its writes",
                            feed->source.name);
     if (text_is(remote_info_value(info, "master_link_status"), "down"))
         return error_raise(following->err, &NETWORK_ERROR, "%s has lost the link to its primary", feed->source.name);
@@ -439,10 +445,10 @@ static bool serve_shard(struct following *following, size_t shard)
     if (!remote_has_input(stream, following->streams.count == 1 ? LOOK_MS : 0))
         return !stream->failed &&
                (clock_now_us() - feed->heard_us <= SILENCE_US ||
-                error_raise(following->err, &NETWORK_ERROR, "%s has been silent for a minute", stream->name));
+                error_raise(following->err, &NETWORK_ERROR, "%s has sent nothing for a minute", stream->name));
     remote_gather(stream, PORTION_BYTES, 0);
     return take_portion(following, shard) &&
-           (!feed->source.failed || error_raise(following->err, &NETWORK_ERROR, "%s does not answer", stream->name));
+           (!feed->source.failed || error_raise(following->err, &NETWORK_ERROR, "%s is not responding", stream->name));
 }
 
 bool following_has_caught_up(const struct following *following)

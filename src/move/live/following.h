@@ -11,7 +11,7 @@
 #include "move/portion.h"
 
 #define FOLLOWING_RETRY_NS       250000000
-#define FOLLOWING_EXCLUDE_ADVICE "A further --exclude goes on without the key that it changes"
+#define FOLLOWING_EXCLUDE_ADVICE "Add an --exclude for the key that this command modifies to continue without that key"
 
 /* A feed is our knowledge of one shard. Its stream and its place have the same index. */
 struct feed {

@@ -22,7 +22,7 @@ void left_out_read(struct names *left_out, struct remote *target)
     for (struct text rest = remote_expect(target).text; rest.size > 0 && !target->failed;)
         if (!take_record(left_out, &rest))
             target->failed =
-                !error_raise(target->err, &DAMAGED_ERROR, "The key " LEFT_OUT_KEY " of %s is damaged", target->name);
+                !error_raise(target->err, &DAMAGED_ERROR, "The key " LEFT_OUT_KEY " on %s is corrupt", target->name);
 }
 
 void left_out_add(struct names *left_out, struct portion *portion, uint64_t database, struct text name)

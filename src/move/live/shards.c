@@ -60,7 +60,7 @@ static struct facts read_hello(struct remote *remote)
         facts.is_replica |= text_is(answer.text, "replica");
     }
     if (facts.is_replica)
-        facts.doubt = "does not show by INFO whether it has a link to its primary";
+        facts.doubt = "does not report in INFO whether it is connected to its primary";
     return facts;
 }
 
@@ -82,7 +82,7 @@ static struct facts examine(struct remote *remote)
     if (remote->failed || text_contains(info, "mailraft_version:"))
         return (struct facts){.doubt = NULL};
     if (text_contains(info, "\nloading:1"))
-        remote_refuse(remote, "to show its data", text_from("LOADING it is still reading them"));
+        remote_refuse(remote, "the request for its data", text_from("LOADING it is still loading its dataset"));
     struct facts facts = {text_contains(info, "_mode:sentinel"), text_contains(info, "\ncluster_enabled:1"),
                           text_contains(info, "\nrole:slave"), NULL};
     if (text_contains(info, "\nmaster_link_status:down"))
@@ -96,13 +96,14 @@ static bool take_lone(struct survey *survey, struct facts facts)
 {
     struct shard shard = make_shard(survey->side, &survey->side->server.address);
     if (facts.is_sentinel)
-        return error_raise(survey->err, &SERVER_ERROR, "%s is a Sentinel. Name the source's master with --master",
-                           shard.name);
+        return error_raise(survey->err, &SERVER_ERROR,
+                           "%s is a Sentinel. Use --master NAME to select the master to copy from", shard.name);
     /* A replica that has not yet noticed the loss of its primary passes this check. */
     if (facts.doubt != NULL && !survey->plan->takes_incomplete)
-        return error_raise(survey->err, &NETWORK_ERROR,
-                           "%s is a replica that %s, so it may lack data. Name the primary, or use --incomplete",
-                           shard.name, facts.doubt);
+        return error_raise(
+            survey->err, &NETWORK_ERROR,
+            "%s is a replica that %s, so it may be missing data. Copy from the primary instead, or use --incomplete",
+            shard.name, facts.doubt);
     mailraft_buffer_put(&survey->found, &shard, sizeof shard);
     return true;
 }
@@ -152,7 +153,8 @@ static bool take_primary(struct survey *survey, const struct address *address)
     mailraft_buffer_put(&survey->found, &shard, sizeof shard);
     return !remote.failed &&
            (!facts.is_replica ||
-            error_raise(survey->err, &NETWORK_ERROR, "Sentinel names %s, which is not a primary now", shard.name));
+            error_raise(survey->err, &NETWORK_ERROR,
+                        "Sentinel reports %s as the master, but that server is not currently a primary", shard.name));
 }
 
 static bool ask_sentinel(struct survey *survey, const struct shard *guide)
@@ -168,10 +170,10 @@ static bool ask_sentinel(struct survey *survey, const struct shard *guide)
     note_sentinels(survey, &remote);
     remote_close(&remote);
     if (remote.failed)
-        return error_prefix(survey->err, "Couldn't ask the Sentinel");
+        return error_prefix(survey->err, "Couldn't query the Sentinel");
     return is_known ? take_primary(survey, &address)
-                    : error_raise(survey->err, &SERVER_ERROR, "The Sentinel %s knows no master with the name %s",
-                                  guide->name, survey->side->master);
+                    : error_raise(survey->err, &SERVER_ERROR, "The Sentinel %s has no master named %s", guide->name,
+                                  survey->side->master);
 }
 
 /* ---- Cluster ---- */
@@ -225,7 +227,8 @@ static struct text ask_nodes(struct remote *remote)
     remote_say(remote, "CLUSTER NODES");
     struct answer answer = remote_take(remote);
     if (answer.type == '-')
-        remote_refuse(remote, "CLUSTER NODES, so the other shards are not known (--one-shard does without them)",
+        remote_refuse(remote,
+                      "CLUSTER NODES, so the other shards cannot be found (use --one-shard to copy only this shard)",
                       answer.text);
     return remote->failed ? (struct text){NULL, 0} : answer.text;
 }
@@ -263,14 +266,15 @@ static bool check_shard(struct survey *survey, const struct shard *shard)
     survey->epochs += number_of(own.epoch);
     remote_close(&remote);
     if (remote.failed)
-        return error_prefix(survey->err, "Couldn't ask all shards of the Cluster (--one-shard takes only one)");
+        return error_prefix(survey->err,
+                            "Couldn't query all shards of the Redis Cluster (use --one-shard to copy only one)");
     if (is_moving && !survey->plan->takes_incomplete)
         return error_raise(survey->err, &SERVER_ERROR,
-                           "Slots of %s are moving, so keys could be missed. Begin again when that has ended, or use "
-                           "--incomplete",
+                           "Slots of %s are being migrated, so keys could be missed. Try again when the migration has "
+                           "finished, or use --incomplete",
                            shard->name);
-    return agrees || error_raise(survey->err, &NETWORK_ERROR, "The nodes of the Cluster disagree about the slots of %s",
-                                 shard->name);
+    return agrees || error_raise(survey->err, &NETWORK_ERROR,
+                                 "The nodes of the Redis Cluster disagree about the slots of %s", shard->name);
 }
 
 static int by_first_slot(const void *left, const void *right)
@@ -291,7 +295,8 @@ static bool ask_node(struct survey *survey, const struct shard *guide)
         return false;
     if (count == 0 || (survey->slot_count < SLOT_COUNT && !survey->plan->takes_incomplete))
         return error_raise(survey->err, &NETWORK_ERROR,
-                           "%s knows a shard for only %d of the Cluster's %d slots. Use --incomplete or --one-shard",
+                           "According to %s, only %d of the Redis Cluster's %d slots are assigned to a shard. Use "
+                           "--incomplete or --one-shard",
                            guide->name, (int)survey->slot_count, SLOT_COUNT);
     qsort(list, count, sizeof *list, by_first_slot);
     for (size_t i = 0; i < count; i++)
@@ -367,8 +372,8 @@ bool shards_confirm(struct shards *shards, struct mailraft_error *err)
     return shards_find(shards, err) &&
            ((layout == shards->layout && epochs == shards->epochs) || shards->plan->takes_incomplete ||
             error_raise(err, &SERVER_ERROR,
-                        "Slots of %s have moved while it was read, or a shard has failed over, so keys could be "
-                        "missed. Begin again, or use --incomplete",
+                        "Slots of %s moved, or a shard failed over, while the data was being read, so keys could be "
+                        "missing. Try again, or use --incomplete",
                         shards->side->name));
 }
 

@@ -30,8 +30,9 @@ static void climb_to_primary(struct remote *source, struct client_settings setti
         remote_say(&primary, "INFO replication");
         struct text history = remote_info_value(remote_expect(&primary).text, "master_replid");
         if (primary.failed || !text_equals(history, remote_info_value(info, "master_replid"))) {
-            report_line("Warning: %s is a replica, and only its own writes and expiries are seen, because %s",
-                        source->name, primary.failed ? err.message : "its primary has another history");
+            report_line("Warning: %s is a replica, and it could not be checked against its primary for newer writes "
+                        "and expirations, because %s",
+                        source->name, primary.failed ? err.message : "its primary has a different replication id");
             remote_close(&primary);
             return;
         }
@@ -60,12 +61,14 @@ static bool is_quiet(struct following *following)
         if (!count_changes(&feed->source, &changes, &saves))
             return false;
         if (changes > feed->changes)
-            return error_raise(following->err, &SERVER_ERROR, "Clients still write to %s. Stop them, and switch then",
+            return error_raise(following->err, &SERVER_ERROR,
+                               "Clients are still writing to %s. Stop them, then run --switch again",
                                feed->source.name);
         if (changes != feed->changes || saves != feed->saves) {
             following->has_changes = false;
             following->has_begun = following->has_seen_progress = true;
-            return error_raise(following->err, &NETWORK_ERROR, "%s has saved its data meanwhile", feed->source.name);
+            return error_raise(following->err, &NETWORK_ERROR, "%s saved its data during the switch",
+                               feed->source.name);
         }
     }
     return true;
@@ -79,7 +82,8 @@ static bool stays_quiet(struct following *following)
         if (feed->source.failed)
             return false;
         if (feed->last < 0)
-            return error_raise(following->err, &SERVER_ERROR, "%s does not name its offset in INFO", feed->source.name);
+            return error_raise(following->err, &SERVER_ERROR, "%s does not report its replication offset in INFO",
+                               feed->source.name);
     }
     following->has_changes = true;
     nanosleep(&(struct timespec){.tv_nsec = QUIET_NS}, NULL);
@@ -134,11 +138,11 @@ bool switching_end(struct following *following)
         return false;
     left_out_report(&following->left_out);
     if (following->plan->lacks_source)
-        report_line("Switched without the source: the keys of %s expire again", following->target.name);
+        report_line("Switched without the source: key expiry is now enabled on %s", following->target.name);
     else
-        report_line("Switched: %s has all writes of %s%s, and its keys expire again", following->target.name,
+        report_line("Switched: %s has all writes of %s%s, and key expiry is now enabled", following->target.name,
                     following->plan->source.name,
-                    names_count(&following->left_out) > 0 ? " except the keys that are left out" : "");
+                    names_count(&following->left_out) > 0 ? " except for the keys that were left out" : "");
     return true;
 }
 
@@ -147,18 +151,19 @@ bool switching_without_source(struct following *following)
     const struct bookmark *bookmark = &following->bookmark;
     const char *name = following->target.name, *lack = NULL;
     if (bookmark_is(bookmark, ""))
-        return error_raise(following->err, &SERVER_ERROR, "%s follows no source, so it holds no expiries", name);
+        return error_raise(following->err, &SERVER_ERROR,
+                           "%s is not the target of a --follow, so there is nothing to switch", name);
     if (bookmark->count == 0)
-        lack = bookmark_is(bookmark, "failed") ? "differs from its source, because a command or a copy has failed"
-                                               : "has only a part of the first copy";
+        lack = bookmark_is(bookmark, "failed") ? "differs from its source, because a command or a copy failed"
+                                               : "has only part of the initial copy";
     else if (bookmark_is_within_command(bookmark))
-        lack = "has only a part of the last command or transaction";
+        lack = "has only part of the last command or transaction";
     else if (!capacity_check_evictions(&following->target, &bookmark->evictions))
         lack = "has evicted keys";
     if (following->target.failed)
         return false;
     if (lack != NULL && !following->plan->takes_incomplete)
-        return error_raise(following->err, &SERVER_ERROR, "%s %s. Add --incomplete to use it as it is", name, lack);
+        return error_raise(following->err, &SERVER_ERROR, "%s %s. Add --incomplete to use its data anyway", name, lack);
     /* A follower may still be applying the source's last writes. If the bookmark moves on, the switch begins again. */
     following->has_begun = true;
     nanosleep(&(struct timespec){.tv_sec = SALVAGE_S}, NULL);
@@ -167,7 +172,7 @@ bool switching_without_source(struct following *following)
     if (lack != NULL)
         report_line("%s %s", name, lack);
     for (size_t i = 0; i < bookmark->count; i++)
-        report_line("%s has the writes up to replication_id=%s offset=%" PRId64 ". Any later ones are lost", name,
+        report_line("%s has the writes up to replication_id=%s offset=%" PRId64 ". Any later writes are lost", name,
                     bookmark->places[i].history, bookmark->places[i].offset);
     return switching_end(following);
 }
@@ -180,7 +185,7 @@ static bool verify(struct following *following)
     struct spool spool;
     if (following->bookmark.evictions.count >= 0 || following->has_verified)
         return true;
-    report_line("Looking for each key, because %s does not allow INFO, and may have evicted some",
+    report_line("Checking that every key still exists, because %s does not allow INFO and may have evicted keys",
                 following->target.name);
     following->has_verified = fetch_beside(plan, &plan->source, following->streams, &spool, following->err) &&
                               copy_verify(plan, &spool, &following->left_out, &following->target);

@@ -42,13 +42,13 @@ static bool check_bookmark(const struct watch *watch, const struct bookmark *boo
 {
     const char *name = watch->plan->target.name;
     if (bookmark->count == 0)
-        return error_raise(watch->err, &SERVER_ERROR,
-                           "%s cannot be compared now, because its first copy or its switch is not complete, or a "
-                           "command has failed",
-                           name);
+        return error_raise(
+            watch->err, &SERVER_ERROR,
+            "%s cannot be compared now, because its initial copy or its switch is incomplete, or a command failed",
+            name);
     return (bookmark->count == watch->shards.count && bookmark->layout == watch->shards.layout) ||
-           error_raise(watch->err, &SERVER_ERROR, "%s follows other shards than %s has", name,
-                       watch->plan->source.name);
+           error_raise(watch->err, &SERVER_ERROR, "%s was replicating different shards from those that %s has now",
+                       name, watch->plan->source.name);
 }
 
 static bool is_behind(const struct watch *watch, const struct bookmark *bookmark)
@@ -84,7 +84,7 @@ static bool await_target(struct watch *watch)
         progress = progress_of(&bookmark);
         if (clock_now_us() - moved_us > INT64_C(1000000) * STALL_S) {
             good =
-                error_raise(watch->err, &SERVER_ERROR, "%s is behind %s, and does not catch up. Is --follow running?",
+                error_raise(watch->err, &SERVER_ERROR, "%s is behind %s and is not catching up. Is --follow running?",
                             target.name, watch->plan->source.name);
             break;
         }
@@ -130,9 +130,9 @@ static bool read_changes(struct watch *watch, size_t shard, struct changes *chan
     while (!stream->failed && (int64_t)(stream->taken - watch->taken[shard]) < size) {
         remote_take_words(stream, &words);
         if (words.count > 0 && !note_command(changes, words.list, words.count))
-            stream->failed =
-                !error_raise(watch->err, &SERVER_ERROR,
-                             "A database of %s was emptied or swapped meanwhile. Compare again", stream->name);
+            stream->failed = !error_raise(
+                watch->err, &SERVER_ERROR,
+                "A database of %s was flushed or swapped during the comparison. Run --compare again", stream->name);
     }
     words_fini(&words);
     return !stream->failed;

@@ -46,7 +46,7 @@ static void advise_starts(struct advice *advice, int first)
 {
     const struct layout *layout = &advice->setup->layout;
     tool_say(advice->tool, is_local(advice) ? "\nStart the new nodes:"
-                                            : "\nCopy each folder to its machine, and start the node there:");
+                                            : "\nCopy each directory to its machine, and start the node there:");
     for (int i = first; i < layout->count; i++) {
         const struct member *member = &layout->sites[i].member;
         if (!uses_service(advice, i)) {
@@ -56,7 +56,9 @@ static void advise_starts(struct advice *advice, int first)
         advise_copy(advice, member, "*", "start");
     }
     if (uses_service(advice, first))
-        tool_say(advice->tool, "Without the service, copy the folder anywhere, and run mailraftd FOLDER/" SETUP_CONFIG);
+        tool_say(
+            advice->tool,
+            "If you do not use the systemd service, copy the directory anywhere and run mailraftd DIR/" SETUP_CONFIG);
 }
 
 /* A replacement uses its own config, because the first node may be the one that goes. */
@@ -70,7 +72,7 @@ static void advise_tool(struct advice *advice, const char *words)
 static void advise_joins(struct advice *advice, int first)
 {
     advise_starts(advice, first);
-    tool_say(advice->tool, "\nLet them join:");
+    tool_say(advice->tool, "\nAdd the new nodes to the cluster:");
     for (int i = first; i < advice->setup->layout.count; i++) {
         char words[32];
         snprintf(words, sizeof words, "add %d", advice->setup->layout.sites[i].member.id);
@@ -85,20 +87,21 @@ static void advise_replacement(struct advice *advice)
     snprintf(words, sizeof words, "replace %d %d", setup->replaced_id,
              setup->layout.sites[setup->layout.first_new].member.id);
     advise_starts(advice, setup->layout.first_new);
-    tool_say(advice->tool, "\nLet it take the place of node %d:", setup->replaced_id);
+    tool_say(advice->tool, "\nReplace node %d with the new node:", setup->replaced_id);
     advise_tool(advice, words);
     advise_tool(advice, "status --wait 60");
-    tool_say(advice->tool, "\nWhen that has worked, stop node %d, and delete %s/" SETUP_NODE ".", setup->replaced_id,
-             setup->folder, setup->replaced_id);
+    tool_say(advice->tool, "\nOnce the replacement has succeeded, stop node %d and delete %s/" SETUP_NODE ".",
+             setup->replaced_id, setup->folder, setup->replaced_id);
 }
 
 static void advise_clients(struct advice *advice)
 {
     char host[TOOL_QUOTED_MAX];
     const struct address *first = &advice->setup->layout.sites[0].member.client;
-    tool_say(advice->tool, "\nWhen all run, look at the cluster:");
+    tool_say(advice->tool, "\nOnce all nodes are running, check the cluster:");
     advise_tool(advice, "status --wait 60");
-    tool_say(advice->tool, "\nClients need the two files in %s/" SETUP_CLIENT ":", advice->setup->folder);
+    tool_say(advice->tool, "\nClients need the password and the CA certificate in %s/" SETUP_CLIENT ". For example:",
+             advice->setup->folder);
     tool_advise(advice->tool,
                 "REDISCLI_AUTH=$(cat %s/" SETUP_CLIENT "/" SETUP_PASSWORD ") redis-cli -h %s -p %u --tls --cacert "
                 "%s/" SETUP_CLIENT "/" SETUP_AUTHORITIES,
@@ -109,25 +112,30 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
 {
     struct tool *tool = advice->tool;
     raft_id id = lone->identity.node_id;
-    tool_say(tool, "\nAll nodes have the settings of node %d. It keeps its data in %s,", id, lone->data_dir);
-    tool_say(tool, "and it alone keeps its limit of memory, its zone, and any Unix socket.");
+    tool_say(tool, "\nThe new configs use the settings of node %d. That node keeps its data in %s.", id,
+             lone->data_dir);
+    tool_say(tool, "Its memory limit, zone and Unix socket, if it has any, are not copied to the other nodes.");
     if (lone->left_out[0] != '\0')
-        tool_say(tool, "A cluster cannot have these settings, so they are LEFT OUT: %s.", lone->left_out);
-    tool_say(tool, "Stop the node, and start it again as the same user:");
+        tool_say(tool, "These settings are not supported in a cluster, and were LEFT OUT: %s.", lone->left_out);
+    tool_say(tool, "Stop the node, then start it with its new config, as the same user:");
     tool_advise(advice->tool, "mailraftd %s/" SETUP_NODE "/" SETUP_CONFIG " &", advice->quoted, id);
     advise_joins(advice, 1);
-    tool_say(tool, "\nFrom its restart on, node %d has one port for clients: %u.", id,
+    tool_say(tool, "\nAfter the restart, node %d has a single client port: %u.", id,
              advice->setup->layout.sites[0].member.client.port);
     if (lone->has_password)
         tool_say(tool, "Clients keep their password.");
     else
-        tool_say(tool, "Clients then NEED the new password in %s/" SETUP_CLIENT ".", advice->setup->folder);
+        tool_say(tool, "Clients will then NEED the new password, which is in %s/" SETUP_CLIENT ".",
+                 advice->setup->folder);
     if (lone->has_tls)
-        tool_say(tool, "They MUST trust the new authority in %s/" SETUP_CLIENT " by then.", advice->setup->folder);
+        tool_say(tool,
+                 "Before the restart, clients MUST be set up to trust the new CA certificate in %s/" SETUP_CLIENT ".",
+                 advice->setup->folder);
     else
-        tool_say(tool, "They may connect with or without TLS, until you remove tls.clients from the configs.");
+        tool_say(tool, "Clients can connect with or without TLS until you remove tls.clients from the configs.");
     if (lone->has_certificate)
-        tool_say(tool, "They then need NO certificate. To go on requiring one, see tls.client_certificates.");
+        tool_say(tool,
+                 "Clients will NO LONGER need a certificate. To keep requiring one, set tls.client_certificates.");
 }
 
 static void advise_queues(struct tool *tool)
@@ -140,10 +148,11 @@ static void advise_queues(struct tool *tool)
 static void advise_renewal(struct advice *advice)
 {
     const struct layout *layout = &advice->setup->layout;
-    tool_say(advice->tool, "\nA node takes its new " SETUP_CERTIFICATE " within three seconds, without a restart.");
+    tool_say(advice->tool, "\nEach node loads its new " SETUP_CERTIFICATE " within three seconds, without a restart.");
     if (is_local(advice))
         return;
-    tool_say(advice->tool, "Copy that file beside the node's config. The reload of the service also checks it:");
+    tool_say(advice->tool,
+             "Copy that file into the directory of the node's config. Reloading the service also validates the file:");
     for (int i = 0; i < layout->count; i++) {
         if (!uses_service(advice, i))
             continue;
@@ -173,7 +182,8 @@ static void report_node(struct advice *advice, int position, struct json_object 
         add_address(node, "sentinel", &site->member.sentinel);
     json_object_array_add(list, node);
     if (advice->setup->is_unknown[position])
-        tool_warn(advice->tool, "this machine does not know the host %s. Its node will listen on IPv4 only",
+        tool_warn(advice->tool,
+                  "the host name %s cannot be resolved on this machine, so its node will listen on IPv4 only",
                   site->member.peer.host);
 }
 
@@ -187,8 +197,8 @@ static void report_nodes(struct advice *advice, enum init_mode mode)
     strftime(date, sizeof date, "%F", gmtime_r(&setup->expiry_s, &parts));
     add_text(tool->result, "folder", setup->folder);
     add_text(tool->result, "expires", date);
-    tool_say(tool, "Wrote %s that expire on %s:", mode == MODE_RENEW ? "certificates" : "folders, with certificates",
-             date);
+    tool_say(tool, "Wrote %s that expire on %s:",
+             mode == MODE_RENEW ? "certificates" : "one directory per node, with certificates", date);
     struct json_object *nodes = add_list(tool->result, "nodes");
     bool has_neighbours = false;
     for (int i = mode == MODE_RENEW ? 0 : layout->first_new; i < layout->count; i++) {
@@ -196,8 +206,8 @@ static void report_nodes(struct advice *advice, enum init_mode mode)
         has_neighbours = has_neighbours || (mode != MODE_RENEW && layout_shares_machine(layout, i));
     }
     if (has_neighbours)
-        tool_say(tool,
-                 "Nodes that share a machine get a max_memory_bytes of " SETUP_SHARED_MEMORY ", unless they have one.");
+        tool_say(tool, "Nodes that share a machine get a max_memory_bytes of " SETUP_SHARED_MEMORY
+                       ", unless they already set one.");
 }
 
 /* An even number of voters tolerates as many failures as one voter less. */
@@ -242,6 +252,8 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
     }
     if (tool_flag(tool, "queues"))
         advise_queues(tool);
-    tool_say(tool, "\nKeep %s for --renew and --add. Its " SETUP_CA_KEY " can make members, so give it to nobody.",
+    tool_say(tool,
+             "\nKeep %s, which --renew and --add need. Keep its " SETUP_CA_KEY
+             " secret: that key can issue node certificates.",
              setup->folder);
 }

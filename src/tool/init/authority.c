@@ -42,7 +42,8 @@ static const struct extension OF_NODE[] = {
 static bool fail(struct mailraft_error *err)
 {
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    return error_raise(err, &SERVER_ERROR, "Couldn't make a certificate: %s", reason != NULL ? reason : "no memory");
+    return error_raise(err, &SERVER_ERROR, "Couldn't create a certificate: %s",
+                       reason != NULL ? reason : "out of memory");
 }
 
 /* ---- Certificates ---- */
@@ -107,8 +108,8 @@ static X509 *read_certificate(const char *path, EVP_PKEY *key, struct mailraft_e
         X509_free(certificate);
     fclose(file);
     if (certificate == NULL)
-        error_raise(err, &CONFIG_ERROR, "%s holds no certificate%s", path,
-                    key != NULL ? " for the authority's key" : "");
+        error_raise(err, &CONFIG_ERROR, "%s contains no certificate%s", path,
+                    key != NULL ? " that matches the CA's private key" : "");
     return certificate;
 }
 
@@ -135,13 +136,13 @@ static EVP_PKEY *read_key(const char *path, struct mailraft_error *err)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL) {
-        error_raise_os(err, &CONFIG_ERROR, "Couldn't read the authority's key %s", path);
+        error_raise_os(err, &CONFIG_ERROR, "Couldn't read the CA's private key %s", path);
         return NULL;
     }
     EVP_PKEY *key = PEM_read_PrivateKey(file, NULL, NULL, ""); /* with an empty passphrase, so OpenSSL asks for none */
     fclose(file);
     if (key == NULL)
-        error_raise(err, &CONFIG_ERROR, "%s must hold a key in PEM, without a passphrase", path);
+        error_raise(err, &CONFIG_ERROR, "%s must contain a private key in PEM format, without a passphrase", path);
     return key;
 }
 

@@ -26,20 +26,20 @@ struct init {
 /* ---- Options ---- */
 
 static const struct tool_option OPTIONS[] = {
-    {"dir", "FOLDER", "the folder with the authority and the nodes' folders. Default: " DEFAULT_FOLDER},
-    {"grow", "DATA_DIR", "the first host runs a lone node with this data, and the others are to join it"},
-    {"add", NULL, "make folders for further nodes"},
-    {"replace", "ID", "make a folder for one node, with the zone and the priority of node ID"},
-    {"renew", NULL, "replace the certificates of all nodes"},
-    {"name", "NAME", "of a new cluster. Default: " DEFAULT_NAME},
-    {"data-dir", "PATH", "where new nodes keep their data. Default: data, beside the config"},
-    {"alias", "HOST", "a further name or address for the certificates, such as a load balancer's; may be repeated"},
-    {"sentinel", NULL, "the nodes are also Sentinels, at 26379 or PORT + 20000. With --add: as the other nodes"},
-    {"cloud", NULL, "longer timeouts, for virtual machines and network disks. With --add: as the other nodes"},
-    {"queues", NULL, "for Sidekiq, Celery, RQ and BullMQ: set redeliver_pops and disconnect_without_leader"},
-    {"priorities", "N,...", "for each host, 0 to 100: the fit voter with the highest leads. Default: 50"},
-    {"zones", "NAME,...", "for each host, the zone that it is in"},
-    {"days", "N", "how long the certificates are valid. Default: ten years"},
+    {"dir", "DIR", "where to write the CA and the nodes' directories. Default: " DEFAULT_FOLDER},
+    {"grow", "DATA_DIR", "turn the standalone node with this data directory into a cluster; list its host first"},
+    {"add", NULL, "create directories for additional nodes of an existing cluster"},
+    {"replace", "ID", "create a directory for a node that replaces node ID, with the same zone and priority"},
+    {"renew", NULL, "issue new certificates for all nodes"},
+    {"name", "NAME", "the name of a new cluster. Default: " DEFAULT_NAME},
+    {"data-dir", "PATH", "the data directory of new nodes. Default: data, in the directory of the config"},
+    {"alias", "HOST", "an extra name or address for the certificates, such as a load balancer's; can be repeated"},
+    {"sentinel", NULL, "make each node a Sentinel too, on port 26379 or PORT + 20000"},
+    {"cloud", NULL, "use longer timeouts, which suit virtual machines and network disks"},
+    {"queues", NULL, "enable redeliver_pops and disconnect_without_leader, for Sidekiq, Celery, RQ and BullMQ"},
+    {"priorities", "N,...", "leader priority of each host, 0 to 100; the highest healthy one leads (default: 50)"},
+    {"zones", "NAME,...", "the availability zone of each host"},
+    {"days", "N", "how long the certificates are valid (default: ten years)"},
     {.name = NULL},
 };
 
@@ -54,28 +54,31 @@ static bool take_mode(struct init *init)
     bool grows = tool_flag(tool, "grow"), renews = tool_flag(tool, "renew");
     bool adds = tool_flag(tool, "add") || tool_flag(tool, "replace");
     if (grows + adds + renews > 1)
-        return refuse(tool, "give only one of --grow, --add, --replace and --renew");
+        return refuse(tool, "use only one of --grow, --add, --replace and --renew");
     init->mode = grows ? MODE_GROW : adds ? MODE_ADD : renews ? MODE_RENEW : MODE_FOUND;
     if (renews && (tool->count > 0 || tool_flag(tool, "data-dir")))
-        return refuse(tool, "--renew takes neither hosts nor --data-dir");
+        return refuse(tool, "--renew cannot be used with hosts or with --data-dir");
     if (renews && (tool_flag(tool, "priorities") || tool_flag(tool, "zones")))
-        return refuse(tool, "--renew changes no config, so it takes neither --priorities nor --zones");
+        return refuse(tool, "--renew does not change configs, so it cannot be used with --priorities or --zones");
     if ((renews || adds) && tool_flag(tool, "sentinel"))
         return refuse(tool,
-                      "only a new cluster takes --sentinel; further nodes are Sentinels if the others' configs say so");
+                      "--sentinel is only for a new cluster; added nodes are Sentinels if the existing nodes are");
     if ((renews || adds) && tool_flag(tool, "cloud"))
-        return refuse(tool, "only a new cluster takes --cloud; further nodes get the timeouts of the others' configs");
+        return refuse(tool, "--cloud is only for a new cluster; added nodes get the timeouts of the existing nodes");
     if ((renews || adds) && tool_flag(tool, "queues"))
-        return refuse(tool, "only a new cluster takes --queues; further nodes get the settings of the others' configs");
+        return refuse(tool, "--queues is only for a new cluster; added nodes get the settings of the existing nodes");
     if (tool_flag(tool, "replace") && tool->count != 1)
         return refuse(tool, "--replace needs the id of the old node, and one new host");
     if (!renews && tool->count < 1 + grows)
-        return refuse(tool, grows ? "--grow needs the node's own host, and then the new ones" : "missing hosts");
+        return refuse(tool, grows ? "--grow needs the host of the existing node, followed by the new hosts"
+                                  : "no hosts given");
     if (init->mode != MODE_FOUND && tool_flag(tool, "name"))
-        return refuse(tool, "only a new cluster takes --name");
+        return refuse(tool, "--name is only for a new cluster");
     for (const struct tool_option *option = CONTACT_OPTIONS; !grows && option->name != NULL; option++)
         if (tool_flag(tool, option->name))
-            return error_raise(&tool->err, &CONFIG_ERROR, "only --grow calls a node, and takes --%s", option->name);
+            return error_raise(&tool->err, &CONFIG_ERROR,
+                               "--%s can be used only with --grow, because init connects to no node otherwise",
+                               option->name);
     return true;
 }
 
@@ -103,7 +106,8 @@ static bool take_aliases(struct init *init)
         if (!layout_parse_host(tool->given[i].value, &init->aliases[count], &tool->err))
             return error_prefix(&tool->err, "--alias");
         if (init->aliases[count].port != 0)
-            tool_warn(tool, "--alias: a certificate names no port, so only %s counts", init->aliases[count].host);
+            tool_warn(tool, "--alias: certificates do not contain ports, so only %s is used",
+                      init->aliases[count].host);
         init->setup.aliases[count] = init->aliases[count].host;
         count++;
     }
@@ -133,8 +137,8 @@ static bool check_new_hosts(struct init *init)
         for (int i = 0; address.port == 0 && !address_is_loopback(&address) && i < layout->count; i++)
             if (strcasecmp(address.host, layout->sites[i].member.peer.host) == 0)
                 return error_raise(&init->tool->err, &CONFIG_ERROR,
-                                   "%s has node %d already; if that is gone for good, delete %s/" SETUP_NODE
-                                   ", and for a second node on this host give a port",
+                                   "%s already has node %d. If that node is permanently gone, delete %s/" SETUP_NODE
+                                   ". To run a second node on this host, use HOST:PORT",
                                    *host, layout->sites[i].member.id, init->folder, layout->sites[i].member.id);
     }
     return true;
@@ -146,7 +150,8 @@ static bool check_data_dirs(struct init *init)
     const char *path = json_object_get_string(json_object_object_get(init->setup.config, "data_dir"));
     for (int i = layout->first_new; i < layout->count; i++)
         if (layout_shares_machine(layout, i) && strspn(path, "/~$") > 0 && strstr(path, "{id}") == NULL)
-            return refuse(init->tool, "nodes on one machine need {id} in --data-dir");
+            return refuse(init->tool, "--data-dir must contain {id} when several nodes run on one machine, so that "
+                                      "each has its own directory");
     return true;
 }
 
@@ -179,7 +184,8 @@ static bool take_list(struct init *init, const char *name,
             return false;
     }
     return (rest == NULL && position == layout->count) ||
-           error_raise(&tool->err, &CONFIG_ERROR, "--%s needs one value for each host, with commas between them", name);
+           error_raise(&tool->err, &CONFIG_ERROR, "--%s needs a comma-separated list with one value for each host",
+                       name);
 }
 
 /* Gives the new node the zone and the priority of the one that --replace names. */
@@ -196,7 +202,8 @@ static bool take_predecessor(struct init *init)
         }
     return init->setup.replaced_id == id ||
            error_raise(&init->tool->err, &CONFIG_ERROR,
-                       "--replace: there is no %s/" SETUP_NODE "; use --add, with --zones and --priorities",
+                       "--replace: %s/" SETUP_NODE
+                       " does not exist; use --add instead, with --zones and --priorities if needed",
                        init->folder, (raft_id)id);
 }
 
@@ -210,9 +217,11 @@ static void warn_if_unplaced(const struct init *init)
         has_priority |= placement_priority(other) != PRIORITY_USUAL;
     }
     if (has_zone && !tool_flag(init->tool, "zones"))
-        tool_warn(init->tool, "other nodes have a zone, but the new ones get none; see --replace and --zones");
+        tool_warn(init->tool,
+                  "the existing nodes have zones, but the new nodes have none; use --zones or --replace to set them");
     if (has_priority && !tool_flag(init->tool, "priorities"))
-        tool_warn(init->tool, "other nodes have a priority, but the new ones get none; see --replace and --priorities");
+        tool_warn(init->tool, "the existing nodes have priorities, but the new nodes have none; use --priorities or "
+                              "--replace to set them");
 }
 
 static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
@@ -220,7 +229,7 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
     struct tool *tool = init->tool;
     struct setup *setup = &init->setup;
     if (last_id > INT32_MAX - tool->count)
-        return error_raise(&tool->err, &CONFIG_ERROR, "there are not enough ids above %d", last_id);
+        return error_raise(&tool->err, &CONFIG_ERROR, "there are not enough unused node ids above %d", last_id);
     if (tool_flag(tool, "data-dir"))
         add_text(setup->config, "data_dir", tool_option(tool, "data-dir"));
     if (tool_flag(tool, "sentinel")) {
@@ -274,7 +283,9 @@ static void warn_of_shared_hosts(const struct init *init)
     for (int i = 0; i < SETUP_ALIASES_MAX && init->setup.aliases[i] != NULL; i++)
         for (int j = 0; j < layout->count && layout->count > 1; j++)
             if (strcasecmp(init->setup.aliases[i], layout->sites[j].member.peer.host) == 0)
-                tool_warn(init->tool, "--alias: %s is the host of node %d, so the other nodes can pose as that member",
+                tool_warn(init->tool,
+                          "--alias: %s is the host of node %d. Every certificate gets the alias, so any node could "
+                          "impersonate that node",
                           init->setup.aliases[i], layout->sites[j].member.id);
 }
 
@@ -299,9 +310,13 @@ const struct subcommand INIT_COMMAND = {
     .name = "init",
     .arguments = "[HOST[:PORT]]...",
     .most = MEMBERS_MAX,
-    .summary = "write a folder for each machine, with its config, certificate and passwords",
-    .details = "A host is a name or an IP address. PORT is the one for clients. A repeated host gets further ports.\n"
-               "Only --renew replaces files. Only --grow calls a node, which must run on this machine.\n",
+    .summary = "create the config, certificate and passwords for each node of a cluster",
+    .details =
+        "HOST is a host name or an IP address, and PORT is the client port. If a host is repeated, each of its nodes\n"
+        "gets its own ports. Nodes created with --add inherit --sentinel, --cloud and --queues from the existing "
+        "nodes.\n"
+        "Only --renew overwrites files. Only --grow connects to a node, which must be running on this machine.\n",
+    .examples = {"mailraft init raft1 raft2 raft3", "mailraft init --add raft4 raft5"},
     .options = OPTIONS,
     .repeatable = {"alias"},
     .run = run_init,

@@ -24,15 +24,20 @@ bool layout_parse_host(const char *text, struct address *address, struct mailraf
     snprintf(with_port, sizeof with_port, is_bare_ipv6 ? "[%s]:1" : "%s:1", text);
     bool has_port = address_parse(text, address);
     if (strchr(text, '@') != NULL) /* the text is not shown, because it may have a password */
-        return error_raise(err, &CONFIG_ERROR, "a host has no user; leave out the @ and all before it");
-    if ((!has_port && !address_parse(with_port, address)) || strchr(".-", address->host[0]) != NULL)
         return error_raise(err, &CONFIG_ERROR,
-                           "\"%.100s\" is no host; write a name or an IP address, and :PORT if needed", text);
+                           "a host must not include a user name; remove the @ and everything before it");
+    if ((!has_port && !address_parse(with_port, address)) || strchr(".-", address->host[0]) != NULL)
+        return error_raise(
+            err, &CONFIG_ERROR,
+            "\"%.100s\" is not a valid host; expected a host name or an IP address, optionally followed by :PORT",
+            text);
     if (!has_port)
         address->port = 0;
     return address_is_one_machine(address) ||
-           error_raise(err, &CONFIG_ERROR, "%s leads to no machine; write a name or address at which others reach it",
-                       address->host);
+           error_raise(
+               err, &CONFIG_ERROR,
+               "%s is a wildcard address; use a host name or address at which other machines can reach the node",
+               address->host);
 }
 
 /* Returns whether two addresses would compete for a port. */
@@ -76,7 +81,8 @@ static bool choose_port(struct layout *layout, struct address *address, int want
     while (holder_of(layout, address, wanted) != NULL)
         wanted++;
     if (wanted > UINT16_MAX)
-        return error_raise(err, &CONFIG_ERROR, "%s needs ports up to %d above that for clients; choose a lower one",
+        return error_raise(err, &CONFIG_ERROR,
+                           "%s also needs ports up to %d above its client port; choose a lower client port",
                            address->host, (layout->has_sentinels ? SENTINEL_DISTANCE : ADMIN_DISTANCE) + MEMBERS_MAX);
     address->port = (uint16_t)wanted;
     return true;
@@ -106,17 +112,17 @@ static bool add_site(struct layout *layout, const char *text, raft_id id, struct
 {
     struct address client, host;
     if (layout->count == MEMBERS_MAX)
-        return error_raise(err, &CONFIG_ERROR, "a cluster has at most %d nodes", MEMBERS_MAX);
+        return error_raise(err, &CONFIG_ERROR, "a cluster can have at most %d nodes", MEMBERS_MAX);
     if (!layout_parse_host(text, &client, err))
         return false;
     const struct address *first = &layout->sites[0].member.peer;
     if (layout->count > 0 && address_is_loopback(first) != address_is_loopback(&client))
         return error_raise(err, &CONFIG_ERROR,
-                           "%s and %s cannot reach each other, because one of them means each machine itself",
-                           first->host, client.host);
+                           "%s and %s cannot reach each other, because one of them is a loopback address", first->host,
+                           client.host);
     const struct member *holder = client.port != 0 ? holder_of(layout, &client, client.port) : NULL;
     if (holder != NULL)
-        return error_raise(err, &CONFIG_ERROR, "%s is taken by node %d", text, holder->id);
+        return error_raise(err, &CONFIG_ERROR, "%s is already used by node %d", text, holder->id);
     host = client;
     host.port = 0;
     layout->sites[layout->count++] =

@@ -32,7 +32,7 @@ static bool find_port(struct tool *tool, struct lone_node *node)
     return ask_setting(tool, "port", text, sizeof text) &&
            (strcmp(text, "0") == 0 ||
             error_raise(&tool->err, &CONFIG_ERROR,
-                        "the node also serves port %s; call it there with --node, as its clients do", text));
+                        "the node also listens on port %s; connect to that port with --node, as its clients do", text));
 }
 
 static void leave_out(struct lone_node *node, const char *kind, const char *name)
@@ -70,7 +70,8 @@ static struct json_object *ask_older_settings(struct tool *tool, struct json_obj
             strcmp(row->path, "debug_commands") != 0 && /* the node shows "local" as "yes" */
             (value = ask_older_node(tool, row, equal)) != NULL)
             config_keys_put(settings, row->path, value);
-    tool_warn(tool, "a node before 1.2 reports only some of its settings. Compare the new configs with its own");
+    tool_warn(tool, "nodes older than 1.2 report only some of their settings. Compare the new configs with the node's "
+                    "current config");
     return settings;
 }
 
@@ -98,7 +99,8 @@ static bool ask_settings(struct tool *tool, struct lone_node *node)
     struct json_object *setup = field_at(field_at(member, "figures"), "setup");
     node->settings = json_object_get(field_at(setup, "written"));
     if (survey != NULL && setup == NULL)
-        error_raise(&tool->err, &SERVER_ERROR, "the node does not report its settings; the user needs +raft|survey");
+        error_raise(&tool->err, &SERVER_ERROR,
+                    "the node did not report its settings; the user needs the ACL permission +raft|survey");
     else if (survey != NULL && node->settings == NULL)
         node->settings = ask_older_settings(tool, field_at(setup, "settings"));
     if (node->settings != NULL)
@@ -122,14 +124,14 @@ static bool read_identity(const char *given, struct lone_node *node, struct mail
 {
     char path[DISK_PATH_MAX];
     if (realpath(given, node->data_dir) == NULL)
-        return error_raise_os(err, &CONFIG_ERROR, "--grow needs the node's data folder, such as mailraft-data: %s",
+        return error_raise_os(err, &CONFIG_ERROR, "--grow needs the node's data directory, such as mailraft-data: %s",
                               given);
     if (strlen(node->data_dir) >= STAGING_FOLDER_MAX)
-        return error_raise(err, &CONFIG_ERROR, "the path of --grow is too long");
+        return error_raise(err, &CONFIG_ERROR, "the path given to --grow is too long");
     if (identity_read(path_join(path, node->data_dir, "identity"), &node->identity, err))
         return true;
     err->class = &CONFIG_ERROR;
-    return error_prefix(err, "--grow needs the node's data folder, such as mailraft-data");
+    return error_prefix(err, "--grow needs the node's data directory, such as mailraft-data");
 }
 
 /* A new node is ready for clients before its first election, but saves the cluster's uuid only after it. */
@@ -162,11 +164,13 @@ static bool check_node(struct tool *tool, const struct lone_node *node)
         return false;
     if (strstr(info, id_format(node->identity.cluster_uuid.bytes, uuid)) == NULL || !is_in_use(node->data_dir))
         return error_raise(&tool->err, &CONFIG_ERROR,
-                           "the node at %s does not run on %s; name the right one with --node", name, node->data_dir);
+                           "the node at %s does not use the data directory %s; specify the right node with --node",
+                           name, node->data_dir);
     struct answer members = contact_query(tool, (const char *[]){"RAFT", "MEMBERS", NULL});
     return members.type != 0 &&
            (members.number <= 1 ||
-            error_raise(&tool->err, &CONFIG_ERROR, "the node at %s is not alone; for further nodes use --add", name));
+            error_raise(&tool->err, &CONFIG_ERROR,
+                        "the node at %s is already part of a larger cluster; use --add to add nodes", name));
 }
 
 bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node *node)
@@ -182,7 +186,8 @@ bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node
     node->has_tls = contact->settings.authorities != NULL;
     node->has_certificate = contact->settings.certificate != NULL;
     return !node->has_password || strpbrk(contact->passwords.values[0], "\r\n") == NULL ||
-           error_raise(&tool->err, &CONFIG_ERROR, "the password has a line end, so no file can hold it");
+           error_raise(&tool->err, &CONFIG_ERROR,
+                       "the password contains a line break, so it cannot be stored in a password file");
 }
 
 bool lone_node_found(struct tool *tool, struct lone_node *node, struct setup *setup)

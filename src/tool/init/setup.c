@@ -49,8 +49,8 @@ static bool check_unused(const char *folder, struct mailraft_error *err)
     size_t count = names.count;
     disk_names_free(&names);
     return count == 0 || error_raise(err, &CONFIG_ERROR,
-                                     "%s is not empty; for its cluster use --add or --renew, and for a new one name "
-                                     "another folder with --dir",
+                                     "%s is not empty. To change the cluster in it, use --add or --renew. To create a "
+                                     "new cluster, choose another directory with --dir",
                                      folder);
 }
 
@@ -133,7 +133,7 @@ static bool read_nodes(struct setup *setup, struct mailraft_error *err)
     disk_names_free(&names);
     setup->layout.first_new = setup->layout.count;
     return good && (setup->layout.count > 0 ||
-                    error_raise(err, &CONFIG_ERROR, "%s has no folder of a node, such as node1", setup->folder));
+                    error_raise(err, &CONFIG_ERROR, "%s contains no node directory, such as node1", setup->folder));
 }
 
 /* The cluster would take a new node with an old id for a member that has lost its data, and not count its vote. */
@@ -232,7 +232,7 @@ static bool check_node(const struct staging *staging, raft_id id, struct mailraf
     if (good || strncmp(err->message, path, strlen(path)) != 0)
         return good;
     struct mailraft_error cause = *err;
-    return error_raise(err, cause.class, "node %d would refuse its config%s", id, cause.message + strlen(path));
+    return error_raise(err, cause.class, "the config of node %d would be invalid%s", id, cause.message + strlen(path));
 }
 
 static bool put_node(struct setup *setup, struct staging *staging, int position, struct mailraft_error *err)

@@ -55,7 +55,7 @@ bool staging_put(struct staging *staging, const char *subfolder, const char *nam
 {
     char folder[DISK_PATH_MAX], path[DISK_PATH_MAX];
     if (mkdir(path_join(folder, staging->path, subfolder), 0700) != 0 && errno != EEXIST)
-        return error_raise_os(err, &STORAGE_ERROR, "Couldn't make the folder %s", folder);
+        return error_raise_os(err, &STORAGE_ERROR, "Couldn't create the directory %s", folder);
     struct disk_file *file = disk_open(path_join(path, folder, name), DISK_REPLACE, err);
     bool good = file != NULL &&
                 (chmod(path, mode) == 0 || error_raise_os(err, &STORAGE_ERROR, "Couldn't set the mode of %s", path)) &&
@@ -70,9 +70,9 @@ static bool move_whole(const char *from, const char *to, bool replaces, struct m
     struct stat old;
     bool exists = stat(to, &old) == 0;
     if (exists && !replaces)
-        return error_raise(err, &STORAGE_ERROR, "%s exists already", to);
+        return error_raise(err, &STORAGE_ERROR, "%s already exists", to);
     if (exists && (chown(from, old.st_uid, old.st_gid) != 0 || chmod(from, old.st_mode & ACCESSPERMS) != 0))
-        return error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the owner and the mode of %s", to);
+        return error_raise_os(err, &STORAGE_ERROR, "Couldn't preserve the owner and mode of %s", to);
     char parent[DISK_PATH_MAX];
     return disk_rename(from, to, err) && sync_folder(dirname(strcpy(parent, to)), err);
 }

@@ -23,10 +23,10 @@
 
 static const struct {
     const char *field, *title;
-} KINDS[VIOLATION_COUNT] = {{"lost_writes", "Losses of acknowledged writes"},
-                            {"repeated_writes", "Writes executed twice, or although refused"},
+} KINDS[VIOLATION_COUNT] = {{"lost_writes", "Acknowledged writes that were lost"},
+                            {"repeated_writes", "Writes executed twice, or despite being rejected"},
                             {"stale_reads", "Stale reads"},
-                            {"half_transactions", "Half transactions"}};
+                            {"half_transactions", "Partially executed transactions"}};
 
 static double seconds(int64_t us)
 {
@@ -58,7 +58,8 @@ static void add_member(struct tool *tool, struct workload *workload, const struc
     if (settings.address.host[0] != '\0' && workload->count < MEMBERS_MAX)
         workload_add(workload, &settings);
     else if (field_at(member, "client") != NULL)
-        doubt(tool, "node %" PRId64 " has no address for this machine; name each node by its URL",
+        doubt(tool,
+              "node %" PRId64 " has no address that this machine can use; pass the URL of each node as an argument",
               number_at(member, "id"));
 }
 
@@ -82,7 +83,7 @@ static bool add_cluster(struct tool *tool, struct workload *workload)
 static bool add_urls(struct tool *tool, struct workload *workload)
 {
     if (tool_flag(tool, "url") || tool_flag(tool, "node"))
-        return error_raise(&tool->err, &CONFIG_ERROR, "URLs as arguments do not go with --url or --node");
+        return error_raise(&tool->err, &CONFIG_ERROR, "URL arguments cannot be combined with --url or --node");
     for (char **url = tool->arguments; *url != NULL; url++) {
         if (contact_add(tool, *url) == NULL)
             return false;
@@ -98,7 +99,7 @@ static bool open_calls(struct tool *tool, struct workload *workload)
     const char *path = tool_option(tool, "calls");
     struct stat file;
     if (path != NULL && stat(path, &file) == 0 && S_ISREG(file.st_mode) && file.st_size > 0)
-        return error_raise(&tool->err, &CONFIG_ERROR, "%s exists already", path);
+        return error_raise(&tool->err, &CONFIG_ERROR, "%s already exists", path);
     return path == NULL || (workload->calls = fopen(path, "we")) != NULL ||
            error_raise_os(&tool->err, &CONFIG_ERROR, "Couldn't open %s", path);
 }
@@ -129,8 +130,8 @@ static bool show_progress(struct workload *workload)
         writes += node->writer.counts[OPERATION_OK];
         reads += node->reader.counts[OPERATION_OK];
         if (client->waiting_since_us != 0 && now_us - client->waiting_since_us >= WORKLOAD_PAUSE_US)
-            buffer_print(&waits, "; %s waits (%.100s)", client->remote.name,
-                         client->trouble[0] != '\0' ? client->trouble : "no answer");
+            buffer_print(&waits, "; waiting for %s (%.100s)", client->remote.name,
+                         client->trouble[0] != '\0' ? client->trouble : "no reply");
     }
     uint64_t pauses = workload->pause_count, violations = count_violations(workload);
     bool goes_on = !workload->lacks_rights;
@@ -157,14 +158,15 @@ static sigset_t block_signals(void)
 
 static void watch(struct workload *workload, const sigset_t *signals, int64_t duration_s)
 {
-    tool_progress("Running at %d node%s for %" PRId64 " s, or until Ctrl-C, with the keys %s:*", workload->count,
+    tool_progress("Testing %d node%s for %" PRId64 " s, or until Ctrl-C, using the keys %s:*", workload->count,
                   workload->count > 1 ? "s" : "", duration_s, workload->prefix);
     for (int64_t now_us; (now_us = workload_now_us(workload)) < duration_s * 1000000;) {
         const struct timespec rest_of_second = {.tv_nsec = (1000000 - now_us % 1000000) * 1000 - 1};
         if (sigtimedwait(signals, NULL, &rest_of_second) > 0 || !show_progress(workload))
             break;
     }
-    tool_progress("Making the final reads, and removing the keys. Silent nodes delay that by up to half a minute");
+    tool_progress(
+        "Doing the final reads and deleting the test keys. Unresponsive nodes can delay this by up to 30 seconds");
 }
 
 /* ---- The verdict ---- */
@@ -181,7 +183,7 @@ static void report_client(struct tool *tool, struct json_object *node, const cha
     add_number(item, "median_us", (uint64_t)median_us);
     add_number(item, "p99_us", (uint64_t)p99_us);
     if (client->trouble[0] != '\0')
-        doubt(tool, "%s at %s still fail: %s", kind, client->remote.name, client->trouble);
+        doubt(tool, "%s on %s are still failing: %s", kind, client->remote.name, client->trouble);
     tool_say(tool, "%-6s %9" PRIu64 " %8" PRIu64 " %8" PRIu64 " %7g ms %7g ms  %s", kind, counts[OPERATION_OK],
              counts[OPERATION_REFUSED], counts[OPERATION_UNCERTAIN], 1e3 * seconds(median_us), 1e3 * seconds(p99_us),
              client->remote.name);
@@ -199,7 +201,7 @@ static void report_nodes(struct tool *tool, const struct workload *workload)
         report_client(tool, item, "reads", &node->reader);
         writes += node->writer.counts[OPERATION_OK];
         if (node->reader.counts[OPERATION_OK] < READS_LEAST)
-            doubt(tool, "%s has answered fewer than %d reads", node->reader.remote.name, READS_LEAST);
+            doubt(tool, "%s replied to fewer than %d reads", node->reader.remote.name, READS_LEAST);
     }
     if (writes < WRITES_LEAST)
         doubt(tool, "fewer than %d writes were acknowledged", WRITES_LEAST);
@@ -288,11 +290,11 @@ static int report(struct tool *tool, struct workload *workload)
     for (int kind = 0; kind < VIOLATION_COUNT; kind++)
         report_violations(tool, workload, kind);
     if (!workload->has_final_read)
-        doubt(tool, "no node that takes writes has answered the final read");
+        doubt(tool, "no writable node replied to the final read");
     if (workload->lacks_rights)
-        doubt(tool, "the run was cut short, because a call got NOPERM");
+        doubt(tool, "the test stopped early, because a command was rejected with NOPERM");
     if (workload->has_vanished)
-        doubt(tool, "a key has vanished, but the server's policy may have evicted it");
+        doubt(tool, "a key disappeared, but the server's eviction policy may have removed it");
     struct json_object *doubts = field_at(tool->result, "doubts");
     bool fails = count_violations(workload) > 0, passes = !fails && item_at(doubts, 0) == NULL;
     add_text(tool->result, "verdict", fails ? "failed" : passes ? "passed" : "unknown");
@@ -301,7 +303,7 @@ static int report(struct tool *tool, struct workload *workload)
         tool_say(tool, "  %s", json_object_get_string(reason));
     for (const struct workload_node *node = workload->nodes; node < workload->nodes + workload->count; node++)
         if (node->may_still_write)
-            tool_warn(tool, "a late write at %s may bring back the key %s", node->writer.remote.name, node->key);
+            tool_warn(tool, "a delayed write on %s may recreate the test key %s", node->writer.remote.name, node->key);
     return fails ? TOOL_ATTENTION : passes ? TOOL_DONE : TOOL_UNKNOWN;
 }
 
@@ -309,9 +311,10 @@ static int fail_to_begin(struct tool *tool)
 {
     const struct mailraft_error cause = tool->err;
     if (error_is(&cause, &CONNECT_ERROR) || strstr(cause.message, "CLUSTERDOWN") != NULL)
-        error_raise(&tool->err, cause.class,
-                    "%s. A node may refuse clients while it has no leader: mailraft status --wait 60 waits for one",
-                    cause.message);
+        error_raise(
+            &tool->err, cause.class,
+            "%s. A node may reject clients while it has no leader; run mailraft status --wait 60 to wait for one",
+            cause.message);
     return tool_failed(tool);
 }
 
@@ -329,7 +332,7 @@ static int run_workload(struct tool *tool, struct workload *workload, int64_t du
     int status = is_started ? report(tool, workload) : fail_to_begin(tool);
     int failure = status == TOOL_DONE ? TOOL_FAILED : status;
     if (!is_removed)
-        status = tool_fail(tool, failure, "Couldn't remove the keys %s:*; delete them with DEL", workload->prefix);
+        status = tool_fail(tool, failure, "Couldn't delete the test keys %s:*; delete them with DEL", workload->prefix);
     if (!is_written)
         status = tool_fail(tool, failure, "Couldn't write all calls to %s", tool_option(tool, "calls"));
     return status;
@@ -366,16 +369,19 @@ const struct subcommand VERIFY_COMMAND = {
     .name = "verify",
     .arguments = "[URL]...",
     .most = MEMBERS_MAX,
-    .summary = "look for lost writes, stale reads and pauses, while you cause faults",
-    .details = "It runs a writer and a reader at each member, or at the URLs of any Redis and its replicas.\n"
-               "It causes no fault, writes one small key for each node, and removes them. Ctrl-C ends it early.\n"
-               "The status is 0 if it has passed, 3 after a violation, and 4 if it could not tell.\n"
-               "To check a backup or the files of a stopped node, use mailraftd --verify instead.\n",
+    .summary = "test a running cluster for lost writes, stale reads and pauses",
+    .details =
+        "Runs a writer and a reader against each node, or against the URLs of any Redis server and its replicas.\n"
+        "It causes no failures itself: kill nodes or cut links while it runs. It writes one small key per node, and\n"
+        "deletes the keys at the end. Press Ctrl-C to finish early.\n"
+        "Exits with status 0 if the test passed, 3 if it found a violation, and 4 if the result is inconclusive.\n"
+        "To check a backup or the files of a stopped node, use mailraftd --verify instead.\n",
+    .examples = {"sudo mailraft verify --duration 60", "mailraft verify redis://primary:6379 redis://replica:6379"},
     .options =
         (const struct tool_option[]){
-            {"duration", "SECONDS", "end after this time. Default: 600"},
-            {"rate", "N", "each client makes up to about N calls per second. Default: 50"},
-            {"calls", "FILE", "write each call into this new file, as a line of JSON"},
+            {"duration", "SECONDS", "how long to run (default: 600)"},
+            {"rate", "N", "the approximate maximum of requests per second for each client (default: 50)"},
+            {"calls", "FILE", "record every request in this new file, as one line of JSON each"},
             {.name = NULL},
         },
     .run = run_verify,

@@ -85,7 +85,7 @@ void proxy_stop(struct proxy *proxy)
 {
     int status = process_await_end(&proxy->relay); /* closes its input first */
     const char *errors = proxy->relay.printed[1].text;
-    cr_assert_eq(status, 0, "mailraft-relay ended with status %d: %s", status, errors != NULL ? errors : "");
+    cr_assert_eq(status, 0, "mailraft-relay exited with status %d: %s", status, errors != NULL ? errors : "");
     process_fini(&proxy->relay);
     free(proxy);
 }

@@ -14,7 +14,7 @@ Test(tool_elsewhere, runs_a_cluster_of_version_0_2_and_says_what_it_cannot_see)
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
-    tool_await(cluster, 0, "Node 2 leads.", "mailraft transfer 2 --config node1.json");
+    tool_await(cluster, 0, "Node 2 is now the leader.", "mailraft transfer 2 --config node1.json");
     const char *report = tool_await(cluster, 4, "\n2     leader     ok ", "mailraft status --config node1.json");
     cr_assert_not_null(strstr(report, "its version is older than 0.3"), "%s", report);
     tool_await(cluster, 0, "RAFT TRANSFER",
@@ -26,9 +26,9 @@ Test(tool_elsewhere, runs_a_cluster_of_version_0_2_and_says_what_it_cannot_see)
     cluster->program = "MAILRAFTD";
     cluster_start_node(cluster, 3, NULL);
     tool_await(cluster, 0, "All is well", "mailraft status --config node1.json");
-    tool_await(cluster, 3, "Nodes 1, 2: The versions differ. This one is older than 0.3.",
+    tool_await(cluster, 3, "Nodes 1, 2: The nodes run different versions. The version here is older than 0.3.",
                "mailraft doctor --config node1.json");
-    tool_expect(cluster, 0, "Node 1 is removed.", "mailraft remove 1 --config node1.json");
+    tool_expect(cluster, 0, "Node 1 has been removed.", "mailraft remove 1 --config node1.json");
     cluster_free(cluster);
 }
 
@@ -48,17 +48,17 @@ Test(tool_elsewhere, takes_the_config_of_another_user_only_if_it_is_named)
     if (geteuid() != 0)
         cr_skip_test("skipped: this needs root");
     struct cluster *cluster = serving_start(1, TOLERANT);
-    tool_expect(cluster, 2, "belongs to another user",
+    tool_expect(cluster, 2, "another user owns it",
                 "cp node1.json mailraft.json; chown 4711 mailraft.json; mailraft status");
-    tool_expect(cluster, 0, "leads", "mailraft status --config mailraft.json --wait 60");
-    tool_expect(cluster, 0, "leads", "SUDO_UID=4711 mailraft status --wait 60");
+    tool_expect(cluster, 0, "is the leader", "mailraft status --config mailraft.json --wait 60");
+    tool_expect(cluster, 0, "is the leader", "SUDO_UID=4711 mailraft status --wait 60");
     cluster_free(cluster);
 }
 
 Test(tool_elsewhere, names_sudo_if_the_config_of_the_package_is_hidden)
 {
     struct cluster *cluster = cluster_new(1, NULL);
-    tool_expect(cluster, 4, "without sudo",
+    tool_expect(cluster, 4, "(use sudo)",
                 "unshare -rmn sh -ec 'mount -t tmpfs none /etc; ip link set lo up; mkdir -m 0 /etc/mailraft; "
                 "setpriv --bounding-set -all --inh-caps -all mailraft status'");
     cluster_free(cluster);
@@ -68,13 +68,13 @@ Test(tool_elsewhere, finds_a_lone_node_and_sees_who_can_get_in)
 {
     struct cluster *cluster = cluster_new(1, NULL);
     const char *report = tool_expect(
-        cluster, 3, "Anybody who reaches the port for clients",
+        cluster, 3, "Anyone who can reach the client port can connect",
         "unshare -rmn sh -ec 'mount -t tmpfs none /etc; ip link set lo up; "
         "setpriv --pdeathsig KILL mailraftd --bind 0.0.0.0 --protected-mode no >log & mailraft status --wait 60; "
         "mailraft doctor || :; redis-cli ACL SETUSER default \\>k3; REDISCLI_AUTH=k3 mailraft doctor'");
     cr_assert_not_null(report = strstr(report, "\nOK\n"));
-    cr_assert_null(strstr(report, "Anybody"), "%s", report);
-    cr_assert_not_null(strstr(report, "passwords and data that are not encrypted"), "%s", report);
+    cr_assert_null(strstr(report, "nyone who can reach"), "%s", report);
+    cr_assert_not_null(strstr(report, "The client port accepts unencrypted connections"), "%s", report);
     cluster_free(cluster);
 }
 
@@ -95,7 +95,7 @@ Test(tool_elsewhere, takes_the_password_of_a_lone_node_only_to_the_default_addre
 Test(tool_elsewhere, sees_the_small_disk_of_a_node_that_has_just_started)
 {
     struct cluster *cluster = cluster_new(1, NULL);
-    tool_expect(cluster, 3, "free on its disk",
+    tool_expect(cluster, 3, "low on disk space",
                 "unshare -rmn sh -ec 'mount -t tmpfs none /etc; ip link set lo up; "
                 "mkdir small; mount -t tmpfs -o size=60m none small; "
                 "setpriv --pdeathsig KILL mailraftd --dir small >log & "

@@ -10,7 +10,7 @@
 #define VIEWS(Second, Third) "views:[{id:1,state:'ok'},{id:2,state:'" Second "'},{id:3,state:'" Third "'}]"
 #define LEADING              "role:'LEADER',leads:true,"
 #define FOLLOWING            "role:'FOLLOWER',leader_id:1"
-#define UNKNOWN              "|How many voters may fail is unknown."
+#define UNKNOWN              "|It is not known how many node failures the cluster can tolerate."
 
 /* Puts quotes around each word before a colon, so that the tests need none. */
 static struct json_object *parse(const char *loose)
@@ -50,37 +50,39 @@ static const char *summary_of(const char *first, const char *second, const char 
 Test(attention, all_is_well_only_if_every_member_answers_and_keeps_up)
 {
     cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok"), FOLLOWING, FOLLOWING),
-                     "good|All is well|Node 1 leads term 5, and every member answers.");
+                     "good|All is well|Node 1 is the leader (term 5), and all nodes are responding.");
     cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "disk-full"), FOLLOWING, FOLLOWING),
-                     "warn|Node 3 has a full disk|Node 1 leads term 5. 3 of 3 voters answer.");
-    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "down"), FOLLOWING, NULL),
-                     "warn|Node 3 does not answer|Node 1 leads term 5. 2 of 3 voters answer, so one more failure would "
-                     "stop the cluster.");
+                     "warn|Node 3 has a full disk|Node 1 is the leader (term 5). 3 of 3 voters are responding.");
+    cr_assert_str_eq(
+        summary_of(LEADING VIEWS("ok", "down"), FOLLOWING, NULL),
+        "warn|Node 3 is not responding|Node 1 is the leader (term 5). 2 of 3 voters are responding, so one more "
+        "failure would make the cluster unavailable.");
 }
 
 Test(attention, the_tolerance_is_told_with_what_lowers_it)
 {
     cr_assert_str_eq(
         summary_of(LEADING VIEWS("ok", "ok") ",failure_tolerance:1,expected:[{id:4,waits:true}]", FOLLOWING, FOLLOWING),
-        "good|All is well|Node 1 leads term 5, and every member answers.|1 more voter may fail."
-        "|Node 4 waits to be added: run `mailraft add 4`.");
+        "good|All is well|Node 1 is the leader (term 5), and all nodes are responding.|The cluster can tolerate 1 node "
+        "failure.|Node 4 "
+        "is waiting to join the cluster: run `mailraft add 4`.");
     const char *apart = LEADING "failure_tolerance:0,views:[{id:1},{id:2,broken_links:4},{id:3,broken_links:2}]";
     cr_assert_str_eq(summary_of(apart, FOLLOWING, FOLLOWING),
-                     "warn|The link between nodes 2 and 3 does not work|Node 1 leads term 5. 3 of 3 voters answer."
-                     "|The next failure of a voter can stop the cluster.");
+                     "warn|The network link between nodes 2 and 3 is not working|Node 1 is the leader (term 5). 3 of 3 "
+                     "voters are responding.|The cluster cannot tolerate another node failure.");
     cr_assert_not_null(strstr(summary_of(apart, FOLLOWING ",setup:{refused:[{id:3,secret:true}]}", FOLLOWING),
-                              "warn|Nodes 2 and 3 share no cluster.secret"));
+                              "warn|Nodes 2 and 3 have different values of cluster.secret"));
 }
 
 Test(attention, the_figures_of_each_member_are_judged)
 {
-    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok") ",memory_bytes:91,memory_bytes_max:100",
-                                FOLLOWING ",failures:{log:'it lags'},reload_failed:true",
-                                FOLLOWING ",free_bytes:1572864"),
-                     "warn|Several things need attention"
-                     "|The data takes more than 90% of the memory that it may use. At the limit, writes are refused."
-                     "|Node 2: it lags.|Node 2 could not load its changed config, certificates or passwords."
-                     "|Node 3 has only 1.5 MiB free on its disk.|Node 1 leads term 5. 3 of 3 voters answer.");
+    cr_assert_str_eq(
+        summary_of(LEADING VIEWS("ok", "ok") ",memory_bytes:91,memory_bytes_max:100",
+                   FOLLOWING ",failures:{log:'it lags'},reload_failed:true", FOLLOWING ",free_bytes:1572864"),
+        "warn|Several things need attention|The dataset uses more than 90% of its memory limit. At the limit, writes "
+        "are rejected.|Node 2: it lags.|Node 2 could not reload its config, certificates or passwords; see its "
+        "log.|Node 3 is low on disk space: only 1.5 MiB is free.|Node 1 is the leader (term 5). 3 of 3 voters are "
+        "responding.");
 }
 
 static bool is_well(const char *figures)
@@ -107,40 +109,45 @@ Test(attention, a_full_cache_is_well_while_it_takes_writes)
 
 Test(attention, a_certificate_needs_attention_once_it_has_expired)
 {
-    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok"), FOLLOWING ",setup:{certificate_left_s:1}",
-                                FOLLOWING ",setup:{certificate_left_s:0}"),
-                     "warn|Node 3 has an expired certificate|Node 1 leads term 5. 3 of 3 voters answer.");
+    cr_assert_str_eq(
+        summary_of(LEADING VIEWS("ok", "ok"), FOLLOWING ",setup:{certificate_left_s:1}",
+                   FOLLOWING ",setup:{certificate_left_s:0}"),
+        "warn|Node 3 has an expired certificate|Node 1 is the leader (term 5). 3 of 3 voters are responding.");
 }
 
 Test(attention, a_stuck_link_is_named_once_although_both_ends_report_it)
 {
     const char *stuck = FOLLOWING ",stuck:[{from:2,to:3,channels:['bulk']}]";
     cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok"), stuck, stuck),
-                     "warn|The bulk link from node 2 to node 3 is stuck|Node 1 leads term 5. 3 of 3 voters answer.");
+                     "warn|The bulk link from node 2 to node 3 is stuck. Check the MTU and firewalls between them|Node "
+                     "1 is the leader (term 5). 3 of 3 voters are responding.");
 }
 
 Test(attention, a_leader_without_a_majority_is_bad)
 {
     cr_assert_str_eq(summary_of(LEADING VIEWS("down", "lost-folder"), NULL, FOLLOWING),
-                     "bad|Node 1 has lost its majority|1 of 3 voters answers, and a write needs 2."
-                     "|Node 2 does not answer.|Node 3 has lost its data folder, so its vote does not count.");
+                     "bad|The leader, node 1, cannot reach a majority|1 of 3 voters is responding, and a write needs "
+                     "2.|Node 2 is not "
+                     "responding.|Node 3 has lost its data directory, so it does not count toward the quorum.");
 }
 
 Test(attention, without_a_leader_it_tells_what_the_members_hear)
 {
-    cr_assert_str_eq(summary_of("role:'CANDIDATE'", NULL, NULL),
-                     "bad|Node 1 reaches no leader|1 of 3 voters answers, and an election needs 2."
-                     "|Node 2 does not answer.|Node 3 does not answer." UNKNOWN);
     cr_assert_str_eq(
-        summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
-        "bad|Node 1 reaches no leader|Node 2 still hears node 3 as its leader.|Node 3 does not answer." UNKNOWN);
-    cr_assert_str_eq(summary_of("role:'FOLLOWER',leader_id:3", "role:'FOLLOWER'", NULL),
-                     "warn|Node 1 follows node 3, but has no report from it|Node 3 does not answer." UNKNOWN);
+        summary_of("role:'CANDIDATE'", NULL, NULL),
+        "bad|Node 1 cannot reach a leader|1 of 3 voters is responding, and an election needs 2.|Node 2 is not "
+        "responding.|Node 3 is not responding." UNKNOWN);
+    cr_assert_str_eq(summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
+                     "bad|Node 1 cannot reach a leader|Node 2 is still in contact with node 3 as its leader.|Node 3 is "
+                     "not responding." UNKNOWN);
+    cr_assert_str_eq(
+        summary_of("role:'FOLLOWER',leader_id:3", "role:'FOLLOWER'", NULL),
+        "warn|Node 1 follows node 3, but has received no status report from it|Node 3 is not responding." UNKNOWN);
 }
 
 Test(attention, figures_of_the_wrong_types_do_no_harm)
 {
     const char *odd = "role:7,views:'x',failures:[1],stuck:[3,{channels:{a:1}},null],memory_bytes:{}";
     cr_assert_str_eq(summary_of(odd, odd, odd),
-                     "bad|Node 1 reaches no leader|3 of 3 voters answer, and an election needs 2." UNKNOWN);
+                     "bad|Node 1 cannot reach a leader|3 of 3 voters are responding, and an election needs 2." UNKNOWN);
 }

@@ -42,7 +42,7 @@ Test(json_strict, sixteen_levels_pass_and_seventeen_do_not)
 {
     cr_assert_str_eq(check("[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]"), "good");
     cr_assert_str_eq(check("[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]"),
-                     "line 1, column 17: too many arrays and objects within each other");
+                     "line 1, column 17: arrays and objects are nested too deeply");
 }
 
 Test(json_strict, an_error_has_a_line_and_a_column_in_characters)

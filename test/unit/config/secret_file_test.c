@@ -49,7 +49,7 @@ Test(secret_file, a_missing_or_short_variable_is_refused)
     cr_assert_str_eq(read_variable(NULL), "secret.env: the environment variable RAFT_SECRET is not set");
     cr_assert_str_eq(read_variable(""), "secret.env: the environment variable RAFT_SECRET is empty");
     const char *error = read_variable("sesame");
-    cr_assert_not_null(strstr(error, "RAFT_SECRET must hold one line of 16 to 512 bytes"));
+    cr_assert_not_null(strstr(error, "RAFT_SECRET must contain one line of 16 to 512 bytes"));
     cr_assert_null(strstr(error, "sesame"));
 }
 

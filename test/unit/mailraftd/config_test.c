@@ -226,7 +226,7 @@ Test(config, the_memory_that_a_folder_remembers_counts_up_to_the_visible_limit)
         size_t bytes, visible_bytes, sized_by;
     } STARTS[] = {{1028, 1028, 1028}, {488, 488, 488}, {308, 4096, 1028}, {308, 488, 488}};
     put_file("identity", "");
-    put_file("memory", "1077936128\n"); /* 1028 MiB, for which the default limit is 500 MiB */
+    put_file("memory", "1077936128\n"); /* 1028 MiB, for which the default memory limit is 500 MiB */
     for (size_t i = 0; i < sizeof STARTS / sizeof *STARTS; i++) {
         const struct memory_limit memory = {.bytes = STARTS[i].bytes * MIB,
                                             .visible_bytes = STARTS[i].visible_bytes * MIB};
@@ -298,7 +298,7 @@ Test(config, budgets_may_take_three_quarters_of_the_default_limit)
     const struct config *config = read_good(WITH(",'cache_databases':'1=75mb'"), 0);
     cr_assert(sizing_check_caches(config, &(struct memory_limit){.bytes = 308 * MIB}, &err), "%s", err.message);
     cr_assert_not(sizing_check_caches(config, &(struct memory_limit){.bytes = 307 * MIB}, &err));
-    cr_assert_not_null(strstr(err.message, "three quarters of the default limit"), "%s", err.message);
+    cr_assert_not_null(strstr(err.message, "75% of this node's default memory limit"), "%s", err.message);
 }
 
 Test(config, every_setting_is_taken)
@@ -423,7 +423,7 @@ Test(config, an_id_on_the_command_line_overrides_the_one_in_the_file)
 {
     cr_assert_eq(read_good(WITH(""), 2)->node.id, 2);
     cr_assert_eq(read_good("{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}", 3)->node.listen.port, 7103);
-    cr_assert_str_eq(refusal(4), "id: 4 (from --id) is no member; cluster.members lists 1, 2, 3");
+    cr_assert_str_eq(refusal(4), "id: 4 (from --id) is not in cluster.members, which lists 1, 2, 3");
 }
 
 Test(config, data_dir_starts_from_the_folder_of_the_config_and_contains_the_id)
@@ -463,7 +463,7 @@ Test(config, a_data_dir_that_leaves_no_room_for_file_names_is_refused)
              "\",\"cluster\":{\"name\":\"c\",\"members\":"
              "[{\"id\":1,\"peer\":\"a:1\"}]}}");
     write_bytes(text, strlen(text));
-    cr_assert_str_eq(refusal(0), "data_dir: is too long; the whole path must be shorter than 4032 bytes");
+    cr_assert_str_eq(refusal(0), "data_dir: is too long; the full path must be shorter than 4032 bytes");
 }
 
 Test(config, every_bad_config_is_refused_with_a_line_that_says_what_would_be_right)

@@ -65,9 +65,9 @@ Test(checkup, wants_an_odd_number_of_at_least_three_voters)
     begin(3);
     cr_assert_str_eq(report(), "");
     begin(1);
-    assert_only("voters [ ] The cluster has one voter");
+    assert_only("voters [ ] The cluster has only one voter");
     begin(4);
-    assert_only("voters [ ] 4 voters survive no more failures than 3.");
+    assert_only("voters [ ] A cluster of 4 voters tolerates no more node failures than a cluster of 3.");
     begin(4);
     set("/members/3/voter", "false");
     set(SETUP(3) "/machine", "'m1'");
@@ -78,23 +78,35 @@ Test(checkup, finds_each_weak_spot_and_nothing_else)
 {
     static const char *const CASES[][3] = {
         {"/summary", "{'tone':'warn','headline':'Oh','lines':['No.']}", "health [ ] Oh. No."},
-        {SETUP(2) "/machine", "'m2'", "machines [ 2, 3 ] 2 voters run on the machine of node 2. If it fails, the cl"},
-        {SETUP(2) "/slow_sync_us", "262144", "timeouts [ 1, 2, 3 ] The election timeout begins at 150 ms, but a round"},
-        {SETUP(1) "/election_min_us", "99000", "timeouts [ 2 ] The election timeout begins at 99 ms, but the leader"},
-        {SETUP(1) "/peers/authenticated", "false", "ports [ 2 ] Anybody who reaches the port for peers"},
-        {SETUP(1) "/peers/encrypted", "false", "ports [ 2 ] The port for peers takes"},
-        {SETUP(1) "/clients/authenticated", "false", "ports [ 2 ] Anybody who reaches the port for clients"},
-        {SETUP(1) "/clients/encrypted", "false", "ports [ 2 ] The port for clients takes"},
-        {SETUP(1) "/unlocks_default_user", "true", "ports [ 2 ] The default user has all rights"},
+        {SETUP(2) "/machine", "'m2'",
+         "machines [ 2, 3 ] 2 voters run on the same machine (that of node 2). If that machine fails, the cl"},
+        {SETUP(2) "/slow_sync_us", "262144",
+         "timeouts [ 1, 2, 3 ] The minimum election timeout of 150 ms is too short and can cause needless elections: a "
+         "network round"},
+        {SETUP(1) "/election_min_us", "99000",
+         "timeouts [ 2 ] The minimum election timeout of 99 ms is too short and can cause needless elections: the "
+         "leader"},
+        {SETUP(1) "/peers/authenticated", "false", "ports [ 2 ] The peer port is not authenticated, so anyone who"},
+        {SETUP(1) "/peers/encrypted", "false", "ports [ 2 ] The peer port accepts unencrypted"},
+        {SETUP(1) "/clients/authenticated", "false", "ports [ 2 ] Anyone who can reach the client port can connect"},
+        {SETUP(1) "/clients/encrypted", "false",
+         "ports [ 2 ] The client port accepts unencrypted connections, which expose"},
+        {SETUP(1) "/unlocks_default_user", "true", "ports [ 2 ] unlock_default_user is set"},
         {SETUP(0) "/certificate_left_s", "2591999", "certificates [ 1 ] A certificate in the node's chain expires"},
         {SETUP(0) "/certificate_left_s", "-5", "certificates [ 1 ] A certificate in the node's chain has expired"},
-        {"/members/0/figures/memory_bytes", "81", "memory [ ] The data takes 81 B of 100 B."},
-        {"/members/1/figures/growth_limit_bytes", "12", "memory [ 2 ] The data takes 10 B, and the node's memory"},
-        {SETUP(2) "/undo_bytes", "5", "history [ 3 ] A flush could not be undone. That needs 5 B"},
-        {SETUP(2) "/memory_fits", "false", "memory [ 3 ] The data may take 1.0 GiB"},
-        {SETUP(2) "/memory_bytes_max", "536870912", "memory [ 3 ] A limit of 512 MiB holds the whole cluster back."},
-        {SETUP(2) "/history_cut_short", "true", "history [ 3 ] For lack of space, the history reaches back only 10 of"},
-        {SETUP(2) "/feature_allowed", "5", "versions [ 3 ] feature_level_max holds the cluster at level 5 of 6."},
+        {"/members/0/figures/memory_bytes", "81", "memory [ ] The dataset uses 81 B of its limit of 100 B."},
+        {"/members/1/figures/growth_limit_bytes", "12",
+         "memory [ 2 ] The dataset uses 10 B, and the node is almost out of memory"},
+        {SETUP(2) "/undo_bytes", "5",
+         "history [ 3 ] The point-in-time history is too small to undo a FLUSHALL: it needs 5 B"},
+        {SETUP(2) "/memory_fits", "false", "memory [ 3 ] The dataset may grow to 1.0 GiB"},
+        {SETUP(2) "/memory_bytes_max", "536870912",
+         "memory [ 3 ] The memory limit of 512 MiB applies to the whole cluster, because the lowest limit wins."},
+        {SETUP(2) "/history_cut_short", "true",
+         "history [ 3 ] The point-in-time history is short of disk space, and covers only 10 of"},
+        {SETUP(2) "/feature_allowed", "5",
+         "versions [ 3 ] feature_level_max keeps the cluster at feature level 5, although this version supports level "
+         "6."},
     };
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
         begin(3);
@@ -147,7 +159,7 @@ Test(checkup, one_history_is_enough)
         set(SETUP(0) "/history_wanted_us", "0");
         set(SETUP(1) "/history_wanted_us", keepers > 0 ? "1000" : "0");
         set(SETUP(2) "/history_wanted_us", "0");
-        cr_assert_eq(strstr(report(), "No node keeps a history") != NULL, keepers == 0);
+        cr_assert_eq(strstr(report(), "No node keeps a point-in-time history") != NULL, keepers == 0);
     }
 }
 
