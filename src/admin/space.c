@@ -1,5 +1,7 @@
 #include "admin/space.h"
 
+#include <libgen.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -10,10 +12,6 @@
 #include "storage/snapshot.h"
 
 #define PERIOD_US 1000000
-
-/* A new node makes its folder only after our start. So a measurement that fails is repeated sooner at first. */
-#define EARLY_US        10000000
-#define EARLY_PERIOD_US 20000
 
 struct space {
     _Atomic uint64_t bytes;
@@ -46,24 +44,31 @@ static bool exists(const char *path)
     return path[0] != '\0' && disk_exists(path, &is_found, &ignored) && is_found;
 }
 
+uint64_t space_measure(const char *directory)
+{
+    char copy[DISK_PATH_MAX], *path = copy;
+    snprintf(copy, sizeof copy, "%s", directory);
+    while (!exists(path) && strlen(path) > 1)
+        path = dirname(path);
+    return disk_space(path);
+}
+
 static void space_main(void *context)
 {
     struct space *space = context;
-    int64_t early_until_us = clock_now_us() + EARLY_US;
     mutex_lock(&space->mutex);
     while (space->state == RESTING) {
         space->state = MEASURING;
         mutex_unlock(&space->mutex);
         space->written_bytes = snapshot_written_bytes(space->path);
-        space->bytes = disk_space(space->path);
+        space->bytes = space_measure(space->path);
         for (int i = 0; i < OUTDATED_COUNT; i++)
             space->has_outdated[i] = exists(space->outdated->paths[i]);
         mutex_lock(&space->mutex);
         if (space->state == ABANDONED)
             break;
         space->state = RESTING;
-        bool is_early = space->bytes == UINT64_MAX && clock_now_us() < early_until_us;
-        wake_wait_until(&space->stopped, &space->mutex, clock_now_us() + (is_early ? EARLY_PERIOD_US : PERIOD_US));
+        wake_wait_until(&space->stopped, &space->mutex, clock_now_us() + PERIOD_US);
     }
     bool is_abandoned = space->state == ABANDONED;
     mutex_unlock(&space->mutex);

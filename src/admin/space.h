@@ -1,6 +1,6 @@
 /* space.h - measures the free space of a disk once a second, and looks whether outdated files are still there.
  *
- * Threads:   one of its own, because a mount that hangs never answers. No function here waits for the disk. */
+ * Threads:   one of its own, because a mount that hangs never answers. Only space_measure() waits for the disk. */
 #ifndef ADMIN_SPACE_H
 #define ADMIN_SPACE_H
 
@@ -16,6 +16,10 @@ struct space;
 struct outdated_files {
     char paths[OUTDATED_COUNT][DISK_PATH_MAX];
 };
+
+/* Returns the free space for a directory, as disk_space() does. A new node has not created its data directory yet, so
+ * a missing directory is measured at its nearest existing parent. */
+uint64_t space_measure(const char *directory);
 
 /* Returns NULL with the error of thread_start(). path: copied. outdated: borrowed until the process ends. */
 struct space *space_start(const char *path, const struct outdated_files *outdated, struct mailraft_error *err);

@@ -1,10 +1,9 @@
 #include "mailraftd/sizing.h"
 
-#include <libgen.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
+#include "admin/space.h"
 #include "base/cargo/entry.h"
 #include "data/keyspace.h"
 #include "mailraftd/lone/redis_dir.h"
@@ -127,22 +126,13 @@ bool sizing_check_caches(const struct config *config, const struct memory_limit 
 
 /* ---- Requests ---- */
 
-/* Returns the free space for a folder that may not exist yet. */
-static uint64_t space_for(const char *folder)
-{
-    char copy[DISK_PATH_MAX], *path = strcpy(copy, folder);
-    while (access(path, F_OK) != 0 && strlen(path) > 1)
-        path = dirname(path);
-    return disk_space(path);
-}
-
 static bool takes_large_entries(const struct config *config, uint64_t available)
 {
     const struct node_settings *node = &config->node;
     if ((config->named_sizes & NAMED_ENTRY) != 0)
         return node->entry_bytes_max >= LARGE_ENTRY_BYTES;
     return available >= LARGE_ENTRIES_MEMORY && node->segment_bytes > LARGE_ENTRY_BYTES &&
-           space_for(node->data_dir) >= LARGE_ENTRIES_DISK;
+           space_measure(node->data_dir) >= LARGE_ENTRIES_DISK;
 }
 
 void sizing_fit(struct config *config, const struct memory_limit *memory)

@@ -90,20 +90,19 @@ Test(config_path, a_literal_folder_stays_in_use_if_it_is_not_empty)
     cr_assert_eq(mkdir("~/7/log", 0700), 0);
     cr_assert_str_eq(resolved("~/{id}"), "~/7");
     cr_assert_not_null(strstr(paths.warning, "A path is taken literally: data_dir is \"/tmp/"), "%s", paths.warning);
-    cr_assert_not_null(strstr(paths.warning, "/~/7\", because that literal path already has data"), "%s",
-                       paths.warning);
+    cr_assert_not_null(strstr(paths.warning, "/~/7\", because that is in use"), "%s", paths.warning);
 }
 
 Test(config_path, a_literal_file_stays_in_use_even_if_the_variable_is_not_set)
 {
     cr_assert_eq(mkdir("$MAILRAFT_UNSET", 0700) | mknod("$MAILRAFT_UNSET/key", S_IFREG | 0600, 0), 0);
     cr_assert_str_eq(resolved("$MAILRAFT_UNSET/key"), "$MAILRAFT_UNSET/key");
-    cr_assert_not_null(strstr(paths.warning, "because that literal path already has data"));
+    cr_assert_not_null(strstr(paths.warning, "because that is in use"));
 }
 
 Test(config_path, a_variable_in_the_middle_is_a_name_and_causes_a_warning)
 {
     cr_assert_str_eq(resolved("/data/$USER/d"), "/data/$USER/d");
-    cr_assert_str_eq(paths.warning, "A path is taken literally: data_dir is \"/data/$USER/d\", because a "
-                                    "variable is expanded only at the beginning of a path");
+    cr_assert_str_eq(paths.warning, "A path is taken literally: data_dir is \"/data/$USER/d\", because only the "
+                                    "beginning of a path may be a variable");
 }
