@@ -292,7 +292,7 @@ static const struct bad_config {
      "present_as: 'sentinel' is invalid; expected 'standalone', 'replicas' or 'cluster'"},
     {WITH(",'listen':{'operator':'127.0.0.1:6380'}"), "listen.operator: this node also needs a client address"},
     {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'127.0.0.1:6379'}"),
-     "listen.operator: '127.0.0.1:6379' is already in use; the operator port needs its own address"},
+     "listen.operator: '127.0.0.1:6379' is already in this config; the operator port needs its own address"},
     {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'0.0.0.0:6380'}"),
      "listen.operator: '0.0.0.0:6380' is reachable from other machines, but no password is set; set "
      "requirepass, use 127.0.0.1, or set 'trusted_network': true if only trusted machines can reach it"},
@@ -300,7 +300,7 @@ static const struct bad_config {
     {WITH(",'listen':{'client':'127.0.0.1:6379','sentinel':'127.0.0.1:6379'}"),
      "listen.sentinel: '127.0.0.1:6379' is already used by listen.client; each needs its own address"},
     {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'127.0.0.1:6380','sentinel':'127.0.0.1:6380'}"),
-     "listen.operator: '127.0.0.1:6380' is already in use; the operator port needs its own address"},
+     "listen.operator: '127.0.0.1:6380' is already in this config; the operator port needs its own address"},
     {WITH(",'listen':{'client':'127.0.0.1:6379','sentinel':'0.0.0.0:26379'}"),
      "listen.sentinel: '0.0.0.0:26379' is reachable from other machines, but no password is set; set "
      "requirepass, use 127.0.0.1, or set 'trusted_network': true if only trusted machines can reach it"},

@@ -270,8 +270,8 @@ static void add_refusals(const struct review *review, struct json_object *member
         int64_t other_id = number_at(other, "id");
         if (flag_at(other, "secret"))
             say(review->troubles,
-                "Nodes %" PRId64 " and %" PRId64
-                " have different values of cluster.secret, so they could not reconnect.",
+                "Nodes %" PRId64 " and %" PRId64 " have different values of cluster.secret. If their connection drops, "
+                "they will be unable to reconnect.",
                 MIN(id, other_id), MAX(id, other_id));
         if (flag_at(other, "certificate"))
             say(review->troubles,

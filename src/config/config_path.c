@@ -136,11 +136,11 @@ bool config_path_resolve(struct config_paths *paths, const char *key, const char
     if (!join(paths, text, path, err))
         return error_prefix(err, "%s", key);
     if (length > 0 && is_in_use(path))
-        warn(paths, key, path, "because that literal path already has data; move the data, or prefix the path with ./");
+        warn(paths, key, path, "because that is in use; move it, or put ./ before the path");
     else if (length > 0 && !expand(paths, text, length, path, err))
         return error_prefix(err, "%s", key);
     else if (has_variable(text + (strncmp(text, "./$", 3) == 0 ? 3 : length)))
-        warn(paths, key, path, "because a variable is expanded only at the beginning of a path");
+        warn(paths, key, path, "because only the beginning of a path may be a variable");
     strcpy(whole, path);
     return true;
 }

@@ -130,7 +130,7 @@ static bool check_operator(const struct member *listen, const struct config *con
     if (address_same(address, &listen->peer) || address_same(address, &listen->client) ||
         address_same(address, &listen->admin) || address_same(address, &listen->sentinel))
         return error_raise(err, &CONFIG_ERROR,
-                           "listen.operator: \"%s\" is already in use; the operator port needs its own address",
+                           "listen.operator: \"%s\" is already in this config; the operator port needs its own address",
                            address_format(address, text, sizeof text));
     return check_client("listen", "operator", address, config, err);
 }

@@ -172,13 +172,13 @@ const struct subcommand BACKUP_COMMAND = {
     .details =
         "Exits with status 0 only if the backup is complete and contains every write acknowledged before it began.\n"
         "Exits with status 3 if --allow-stale produced a backup that may be missing recent writes.\n",
-    .examples = {"sudo mailraft backup /var/backups/mailraft", "sudo mailraft backup - | gzip > backup.snap.gz"},
+    .examples = {"sudo mailraft backup backup.snap", "sudo mailraft backup - | gzip > backup.snap.gz"},
     .options =
         (const struct tool_option[]){
             {"allow-stale", NULL, "if there is no leader, take a backup anyway, which may be missing recent writes"},
             {"metrics-file", "FILE",
              "write the backup time here for Prometheus. Default for a directory: TARGET/mailraft.prom"},
-            {"replace", NULL, "overwrite an existing file even if it is not a backup"},
+            {"replace", NULL, "allow overwriting a TARGET file that is not a backup"},
             {"timeout", "SECONDS",
              "wait at most this long for the node's snapshot. Default: as long as it makes progress"},
             {.name = NULL},

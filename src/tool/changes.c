@@ -404,7 +404,7 @@ static const struct tool_option OPTIONS[] = {
 
 #define START_IT                                                                                                       \
     "First start the new node with an empty data directory, and a config that lists itself and all current members.\n" \
-    "The node becomes a voter once it has caught up with the leader.\n"
+    "mailraft init --add or --replace creates such a config. The node becomes a voter once it has caught up.\n"
 
 const struct subcommand ADD_COMMAND = {
     .name = "add",

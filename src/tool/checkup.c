@@ -281,7 +281,9 @@ static void check_credentials(struct checkup *checkup, int64_t id, const struct 
                  other_id);
         if (flag_at(other, "secret") && is_first)
             find(checkup, id, COPY,
-                 "cluster.secret is different on node %" PRId64 ", so the two nodes could not reconnect.", other_id);
+                 "cluster.secret is different on node %" PRId64
+                 ". If the connection to it drops, reconnecting will fail.",
+                 other_id);
         if (flag_at(other, "certificate"))
             find(checkup, id, "Add the CA that issued that certificate to tls.ca_file.",
                  "The certificate of node %" PRId64 " is not trusted, and would be rejected at the next connection.",
@@ -390,7 +392,7 @@ static void check_history(struct checkup *checkup, int64_t id, const struct json
              size_text((uint64_t)needed, needed_text), size_text((uint64_t)room, room_text));
     if (flag_at(setup, "history_cut_short"))
         find(checkup, id, "Raise history_bytes, or free some disk space.",
-             "The point-in-time history is short of disk space, and covers only %" PRId64 " of the configured %" PRId64
+             "The point-in-time history is short of space, and covers only %" PRId64 " of the configured %" PRId64
              " minutes.",
              number_at(setup, "history_us") / 60000000, number_at(setup, "history_wanted_us") / 60000000);
 }
@@ -449,7 +451,7 @@ const struct check_rule CHECK_RULES[] = {
     {"settings", "The settings that must be the same on all nodes are the same.", NULL, check_settings},
     {"memory", "The dataset fits within the memory limit, and every node has enough memory for that limit.",
      check_data_size, check_memory},
-    {"history", "Point-in-time history is enabled and has enough disk space.", check_any_history, check_history},
+    {"history", "Point-in-time history is enabled and has enough space.", check_any_history, check_history},
     {"files", "There are no stale Redis files that could be mistaken for a backup.", NULL, check_files},
     {"versions", "All nodes run the same version, with all its features enabled.", check_versions, NULL},
     {.name = NULL},

@@ -22,11 +22,11 @@
 
 const struct tool_option CONTACT_OPTIONS[] = {
     {"config", "FILE", "a node's config file. Default: ./" NEAR_CONFIG ", then " SYSTEM_CONFIG},
-    {"id", "N", "the id of the local node, if it is not set in the config or in " SERVICE_OPTIONS ""},
+    {"id", "N", "the id of the local node. Default: from the config, or from " SERVICE_OPTIONS ""},
     {"node", "HOST:PORT", "connect only to this node, using the password and TLS settings from the config"},
     {"url", "URL", "redis://[USER@]HOST[:PORT], rediss://... for TLS, or unix://PATH. Default: $MAILRAFT_URL"},
     {"user", "NAME", "log in as this user"},
-    {"password-file", "FILE", "read the password from FILE (- for stdin). Default: the config, then $REDISCLI_AUTH"},
+    {"password-file", "FILE", "read the password from FILE (- for stdin) instead of the config or $REDISCLI_AUTH"},
     {"tls-ca", "FILE", "connect with TLS, and trust the CA certificates in FILE"},
     {"tls-cert", "FILE", "the client certificate for TLS"},
     {"tls-key", "FILE", "the private key of the client certificate"},
@@ -495,7 +495,9 @@ static void note_own_refusal(struct contact *contact, const struct mailraft_erro
     bool refuses = !contact->is_connected && (error_is(err, &PROTOCOL_ERROR) || error_is(err, &SERVER_ERROR));
     contact->own_refusal = refuses ? *err : (struct mailraft_error){.class = NULL};
     if (contact->is_connected && transport_is_at_second_port(contact->remote.transport))
-        error_raise(&contact->own_refusal, &CONNECT_ERROR, "it is reachable only on its operator port");
+        error_raise(&contact->own_refusal, &CONNECT_ERROR,
+                    "its client port is closed, and only its operator port (listen.operator) is reachable. Check the "
+                    "node's log");
 }
 
 /* Takes the first node in their order that answers. *worst: gets the most telling error. */

@@ -201,7 +201,10 @@ static enum holder release(struct lock *lock)
 static enum holder refuse_counter(struct lock *lock)
 {
     release(lock);
-    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s cannot store the lock's fencing token", lock->counter);
+    error_raise(&lock->tool->err, &SERVER_ERROR,
+                "The key %s cannot store the lock's fencing token, because its value could not be incremented. Choose "
+                "another lock name",
+                lock->counter);
     return HOLDER_UNKNOWN;
 }
 

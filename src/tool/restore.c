@@ -187,14 +187,15 @@ const struct subcommand RESTORE_COMMAND = {
     .most = 1,
     .summary = "create a new cluster from a backup file, or - for stdin",
     .details =
-        "Run this on one machine, where the node is stopped and its data directory is empty. Add the other nodes\n"
-        "afterwards. To copy the keys of a backup into a running cluster, use mailraft-move instead.\n",
-    .examples = {"sudo mailraft restore backup.snap", "mailraft restore backup.snap --dir standalone"},
+        "Run this on one machine, where the node is stopped and its data directory is empty. Then start that node,\n"
+        "start the other nodes with empty data directories, and add them with mailraft add.\n"
+        "To copy the keys of a backup into a running cluster, use mailraft-move instead.\n",
+    .examples = {"sudo mailraft restore backup.snap", "mailraft restore backup.snap --dir ."},
     .options =
         (const struct tool_option[]){
             {"config", "FILE", "the node's config file. Default: ./mailraft.json, then /etc/mailraft/mailraft.json"},
-            {"id", "N", "the id of the local node, if it is not set in the config or in /etc/default/mailraft"},
-            {"dir", "DIR", "restore a standalone node instead: DIR is its --dir, or its working directory"},
+            {"id", "N", "the id of the local node. Default: from the config, or from /etc/default/mailraft"},
+            {"dir", "DIR", "restore a standalone node, which you then start with mailraftd --dir DIR"},
             {.name = NULL},
         },
     .is_offline = true,

@@ -166,9 +166,9 @@ static void print_histories(struct tool *tool)
             tool_say(tool, "%s", "");
         tool_say(tool, "Point-in-time history on node %s covers the last %s (configured: %s).%s", plain_cell(row, "id"),
                  span_text(number_at(row, "history_us"), reach), span_text(number_at(row, "history_wanted_us"), wanted),
-                 flag_at(row, "history_cut_short")
-                     ? " It is short of disk space. Run mailraft undo to list the flushes that it still covers."
-                     : "");
+                 flag_at(row, "history_cut_short") ? " It is short of space (history_bytes, or the disk). Run mailraft "
+                                                     "undo to list the flushes that it still covers."
+                                                   : "");
         is_first = false;
     }
 }

@@ -456,8 +456,10 @@ static bool write_record(struct undo *undo)
     if (ask_cluster(undo) && lost_keys_record(&undo->keys, &tool->contact->remote))
         return true;
     if (planned_count(undo) == 0)
-        tool_warn(tool, "nothing is left to merge, but the merge could not be recorded as complete: %s",
-                  tool->err.message);
+        tool_warn(
+            tool,
+            "no keys needed merging, so your data is unchanged. Only the merge's progress could not be recorded: %s",
+            tool->err.message);
     return planned_count(undo) == 0;
 }
 
@@ -548,7 +550,7 @@ const struct subcommand UNDO_COMMAND = {
     .name = "undo",
     .arguments = "[INDEX]",
     .most = 1,
-    .summary = "list recent FLUSHALL and FLUSHDB commands, or restore the keys that one deleted",
+    .summary = "list recent flushes (FLUSHALL, FLUSHDB), or restore the keys deleted by a flush",
     .details =
         "Without INDEX, lists the flushes in the node's point-in-time history, each with its log index. With INDEX,\n"
         "shows which keys would be restored and asks for confirmation. The cluster keeps serving clients.\n"
@@ -563,7 +565,7 @@ const struct subcommand UNDO_COMMAND = {
             {"keep", NULL, "exit with status 0 even if keys that changed since the flush were not restored"},
             {"replace", NULL, "overwrite keys that changed since the flush with their old values"},
             {"merge", NULL, "for job queues: add the old elements to lists, sets and sorted sets that changed"},
-            {"queue", "PATTERN", "with --merge: merge only the keys that match PATTERN; can be repeated"},
+            {"queue", "PATTERN", "with --merge: of the changed keys, merge only those that match; can be repeated"},
             {"db", "NUMBER", "restore only this database; can be repeated"},
             {"match", "PATTERN", "restore only the keys that match PATTERN, as in KEYS; can be repeated"},
             {"data-dir", "DIR", "the node's data directory. Default: data_dir from the config, or ./" REDIS_DIR_FOLDER},

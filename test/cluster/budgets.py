@@ -384,7 +384,7 @@ def flushes_are_undone_after_a_flood_has_cut_the_history():
     flood(cache, 30000)
     wait_for("the short history", lambda: tool("status", *config, status=None)["members"][0]["history_cut_short"])
     status = subprocess.run([MAILRAFT, "status", *config], capture_output=True, text=True).stdout
-    line = r"\n\nPoint-in-time history on node 1 covers the last \d+ \w+ \(configured: 24 h\). It is short of disk space"
+    line = r"\n\nPoint-in-time history on node 1 covers the last \d+ \w+ \(configured: 24 h\). It is short of space"
     assert re.search(line, status), status
     flushes = [str(flush["index"]) for flush in tool("undo", *config, status=4)["flushes"]]
     assert all(tool("undo", index, "--yes", "--keep", *config)["plan"]["has_gap"] for index in flushes)

@@ -325,7 +325,8 @@ def files_that_nobody_renews_are_named():
     stop_redis(server)
     for _ in range(2):
         node = start(*flags)
-        assert client().incr("orders") and client().save() and "dump.rdb is not" not in said()
+        assert client().incr("orders") and client().save()
+        assert not re.search("dump.rdb(, so a backup| has changed since)", said())
         assert "manifest, so a backup" in said() and "manifest, so a backup" in findings()
         stop(node)
     shutil.rmtree("mailraft-data")

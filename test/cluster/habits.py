@@ -86,7 +86,7 @@ def an_operator_gets_into_a_full_node():
     users = [member(1), member(1)]
     wait_for("both places", lambda: all(user.ping() for user in users))
     assert tool("backup", "file", "--config", "1.json")
-    assert "it is reachable only on its operator port" in str(tool("status", "--config", "1.json", status=None))
+    assert "only its operator port" in str(tool("status", "--config", "1.json", status=None))
     wait_for("the end of the tools", lambda: users[0].info("clients")["connected_clients"] == 2)
     assert users[0].execute_command("ACL SETUSER default resetpass >sesame")
     strangers = [connect(7300, "PING\r\n") for _ in range(8)]

@@ -472,7 +472,7 @@ Test(healing, an_entry_that_is_damaged_on_all_nodes_needs_an_operator)
         cluster_stop(cluster, id);
     cr_assert_eq(cluster->leader, 0);
 
-    run(cluster, "node1.json " FORCE, 0, "This node had later entries, but its log is corrupt");
+    run(cluster, "node1.json " FORCE, 0, "This node had later entries, but they are corrupt");
     found(cluster, "node1.json " FORCE " --yes");
     assert_has(cluster, 1, 3);
     cluster_free(cluster);

@@ -147,7 +147,8 @@ def a_former_member_is_not_well_and_is_not_advised():
 def a_cluster_that_is_being_founded_is_not_called_damaged():
     run_nodes(init("127.0.0.1", "127.0.0.2", "127.0.0.3")[0])
     wait_for("node 1", lambda: "first election" in str(tool("status", *config(1), status=None)))
-    assert "damaged" not in str(tool("status", *config(1), status=3))
+    said = str(tool("status", *config(1), status=3))
+    assert "damaged" not in said and "corrupt" not in said, said
     kill(1)
 
 

@@ -22,8 +22,8 @@ static void print_old_data(const char *path, const struct refound_report *report
            "The new cluster gets all entries up to this one. Later writes are lost, even if they were acknowledged.\n",
            path, id_format(report->former.uuid.bytes, uuid), report->last_term, report->last_index, logged);
     if (report->is_cut)
-        printf("This node had later entries, but its log is corrupt after this one. Use another surviving node if you "
-               "can.\n");
+        printf("This node had later entries, but they are corrupt and would be lost. Recover from another surviving "
+               "node if you can.\n");
 }
 
 struct downtime_notice new_cluster_notice(const struct node_settings *node, const struct refound_report *report)

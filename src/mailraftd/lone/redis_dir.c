@@ -459,8 +459,9 @@ bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, ch
     if (has_append_data && is_taken)
         return error_raise(
             err, &LOCKED_ERROR,
-            "%s was already imported into %s by a server with a different dbfilename. If the file belongs to this "
-            "server, move that directory elsewhere. Otherwise set --appendfilename to an unused name",
+            "The append-only file %s was already imported into the data directory %s, which belongs to a server with a "
+            "different dbfilename. If that is another server, start this one with an --appendfilename that no file has "
+            "yet. To import the file again for this server, stop the other one and move its data directory elsewhere",
             path, owner);
     bool has_source = has_append_data || may_exist(path_in(path, dir->path, "%s", dir->dump));
     if (!has_append_data && !check_strays(dir, has_source, err))
@@ -519,11 +520,13 @@ static void adopt(const struct redis_dir *dir, const char *data_dir)
     write_owner(dir, data_dir, &ignored);
     if (find_in(dir->path, is_other_dump, dir, path) ||
         (!has_usual_dump(dir) && !may_exist(path_in(path, dir->path, "%s", dir->dump))))
-        fprintf(stderr,
-                "mailraftd: warning: %s is assumed to belong to the server with dbfilename %s. If it belongs to "
-                "another server, stop this node, remove %s" OWNER
-                " and any data directory that the other server has created since, and start that server first\n",
-                data_dir, dir->dump, data_dir);
+        fprintf(
+            stderr,
+            "mailraftd: warning: %s does not record its server, so it is assumed to belong to this one (dbfilename "
+            "%s). That is correct unless several servers share this --dir. If the data is another server's, stop this "
+            "node, delete the file %s" OWNER
+            ", move aside any data directory that the other server has created since, and start that server first\n",
+            data_dir, dir->dump, data_dir);
 }
 
 static bool claim(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)

@@ -211,7 +211,9 @@ static bool fill(const struct takeover *takeover, struct mailraft_error *err)
         _exit(run_node(takeover, &client, &password));
     }
     if (node.status >= 0)
-        return error_raise(err, &DAMAGED_ERROR, "%s was not imported, because the node could not run in %s",
+        return error_raise(err, &DAMAGED_ERROR,
+                           "%s was not imported, because the import failed to start in the temporary directory %s. See "
+                           "the error above",
                            config->source, takeover->folder);
     bool is_copied = run_mover(takeover, &client, &password);
     kill(node.pid, SIGTERM);

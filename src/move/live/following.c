@@ -267,7 +267,9 @@ static bool mirror_libraries(struct following *following, struct feed *feed)
     } while (following_reconnect(following));
     return !following->target.failed ||
            (!error_is(following->err, &NETWORK_ERROR) &&
-            following_stop(following, "Delete that library on the source, then run the same command again"));
+            following_stop(
+                following,
+                "If the source no longer needs that library, delete it there and run the same command again"));
 }
 
 /* Applies the next commands of a shard. */

@@ -103,7 +103,7 @@ Test(checkup, finds_each_weak_spot_and_nothing_else)
         {SETUP(2) "/memory_bytes_max", "536870912",
          "memory [ 3 ] The memory limit of 512 MiB applies to the whole cluster, because the lowest limit wins."},
         {SETUP(2) "/history_cut_short", "true",
-         "history [ 3 ] The point-in-time history is short of disk space, and covers only 10 of"},
+         "history [ 3 ] The point-in-time history is short of space, and covers only 10 of"},
         {SETUP(2) "/feature_allowed", "5",
          "versions [ 3 ] feature_level_max keeps the cluster at feature level 5, although this version supports level "
          "6."},
