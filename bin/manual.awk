@@ -2,6 +2,7 @@
 #
 # Variables: page, such as "mailraftd.8"; version; summary; guide: where the manual is installed; sections: the
 #            headings, with "|" between them. A section includes those below it.
+# Code:      blocks may be fenced or indented.
 # Tables:    each row becomes a paragraph under its first cell.
 # Errors:    the script fails if a section is missing.
 
@@ -25,13 +26,27 @@ function print_row(    cells, count, i) {
     count = split($0, cells, / *\| */)
     print ".TP\n" prose(cells[2])
     for (i = 3; i < count; i++)
-        print prose((columns[i] == "meaning" ? "" : columns[i] ": ") cells[i]) "\n.br"
+        print prose((tolower(columns[i]) == "meaning" ? "" : columns[i] ": ") cells[i]) "\n.br"
 }
 
 BEGIN {
     name = substr(page, 1, length(page) - 2)
     print ".TH " toupper(name) " " substr(page, length(page)) " \"\" \"mailraft " version "\"\n.nr HY 0\n.nh\n.ad l"
     print ".SH NAME\n" name " \\- " summary
+}
+
+/^ *```/ {
+    margin = index($0, "`")
+    is_fenced = !is_fenced
+    if (wanted)
+        print is_fenced ? ".EX" : ".EE"
+    next
+}
+
+is_fenced {
+    if (wanted)
+        print escape(substr($0, margin))
+    next
 }
 
 /^#/ {
@@ -57,7 +72,7 @@ BEGIN {
 
 END {
     print ".SH SEE ALSO\n.BR " (name == "mailraftd" ? "mailraft.json (5)" : "mailraftd (8)") "\n.PP"
-    print prose("This page is a part of the manual in `" guide "`. The examples are in the folder above it.")
+    print prose("This page is a part of the manual in `" guide "`. The examples are in the directory above it.")
     if (found != split(sections, headings, "|")) {
         print "the manual lacks one of these sections: " sections >"/dev/stderr"
         exit 1

@@ -1,6 +1,7 @@
 """What the tests of the chart and of the image share: their list, the operator's shell, and the manual's commands."""
 import re
 import subprocess
+import sys
 import time
 import traceback
 from collections.abc import Callable
@@ -8,6 +9,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from control_plane import TOP, WAIT_S
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / 'cluster'))
+from lib import manual
 from processes import failures
 
 SOURCE = Path.cwd()
@@ -86,11 +90,9 @@ def is_refused(lines: str, reason: str, folder: Path | str = HOME) -> None:
 
 def block(text: str, page: str = 'kubernetes') -> list[str]:
     """Returns the commands of the page's first block of code with this text."""
-    blocks = re.findall(r'(?:^    .*\n)+', (SOURCE / f'conf/manual/{page}.md').read_text(), re.M)
-    found = next(each for each in blocks if text in each)
-    return re.split(r'\n(?! )', re.sub('^    ', '', found, flags=re.M).strip())
+    return re.split(r'\n+(?![ \n])', manual.block(f'{page}.md', text).strip())
 
 
 def quoted(text: str, page: str = 'kubernetes') -> str:
     """Returns the page's first code within a sentence that begins with this text."""
-    return re.findall(f'`({re.escape(text)}[^`]*)`', (SOURCE / f'conf/manual/{page}.md').read_text())[0]
+    return manual.quoted(f'{page}.md', text)

@@ -15,7 +15,7 @@ the_lines_of_the_manual_work_with_tls_and_a_password() {
     unset REDISCLI_AUTH
     touch -d '20 days ago' nightly/old.snap
     cp node1.json mailraft.json
-    lines=$(sed -n '/^## Making a backup/,/^## Checking/s/^    //p' "$MANUAL/backup-and-restore.md" |
+    lines=$(for text in '* * * ' 'backup today'; do "$BLOCK" "$MANUAL/backup-and-restore.md" "$text"; done |
         sed "s/^15 3 . . . mailraft //; s, /backup, nightly,g
              s/raft1:6379/localhost:${PORT[1]}/; s/raft2:6379/127.0.0.1:${PORT[2]}/")
     [[ $(grep -c 'mailraft backup' <<<"$lines") == 3 ]]

@@ -6,10 +6,10 @@ import subprocess
 from pathlib import Path
 
 from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, error_of, main, port_of, run, start, stop
+from lib.manual import prose
 from lib.tool import config, init, run_nodes, start_alone, tool
 from processes import WAIT_S, kill, spawn, wait_for
 
-MANUAL = SOURCE / "conf/manual"
 JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb", "lease", "replicas", "allkeys-lru",
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
 REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
@@ -42,7 +42,7 @@ def assert_alike(*arguments):
 
 
 def names_in(page, heading):
-    rows = re.findall(r"^\| (.*?) \|", (MANUAL / page).read_text().partition(heading)[2], re.MULTILINE)
+    rows = re.findall(r"^\| (.*?) \|", prose(page).partition(heading)[2], re.MULTILINE)
     return [name for name in re.findall(r"`([\w.-]+)[` ]", " ".join(rows)) if name not in NEW_NAMES]
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, fails, main, run, start, stop, with_port
+from lib.manual import command
 from lib.tool import config, init, tool
 from processes import WAIT_S, kill, launch, nodes, spawn, wait_for
 
@@ -135,9 +136,8 @@ def a_sanitizer_keeps_its_report():
 
 def recipe(folder, index, term, before=None):
     """Returns the arguments of the manual's command."""
-    line = re.search(r"mailraftd (--history .*--committed .*)", (SOURCE / "conf/manual/troubleshooting.md").read_text())
     words = {"/var/lib/mailraft": folder, "4711": str(before or index), "4711:3": f"{index}:{term}"}
-    return [words.get(word, word) for word in shlex.split(line[1])]
+    return [words.get(word, word) for word in shlex.split(command("troubleshooting.md", "--committed"))[1:]]
 
 
 def write_until_the_crash(connect):

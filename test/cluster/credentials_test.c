@@ -636,12 +636,10 @@ Test(credentials, a_host_name_with_a_final_dot_fits_its_certificate)
 
 #define MOUNTED_PASSWORD "\"requirepass\":{\"file\":\"mount{id}/password\"}"
 
-/* Runs a step of the manual's recipe on the files "password" and "secret". */
-static void run_recipe(int step)
+/* Runs the manual's code block that contains this text, on the files "password" and "secret". */
+static void run_recipe(const char *text)
 {
-    shell("line=$(sed -n '/^First add a line/,/^## From/s/^    //p' $2/conf/manual/security.md | sed -n %dp); "
-          "eval \"${line:?}\"",
-          step);
+    shell("line=$($2/test/cluster/lib/block $2/conf/manual/security.md '%s'); eval \"${line:?}\"", text);
 }
 
 /* Gives a node these two files as Kubernetes does: in a new folder, to which it then turns a symbolic link. */
@@ -706,7 +704,7 @@ Test(credentials, the_recipe_changes_password_and_secret_while_clients_write_and
     cluster_await_birth(cluster);
     struct load *load = load_start_with_password(cluster, 3, "sesame");
     for (int step = 1; step <= 2; step++) {
-        run_recipe(step);
+        run_recipe(step == 1 ? "for file in password" : "sed -i");
         if (step == 2) { /* all nodes still accept both passwords */
             read_password(password);
             load_change_password(load, password);
@@ -747,12 +745,12 @@ Test(credentials, the_recipe_changes_the_password_in_a_secret_of_kubernetes)
     await_metric("passwords", 1);
     redisContext *client = serving_connect(cluster, 1);
     assert_answer(client, "OK", "AUTH sesame");
-    run_recipe(1);
+    run_recipe("for file in password");
     mount_files(1);
     cluster_expect(cluster, 1, "Reloaded the credentials certificate=0 password=2 secret=2");
     cluster_expect(cluster, 1, "The file of requirepass has two lines");
     await_metric("cluster_secrets", 2);
-    run_recipe(2);
+    run_recipe("sed -i");
     read_password(password);
     cr_assert(logs_in("sesame") && logs_in(password) && !logs_in(""));
     mount_files(1);

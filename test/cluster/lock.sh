@@ -41,7 +41,7 @@ runs_commands_one_at_a_time_with_growing_tokens() {
     echo 'echo $* >>ran' | tee migrate >make-report
     chmod +x migrate make-report
     cp node1.json mailraft.json
-    PATH=$PWD:$PATH bash -ec "$(grep '^    mailraft lock' "$MANUAL/locks.md")"
+    PATH=$PWD:$PATH bash -ec "$("$BLOCK" "$MANUAL/locks.md" 'mailraft lock migration')"
     [[ $(paste -sd , ran) == "--all,--token $(cli GET report:number)" ]]
 }
 
@@ -173,7 +173,7 @@ ends_the_command_in_time_if_the_tool_or_its_guard_is_stopped_or_killed() {
 }
 
 needs_only_the_rights_in_the_manual_and_refuses_what_is_no_lock() {
-    read -ra rights < <(sed -n 's/.*A user needs.*`\(.*\)`.*/\1/p' "$MANUAL/locks.md")
+    read -ra rights < <(grep -o '`+[^`]*`' "$MANUAL/locks.md" | tr -d '`')
     cli ACL SETUSER cron on '>secret' '~job' '~job:number' "${rights[@]}"
     REDISCLI_AUTH=secret lock --user cron job -- true 2>said
     [[ ! -s said ]]

@@ -5,6 +5,7 @@ import socket
 import subprocess
 from pathlib import Path
 
+from lib.manual import command
 from lib.mover import (FAR_MS, FOLDER, NODE, SPARE, WAIT_S, Server, assert_holds, await_end, draw, fill, library, main,
                        move, node, picture, start_following, start_mover, start_server, wait_for)
 from processes import MORTAL
@@ -96,7 +97,7 @@ def a_user_with_a_prefix_fills_a_target() -> None:
     origin, other = start_server("redis7"), start_server("redis7")
     fill(origin, [1000])
     data = picture(origin)
-    rights = Path("conf/manual/moving-data.md").read_text().split("ACL SETUSER mover ")[1].split("\n")[0]
+    rights = command("moving-data.md", "ACL SETUSER mover ").partition(" mover ")[2]
     for target in (node, other):
         target("ACL", "SETUSER", "mover", *rights.replace("shop:", "1000").split())
         url = target.url.replace("//", "//mover:secret@")

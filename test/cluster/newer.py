@@ -4,6 +4,7 @@ import itertools
 import re
 import socket
 
+from lib.manual import prose
 from lib.mover import NODE, draw, main, start_server, step, wait_for
 
 
@@ -381,8 +382,7 @@ def commands_of(port):
 def listed_as_missing(names):
     """Reads the manual's table. Between two commas are either commands, or a container and some of its subcommands. A
     container alone stands for all of them."""
-    with open("conf/manual/commands.md") as file:
-        section = file.read().split("## Missing commands")[1].split("\n## ")[0]
+    section = prose("commands.md").split("## Missing commands")[1].split("\n## ")[0]
     listed = set()
     for commands, reason in re.findall(r"^\| ([A-Z][^|]*) \|([^|]*)\|$", section, re.MULTILINE):
         assert reason.strip(), commands

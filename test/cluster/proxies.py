@@ -2,20 +2,18 @@
 
 To the others, a paused node looks like a dead one whose connections the proxies keep open."""
 import json
-import re
 import shutil
 import signal
-import textwrap
 import time
 from pathlib import Path
 
 from lib.daemon import MAILRAFTD, SOURCE, client, fails, main
+from lib.manual import block
 from lib.nodes import configure, member, page, run_nodes
 from processes import nodes, poll, spawn, wait_for
 
 HAPROXY = SOURCE / ".build/tools/haproxy"
-PAGE = (SOURCE / "conf/manual/production.md").read_text()
-PROXY = textwrap.dedent(re.search(r"^    listen peers\n(    .*\n)+", PAGE, re.MULTILINE)[0])
+PROXY = block("production.md", "listen peers")
 SILENCE_S = 20
 proxies = {}
 

@@ -1,18 +1,16 @@
 """sharding.py TEST - runs two clusters behind nutcracker, as in conf/manual/production.md. It is run as lone.py is."""
 import itertools
 import json
-import re
-import textwrap
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib.daemon import MAILRAFTD, SOURCE, client, fails, main
+from lib.manual import block
 from processes import end, spawn, wait_for
 
 TOOLS = SOURCE / ".build/tools"
-PAGE = (SOURCE / "conf/manual/production.md").read_text()
-PROXY = textwrap.dedent(re.search(r"^    sessions:\n(    .*\n)+", PAGE, re.MULTILINE)[0])
+PROXY = block("production.md", "auto_eject_hosts")
 CLUSTERS = 6400, 6500  # the ports of HAProxy. Node N's port for clients is that plus N
 IDS = 1, 2, 3
 running = {}  # the processes by their ports for clients

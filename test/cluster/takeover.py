@@ -13,8 +13,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from lib.daemon import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, SOURCE, client, listens, main, meaning, port_of, refused,
+from lib.daemon import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, client, listens, main, meaning, port_of, refused,
                         run, start, start_redis, stop, stop_redis)
+from lib.manual import block
 from processes import WAIT_S, end, spawn, wait_for
 
 NEWER_SERVERS = str(CLIENTS / "redis/bin/redis-server"), str(CLIENTS / "valkey/bin/valkey-server")
@@ -343,8 +344,7 @@ def a_restart_says_pong_only_when_it_serves() -> None:
 # ---- The way back ----
 
 def go_back_to(program: str, dialect: str) -> None:
-    page = (SOURCE / "conf/manual/redis-server.md").read_text().partition("## Back to Redis")[2]
-    export, swap = re.findall(r"(?:^    .*\n)+", page, re.MULTILINE)
+    export, swap = block("redis-server.md", "--for redis"), block("redis-server.md", "cp dump.rdb appendonly.aof")
     export = export.replace("--for redis", f"--for {dialect}").replace("mailraft-move", MOVER)
     entry = {"disputed": "v" * 16378}
     for setting in "yes", "no":

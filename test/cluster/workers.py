@@ -5,15 +5,15 @@ $ROUNDS sets the length of the tests. The nodes have the default timeouts, so th
 Only the tests of planned restarts have scheduled and retried jobs, because a fault may lose these: Sidekiq moves them
 with two commands, and Celery holds them in memory."""
 import os
-import re
 import shlex
 import signal
 import time
 from pathlib import Path
 
 from lib.applications import AHEAD, ALL_KINDS, WORKERS, Applications
-from lib.daemon import MAILRAFTD, SOURCE, client, main, start, stop
+from lib.daemon import MAILRAFTD, client, main, start, stop
 from lib.hosts import add_bridge, add_host, host, run
+from lib.manual import quoted
 from lib.tool import config, recipe_for_queues, tool
 from processes import end, kill, nodes, spawn
 
@@ -177,8 +177,7 @@ def flush():
     for worker in bull.workers:
         end(worker)
     user.unlink(*user.keys("bull:*"))
-    page = (SOURCE / "conf/manual/history.md").read_text()
-    undo(*shlex.split(re.search(r"mailraft undo 4711 (--replace[^`]*)", page)[1]))
+    undo(*shlex.split(quoted("history.md", "mailraft undo 4711 --replace"))[3:])
     bull.workers = [bull.start("worker", i) for i in range(WORKERS)]
     applications.make_busy()
     for _ in range(2):

@@ -6,13 +6,13 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main, meaning, refused, run, start, stop
+from lib.daemon import MAILRAFT, MAILRAFTD, client, main, meaning, refused, run, start, stop
+from lib.manual import block, command, prose
 from lib.nodes import configure, leader, member, run_nodes
 from lib.tool import config, init, run_nodes as run_made, tool
 from processes import WAIT_S, kill, launch, nodes, wait_for
 
-PAGE = (SOURCE / "conf/manual/zones.md").read_text()
-PRODUCTION = (SOURCE / "conf/manual/production.md").read_text()
+PRODUCTION = prose("production.md")
 HOSTS = ["127.0.0.1"] * 3
 
 
@@ -29,8 +29,8 @@ def zone_findings(*words):
 
 
 def the_cluster_of_the_manual_is_led_by_its_first_node():
-    words = re.search(r"^    mailraft init (.*) raft1 raft2 raft3$", PAGE, re.MULTILINE)[1].split()
-    keys = json.loads("{" + "".join(re.findall(r'^    (".*,)$', PAGE, re.MULTILINE))[:-1] + "}")
+    words = re.fullmatch("mailraft init (.*) raft1 raft2 raft3", command("zones.md", "mailraft init"))[1].split()
+    keys = json.loads("{" + block("zones.md", '"priority"').rstrip(",\n") + "}")
     timeouts = re.findall(r"^\| .* \| (\d+) to (\d+) \| (\d+) \|$", PRODUCTION, re.MULTILINE)[1:]  # not the default
     ids = init(*words, *HOSTS)
     for id, (least, most, heartbeat) in zip(ids, timeouts, strict=True):

@@ -3,15 +3,16 @@
 For each call it prints "incr returned N", "incr raised at once: ERROR", or "incr raised after falling back". The last
 means that django-redis has taken an error reply as a reason to try GET and SET. An empty PAGE means no lines."""
 
-import re
 import sys
-import textwrap
 import traceback
 from pathlib import Path
 
 import redis
 from django.conf import settings
 from django.core.cache import cache
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lib.manual import block
 
 
 def has_fallen_back(error):
@@ -21,8 +22,7 @@ def has_fallen_back(error):
 
 page, port = sys.argv[1:]
 if page:
-    (lines,) = re.findall(r"^    import redis\n(?:    .*\n)+", Path(page).read_text(encoding="utf-8"), re.MULTILINE)
-    exec(textwrap.dedent(lines), {})
+    exec(block(Path(page).resolve(), "EXCEPTION_CLASSES"), {})
 
 url = f"redis://127.0.0.1:{port}/0"
 settings.configure(CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": url}})

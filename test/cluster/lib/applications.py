@@ -6,14 +6,13 @@ at its first attempt, and the library repeats it after a short delay. The produc
 acknowledged a job, and "failed N" otherwise. Celery's worker prints "received N" as soon as it has a job. $CONNECT has
 the manual's lines, if any."""
 import os
-import re
 import subprocess
-import textwrap
 import threading
 from collections import Counter
 from pathlib import Path
 
 from lib.daemon import CLIENTS, SOURCE
+from lib.manual import block
 from processes import poll, spawn
 
 PYTHON = CLIENTS / "python/bin/python3"
@@ -29,8 +28,9 @@ ALL_KINDS = "plain", "scheduled", "plain", "retried", "plain"
 
 
 def lines_for(name):
-    page = (SOURCE / "conf/manual/job-queues.md").read_text()
-    return textwrap.dedent(re.search(rf"^### {name}\n\n((?:    .*\n)+)", page, re.MULTILINE)[1])
+    texts = {"Sidekiq": "Sidekiq.configure_server", "Celery": "from celery import", "RQ": "from rq import",
+             "BullMQ": "enableTLSForSentinelMode"}
+    return block("job-queues.md", texts[name])
 
 
 class Application:

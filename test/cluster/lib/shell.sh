@@ -8,6 +8,7 @@ exec >&2 8>&2
 BASH_XTRACEFD=8 # so the trace stays out of the standard error that a step collects
 WAIT_S=600 # shell.c ends the script sooner, unless it makes progress
 MANUAL=$PWD/conf/manual
+BLOCK=$PWD/test/cluster/lib/block
 PATH=$(dirname "$(realpath "$MAILRAFTD")"):$PATH
 read -ra PORT <<<"- $3"
 read -ra PID <<<"- $4"

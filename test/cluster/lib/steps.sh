@@ -3,14 +3,15 @@
 # shellcheck source=/dev/null
 . "$(dirname "${BASH_SOURCE[0]}")/await.sh"
 
+BLOCK=$(realpath "$(dirname "${BASH_SOURCE[0]}")/block")
+
 fail() {
     echo "$*" >&2
     exit 1
 }
 
 block() { # block PAGE TEXT: prints the first block of code that contains the text. PAGE is a name such as "install".
-    awk -v RS= -v text="$2" '/^    / && index($0 "\n", text) {print; found = 1; exit} END {exit !found}' \
-        "$MANUAL/$1.md" || fail "$1 has no block with $2"
+    "$BLOCK" "$MANUAL/$1.md" "$2" || exit
 }
 
 # ---- Warnings ----

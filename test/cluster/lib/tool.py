@@ -1,11 +1,11 @@
 """Runs the tool, and the clusters that its init makes."""
 import json
-import re
 import shlex
 import subprocess
 from pathlib import Path
 
-from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, start
+from lib.daemon import MAILRAFT, MAILRAFTD, start
+from lib.manual import command
 from processes import WAIT_S, launch, wait_for
 
 
@@ -19,9 +19,7 @@ def tool(*words, status=0):
 
 def recipe_for_queues():
     """Returns the options of the manual's command that undoes a flush of job queues."""
-    page = (SOURCE / "conf/manual/history.md").read_text().partition("# Job queues")[2].replace("\\\n", " ")
-    options, = re.findall(r"^ *mailraft undo 4711(.*)", page, re.MULTILINE)
-    return shlex.split(options)
+    return shlex.split(command("history.md", "mailraft undo 4711 --merge"))[3:]
 
 
 def start_alone(*words):

@@ -15,6 +15,7 @@
 #include "check.h"
 #include "storage/segment.h"
 #include "store/call.h"
+#include "unit/lib/markdown.h"
 
 /* A folder for one config. The end of the test removes it. */
 static char folder[] = "/tmp/mailraft-config-XXXXXX";
@@ -161,8 +162,7 @@ static size_t figure_in_manual(const char *words, int column)
     char line[1024];
     size_t figures[3];
     bool is_found = false;
-    FILE *page = fopen("conf/manual/memory.md", "r");
-    cr_assert_not_null(page);
+    FILE *page = markdown_open_prose("conf/manual/memory.md");
     while (!is_found && fgets(line, sizeof line, page) != NULL)
         is_found = strstr(line, words) != NULL &&
                    sscanf(line, "|%*[^|]| %zu | %zu | %zu |", &figures[0], &figures[1], &figures[2]) == 3;

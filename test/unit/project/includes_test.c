@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "unit/lib/markdown.h"
+
 #define FOLDERS_PAGE "src/README.md"
 #define FOLDERS_MAX  32
 #define NAME_BYTES   32
@@ -23,8 +25,7 @@ static struct order top_folders, redis_layers;
 /* Reads the table below a heading. prefix: what comes before the folder's name in a row. */
 static void read_order(struct order *order, const char *heading, const char *prefix)
 {
-    FILE *page = fopen(FOLDERS_PAGE, "r");
-    cr_assert_not_null(page, "tests run from the top folder");
+    FILE *page = markdown_open_prose(FOLDERS_PAGE);
     char line[1024], slash;
     bool is_inside = false;
     order->count = 0;

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "unit/lib/markdown.h"
+
 /* Turns the line of a heading into its anchor: "## Why did it change?" becomes "why-did-it-change". */
 static void make_anchor(char *line)
 {
@@ -25,9 +27,9 @@ static void make_anchor(char *line)
 
 static bool has_anchor(const char *path, const char *anchor)
 {
-    FILE *page = fopen(path, "r");
-    if (page == NULL)
+    if (access(path, F_OK) != 0)
         return false;
+    FILE *page = markdown_open_prose(path);
     char *line = NULL;
     size_t capacity = 0;
     bool found = false;
@@ -58,8 +60,7 @@ static bool resolves(const char *page, const char *link)
 /* Follows all relative links of a page, and returns how many there are. */
 static int follow_links(const char *path)
 {
-    FILE *page = fopen(path, "r");
-    cr_assert_not_null(page, "cannot read %s", path);
+    FILE *page = markdown_open_prose(path);
     char *line = NULL;
     size_t capacity = 0;
     int count = 0;
@@ -124,8 +125,7 @@ static int count_cells(const char *line)
  * many tables there are. */
 static int check_tables(const char *path)
 {
-    FILE *page = fopen(path, "r");
-    cr_assert_not_null(page, "cannot read %s", path);
+    FILE *page = markdown_open_prose(path);
     char *line = NULL;
     size_t capacity = 0;
     int count = 0, rows = 0, width = 0;
@@ -158,7 +158,7 @@ Test(markdown, every_table_is_a_table)
 }
 
 /* Returns how many lines of a page speak of commits, feature levels, formats or older versions. Fails at the first such
- * line, unless the page is that on upgrading. */
+ * line outside code blocks, unless the page is about upgrading or versions. */
 static int count_lines_on_versions(const char *path)
 {
     regex_t words;
@@ -166,15 +166,15 @@ static int count_lines_on_versions(const char *path)
                          "feature level|(level|format) [0-9]|version 0\\.|\\<[0-9]*[a-f][a-f]*[0-9][0-9a-f]{3,}\\>",
                          REG_EXTENDED | REG_NOSUB),
                  0);
-    FILE *page = fopen(path, "r");
-    cr_assert_not_null(page, "cannot read %s", path);
+    FILE *page = markdown_open_prose(path);
     char *line = NULL;
     size_t capacity = 0;
     int count = 0;
     while (getline(&line, &capacity, page) > 0) {
         if (regexec(&words, line, 0, NULL, 0) != 0 || strstr(line, "`Raising the feature level") != NULL)
             continue;
-        cr_assert_str_eq(path, "conf/manual/upgrading.md", "%s speaks of versions: %s", path, line);
+        cr_assert(strcmp(path, "conf/manual/upgrading.md") == 0 || strcmp(path, "conf/manual/versions.md") == 0,
+                  "%s speaks of versions: %s", path, line);
         count++;
     }
     free(line);
@@ -183,7 +183,7 @@ static int count_lines_on_versions(const char *path)
     return count;
 }
 
-Test(markdown, only_the_page_on_upgrading_speaks_of_commits_levels_and_formats)
+Test(markdown, only_the_pages_on_upgrading_and_versions_speak_of_commits_levels_and_formats)
 {
     cr_assert_geq(sum_over(MANUAL, count_lines_on_versions), 5);
 }
@@ -212,8 +212,62 @@ Test(markdown, the_words_of_operators_are_in_the_index_and_on_their_page)
     for (size_t i = 0; i < sizeof SUBJECTS / sizeof *SUBJECTS; i++) {
         const char *words = SUBJECTS[i].words, *page = SUBJECTS[i].page;
         char line[256];
-        snprintf(line, sizeof line, "cd conf/manual && grep -qiw '%s' %s.md && grep -q '(%s.md).*%s' README.md", words,
+        snprintf(line, sizeof line, "cd conf/manual && grep -qiw '%s' %s.md && grep -qi '(%s.md).*%s' README.md", words,
                  page, page, words);
         cr_expect_eq(system(line), 0, "%s", line);
     }
+}
+
+#define SAMPLE                                                                                                         \
+    "# Title\n\n1. Step:\n\n   ```sh\n   # comment\n\n   | cell |\n     run [a](b)\n   ```\n\n"                        \
+    "```console\n$ ask \\\n  more\nreply\n$ done\n```\n\n    # old\n    style\n\nText\n    continued\n"
+
+/* Runs a shell command in a new directory that has SAMPLE as page.md, and returns its output. $top is the checkout. */
+static const char *run_on_sample(const char *command)
+{
+    static char output[2000];
+    char line[1000];
+    cr_assert_eq(setenv("SAMPLE", SAMPLE, 1), 0);
+    snprintf(line, sizeof line,
+             "top=$PWD; cd $(mktemp -d) && trap 'rm -r $PWD' EXIT && printf %%s \"$SAMPLE\" >page.md && %s", command);
+    FILE *shell = popen(line, "r");
+    cr_assert_not_null(shell);
+    output[fread(output, 1, sizeof output - 1, shell)] = '\0';
+    cr_assert_eq(pclose(shell), 0, "%s", command);
+    return output;
+}
+
+Test(markdown, the_prose_of_a_page_has_none_of_its_code_blocks)
+{
+    char path[] = "/tmp/mailraft-page-XXXXXX", line[100], prose[100] = "";
+    int fd = mkstemp(path);
+    cr_assert_eq(write(fd, SAMPLE, strlen(SAMPLE)), (ssize_t)strlen(SAMPLE));
+    FILE *page = markdown_open_prose(path);
+    while (fgets(line, sizeof line, page) != NULL)
+        if (line[strspn(line, " ")] != '\n')
+            strncat(prose, line, sizeof prose - strlen(prose) - 1);
+    cr_assert_str_eq(prose, "# Title\n1. Step:\nText\n    continued\n");
+    cr_assert(fclose(page) == 0 && close(fd) == 0 && unlink(path) == 0);
+}
+
+Test(markdown, shell_and_python_tests_find_the_same_code_blocks)
+{
+    static const char *const FINDERS[] = {
+        "$top/test/cluster/lib/block", "env PYTHONPATH=$top/test/cluster/lib /usr/bin/python3 -Bc 'import manual, sys; "
+                                       "print(manual.block(*sys.argv[1:]), end=\"\")'"};
+    for (size_t i = 0; i < sizeof FINDERS / sizeof *FINDERS; i++) {
+        char line[500];
+        snprintf(line, sizeof line,
+                 "for text in run ask style reply continued; do %s $PWD/page.md $text 2>/dev/null || echo none; done",
+                 FINDERS[i]);
+        cr_assert_str_eq(run_on_sample(line),
+                         "# comment\n\n| cell |\n  run [a](b)\nask \\\n  more\ndone\n# old\nstyle\nnone\nnone\n");
+    }
+}
+
+Test(markdown, a_man_page_shows_a_fenced_block_as_it_is)
+{
+    const char *page = run_on_sample("awk -f $top/bin/manual.awk -v page=a.1 -v sections=Title page.md");
+    cr_assert_not_null(strstr(page, ".EX\n\\&# comment\n\\&\n\\&| cell |\n\\&  run [a](b)\n.EE\n"), "%s", page);
+    cr_assert(strstr(page, "```") == NULL && strstr(page, "COMMENT") == NULL, "%s", page);
 }

@@ -7,15 +7,9 @@
 
 #include "admin/json_fields.h"
 #include "mailraftd/config.h"
+#include "unit/lib/markdown.h"
 
 #define LINE_BYTES 1024
-
-static FILE *open_page(const char *path)
-{
-    FILE *file = fopen(path, "r");
-    cr_assert_not_null(file, "Couldn't open %s", path);
-    return file;
-}
 
 /* Returns whether a text has this name in backticks. */
 static bool has_name(const char *text, const char *name, size_t size)
@@ -43,7 +37,7 @@ static const char *next_row(FILE *page, char line[LINE_BYTES])
 /* Returns the second cell of the manual's row that has this name, or NULL. */
 static const char *find_cell(const char *name, size_t size, char line[LINE_BYTES], bool is_for_config_set)
 {
-    FILE *page = open_page("conf/manual/settings.md");
+    FILE *page = markdown_open_prose("conf/manual/settings.md");
     const char *cell;
     while ((cell = next_row(page, line)) != NULL &&
            !(has_name(line, name, size) && (strncmp(cell, "The ", 4) == 0) == is_for_config_set))
@@ -94,7 +88,7 @@ static bool is_known(const char *name, size_t size)
 
 Test(settings_table, the_manual_has_no_other_setting)
 {
-    FILE *page = open_page("conf/manual/settings.md");
+    FILE *page = markdown_open_prose("conf/manual/settings.md");
     char line[LINE_BYTES];
     int count = 0;
     while (next_row(page, line) != NULL)

@@ -1,0 +1,48 @@
+"""Reads the manual for the tests that run it. `block` in this directory does the same for shell scripts.
+
+A page is a file name in conf/manual, or an absolute path. Code blocks may be fenced or indented."""
+import re
+import textwrap
+from pathlib import Path
+from typing import NamedTuple
+
+MANUAL = Path(__file__).resolve().parents[3] / "conf/manual"
+BLOCK = re.compile(r"^ *```(?P<language>\w*)\n(?P<fenced>(?:.*\n)*?) *```$|(?<=\n\n)(?P<indented>(?:    .*\n)+)", re.M)
+# An indented block that begins with a fence is a fenced block in a nested list, and the first alternative takes it.
+
+
+class Block(NamedTuple):
+    language: str  # empty for an indented block
+    code: str      # without the indentation that all its lines share
+
+
+def blocks(page):
+    return [Block(found["language"] or "", textwrap.dedent(found["fenced"] or found["indented"] or ""))
+            for found in BLOCK.finditer((MANUAL / page).read_text())]
+
+
+def block(page, text):
+    """Returns the first block that contains the text. Of a console block, it returns only the commands."""
+    for language, code in blocks(page):
+        if language == "console":
+            code = "".join(re.findall(r"^\$ ((?:.*\\\n)*.*\n)", code, re.M))
+        if text in "\n" + code:
+            return code
+    raise AssertionError(f"{page} has no code block with {text!r}")
+
+
+def command(page, text):
+    """Returns the first command in a code block that contains the text, with its continuation lines joined."""
+    return next(line for line in block(page, text).replace("\\\n", " ").splitlines() if text in line)
+
+
+def prose(page):
+    """Returns the page without its code blocks, so that their contents cannot pass for headings or tables."""
+    return BLOCK.sub("", (MANUAL / page).read_text())
+
+
+def quoted(page, text):
+    """Returns the first inline code that begins with the text."""
+    found = re.search(f"`({re.escape(text)}[^`]*)`", prose(page))
+    assert found, f"{page} does not quote {text!r}"
+    return found[1]
