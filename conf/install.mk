@@ -19,7 +19,7 @@ manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)'
 # The documents keep their folders, because they link to each other.
 TEST_DOCUMENTS = test/*.md test/bench/*.md test/bench/*.svg test/known_faults.tsv
 DOCUMENTS = README.md LICENSE src/*.md src/library/examples/* include/mailraft/*.h $(TEST_DOCUMENTS) conf/Dockerfile \
-            $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
+            $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|svg\|cfg\|ya?ml\|tpl\|txt\)' -print)
 
 # Lua is always linked statically. Its header ends with its licence.
 LUA_NOTICE = $(CC) -E -C -P -include lua5.1/lua.h -x c /dev/null | \

@@ -13,25 +13,20 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFTD, SOURCE, client, main
+from lib.manual import block, command
 from lib.nodes import configure, error_of, leader, member, run_nodes
 from lib.tool import tool
 from processes import WAIT_S, kill, launch, nodes, spawn, wait_for
 
-README = (SOURCE / "README.md").read_text()
-OUTBOX = (SOURCE / "conf/manual/outbox-and-timers.md").read_text()
-
-
-def block(page, text):
-    """Returns the indented lines around a text."""
-    return next(lines for lines in re.findall(r"(?:^    .*\n)+", page, re.M) if text in lines)
+README = SOURCE / "README.md"
 
 
 def send(id, text, replacements=None):
     """Sends a block of the manual to a node, with some words replaced. Returns the replies."""
     user = member(id, single_connection_client=True)
     user.response_callbacks.clear()
-    return [user.execute_command(*((replacements or {}).get(word, word) for word in shlex.split(command)))
-            for command in re.split(r"\n(?=    \S)", block(OUTBOX, text))]
+    return [user.execute_command(*((replacements or {}).get(word, word) for word in shlex.split(line)))
+            for line in re.split(r"\n(?=\S)", block("outbox-and-timers.md", text))]
 
 
 def take_events(id, worker, idle_ms):
@@ -71,8 +66,7 @@ def the_readme_starts_three_nodes_and_follows_their_logs():
     shutil.copytree(SOURCE / "conf", "conf")
     Path("bin").mkdir()
     Path("bin/mailraftd").symlink_to(MAILRAFTD)
-    stop = re.search(r"\$ (kill .*\n)", README)[1]
-    shell = spawn("bash", "-c", block(README, "conf/node1.json") + stop + "wait", log="screen")
+    shell = spawn("bash", "-c", block(README, "bin/mailraftd") + block(README, "kill ") + "wait", log="screen")
     for id in 1, 2, 3:
         await_on_screen(f"node={id} .*(Leader!|Following leader)")
     wait_for("a write", lambda: client(6401).set("color", "blue"))
@@ -138,8 +132,7 @@ def an_erased_record_is_in_no_file_of_the_restored_cluster():
         tool("backup", "clean.snap", "--config", "1.json")
         return int(subprocess.run(search, capture_output=True, timeout=WAIT_S).stdout)
 
-    page = (SOURCE / "conf/manual/backup-and-restore.md").read_text()
-    search = shlex.split(re.search(r"grep .* clean\.snap", page)[0])
+    search = shlex.split(command("backup-and-restore.md", "grep -c"))
     record = search[-2]
     configure(3, history_ms=86400000, segment_bytes="1mb", max_entry_bytes="256kb")
     run_nodes(1, 2, 3)
