@@ -63,12 +63,12 @@ is_fenced {
 }
 
 !wanted || /^\|-/   { next }
-/^$/                { print ".PP"; in_table = 0; next }
+/^$/                { print ".PP"; in_table = in_text = 0; next }
 /^\|/ && !in_table  { in_table = split($0, columns, / *\| */); next }
 /^\|/               { print_row(); next }
-/^    /             { print ".EX\n" escape(substr($0, 5)) "\n.EE"; next }
+/^    / && !in_text { print ".EX\n" escape(substr($0, 5)) "\n.EE"; next }
 /^(-|[0-9]+\.) /    { print ".IP " ($1 == "-" ? "\\(bu" : $1) " 3"; $1 = "" }
-                    { print prose($0) }
+                    { print prose($0); in_text = 1 }
 
 END {
     print ".SH SEE ALSO\n.BR " (name == "mailraftd" ? "mailraft.json (5)" : "mailraftd (8)") "\n.PP"

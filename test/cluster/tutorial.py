@@ -68,7 +68,7 @@ def each_step_of_the_tutorial_prints_what_it_shows():
     for (language, commands), following in zip(steps, [*steps[1:], None]):
         if language != "sh" or BUILDING.match(commands):
             continue
-        commands = re.sub(r"(?<=mailraft undo )\d+", str(index), commands)
+        commands = commands.replace("INDEX", str(index))
         if "mailraft why" in commands:
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
                     re.search("<(http://.*?)>", prose(PAGE))[1]) as page:

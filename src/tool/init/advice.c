@@ -253,7 +253,7 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
     if (tool_flag(tool, "queues"))
         advise_queues(tool);
     tool_say(tool,
-             "\nKeep %s, which --renew and --add need. Keep its " SETUP_CA_KEY
+             "\nKeep the directory %s for --renew and --add. Keep its " SETUP_CA_KEY
              " secret: that key can issue node certificates.",
              setup->folder);
 }

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 MANUAL = Path(__file__).resolve().parents[3] / "conf/manual"
-BLOCK = re.compile(r"^ *```(?P<language>\w*)\n(?P<fenced>(?:.*\n)*?) *```$|(?<=\n\n)(?P<indented>(?:    .*\n)+)", re.M)
-# An indented block that begins with a fence is a fenced block in a nested list, and the first alternative takes it.
+# A fence comes first, because one in a nested list would also pass for the start of an indented block.
+BLOCK = re.compile(r"^ *```(?P<language>.*)\n(?P<fenced>(?:.*\n)*?) *```$|(?<=\n\n)(?P<indented>(?:    .*\n)+)", re.M)
 
 
 class Block(NamedTuple):

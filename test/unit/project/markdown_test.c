@@ -131,7 +131,8 @@ static int check_tables(const char *path)
     int count = 0, rows = 0, width = 0;
     bool follows_empty_line = true;
     for (int number = 1; getline(&line, &capacity, page) > 0; number++) {
-        int cells = count_cells(line);
+        const char *row = line + strspn(line, " "); /* a table in a list is indented */
+        int cells = count_cells(row);
         if (cells == 0) {
             cr_assert(rows == 0 || (rows > 2 && line[0] == '\n'), "%s:%d: the table above ends wrongly", path, number);
             rows = 0;
@@ -140,7 +141,7 @@ static int check_tables(const char *path)
             width = cells;
             count++;
         } else {
-            bool is_rule = line[strspn(line, "|-:")] == '\n';
+            bool is_rule = row[strspn(row, "|-:")] == '\n';
             cr_assert_eq(is_rule, rows == 2, "%s:%d: a table's second line must be its only rule", path, number);
             cr_assert_eq(cells, width, "%s:%d: %d cells in a table of %d", path, number, cells, width);
         }
@@ -219,8 +220,8 @@ Test(markdown, the_words_of_operators_are_in_the_index_and_on_their_page)
 }
 
 #define SAMPLE                                                                                                         \
-    "# Title\n\n1. Step:\n\n   ```sh\n   # comment\n\n   | cell |\n     run [a](b)\n   ```\n\n"                        \
-    "```console\n$ ask \\\n  more\nreply\n$ done\n```\n\n    # old\n    style\n\nText\n    continued\n"
+    "# Title\n\n1. Step:\n\n   ```c++\n   # comment\n\n   | cell |\n     run [a](b)\n   ```\n\n"                       \
+    "```console\n$ ask \\\n  more\nreply\n$ done\n```\n\n      # old\n    style\n\nText\n    continued\n"
 
 /* Runs a shell command in a new directory that has SAMPLE as page.md, and returns its output. $top is the checkout. */
 static const char *run_on_sample(const char *command)
@@ -261,7 +262,7 @@ Test(markdown, shell_and_python_tests_find_the_same_code_blocks)
                  "for text in run ask style reply continued; do %s $PWD/page.md $text 2>/dev/null || echo none; done",
                  FINDERS[i]);
         cr_assert_str_eq(run_on_sample(line),
-                         "# comment\n\n| cell |\n  run [a](b)\nask \\\n  more\ndone\n# old\nstyle\nnone\nnone\n");
+                         "# comment\n\n| cell |\n  run [a](b)\nask \\\n  more\ndone\n  # old\nstyle\nnone\nnone\n");
     }
 }
 
