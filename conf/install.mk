@@ -7,11 +7,11 @@ DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 TO            = $(DESTDIR)$(PREFIX)
 TOOL_PAGES    = tool production install backup-and-restore history locks
 DATA_SECTIONS = Making a backup|Restoring a backup|Undoing a flush|Running a command under a lock
-TOOL_SECTIONS = The tool mailraft|The checklist|The folders of mailraft init|$(DATA_SECTIONS)
-MAN1_SECTIONS = Copying|Append-only files|Following a live Redis|The options of the mover
+TOOL_SECTIONS = The tool mailraft|The production checklist|Files and options of mailraft init|$(DATA_SECTIONS)
+MAN1_SECTIONS = Copy a dataset|Import append-only files|Migrate a running Redis|Options
 MAN8_PAGES    = command-line redis-server install upgrading
-MAN8_SECTIONS = Command line|A lone node|The directives|The data of a Redis|The service|Stopping and upgrading
-MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them|Changing a password
+MAN8_SECTIONS = Command line|Standalone nodes|The directives|Importing Redis data|The systemd service|Stopping and upgrading
+MAN5_SECTIONS = Settings|Setting up passwords|Setting up certificates|Renewing certificates|Changing a password
 # $(call manual,PAGE,SUMMARY,SOURCES,SECTIONS) makes a man page from these sections of these pages of conf/manual.
 manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
              -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
