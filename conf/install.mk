@@ -6,7 +6,7 @@ DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 
 TO            = $(DESTDIR)$(PREFIX)
 TOOL_PAGES    = tool production install backup-and-restore history locks
-DATA_SECTIONS = Making a backup|Restoring a backup|Undoing a flush|Running a command under a lock
+DATA_SECTIONS = Taking a backup|Restoring a backup|Undoing a flush|Running a command under a lock
 TOOL_SECTIONS = The tool mailraft|The production checklist|Files and options of mailraft init|$(DATA_SECTIONS)
 MAN1_SECTIONS = Copy a dataset|Import append-only files|Migrate a running Redis|Options
 MAN8_PAGES    = command-line redis-server install upgrading

@@ -12,10 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import redis
-from lib.daemon import MAILRAFTD, SOURCE, client, main
-from lib.manual import block, command
+from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main
+from lib.manual import block, command, shows
 from lib.nodes import configure, error_of, leader, member, run_nodes
-from lib.tool import tool
+from lib.tool import config, init, run_nodes as run_made, tool
 from processes import WAIT_S, kill, launch, nodes, spawn, wait_for
 
 README = SOURCE / "README.md"
@@ -77,6 +77,18 @@ def the_readme_starts_three_nodes_and_follows_their_logs():
     os.kill(int(tail), signal.SIGTERM)
     assert shell.wait(WAIT_S) == 0
     assert all(" Stopped" in Path(f".data/{id}.log").read_text() for id in (1, 2, 3))
+
+
+def the_sample_of_status_is_what_the_tool_prints():
+    def status():
+        done = subprocess.run([MAILRAFT, "status", *config(1)], capture_output=True, text=True, timeout=WAIT_S)
+        return done.stdout.replace("127.0.0.", "raft")
+
+    run_made(*init("--name", "orders", "127.0.0.1", "127.0.0.2", "127.0.0.3"))
+    tool("status", "--wait", str(WAIT_S), *config(1))
+    tool("transfer", "1", *config(1))
+    kill(2)
+    wait_for(lambda: f"the sample instead of:\n{status()}", lambda: shows(status(), block("tool.md", "ROUND TRIP")))
 
 
 def the_outbox_has_an_event_for_each_change_through_failovers():

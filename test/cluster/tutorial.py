@@ -8,7 +8,7 @@ import urllib.request
 from pathlib import Path
 
 from lib.daemon import MAILRAFT, MAILRAFTD, listens, main
-from lib.manual import blocks, prose
+from lib.manual import blocks, prose, shows
 from processes import spawn, wait_for
 
 PAGE = "tutorial.md"
@@ -45,21 +45,6 @@ class Terminal:
             wait_for(lambda: f"the sample output of {commands}instead of:\n{outputs[-1]}", fits_or_repeat)
         assert shows(outputs[-1], sample), f"{commands}printed:\n{outputs[-1]}"
         return outputs[-1]
-
-
-def shape(line):
-    """Replaces the ids, times and numbers that differ between runs. A 0 or 1 stays if it counts or names something."""
-    line = re.sub(r"\b[0-9a-f]{32}\b|\d{4}-\d\d-\d\d\S*|\d(?= is the leader)", "N", " ".join(line.split()))
-    return re.sub(r"((?:\(integer\) |kept=|[Nn]ode |tolerate |^)[01]\b)|\d[\d.]*", lambda found: found[1] or "N", line)
-
-
-def shows(output, sample):
-    """Returns whether the output has exactly the lines of the sample, in which "..." stands for any lines."""
-    def lines(text):
-        return [shape(line) for line in text.splitlines()]
-
-    pattern = "".join(r"(.*\n)*" if line == "..." else re.escape(line) + "\n" for line in lines(sample))
-    return re.fullmatch(pattern, "".join(line + "\n" for line in lines(output))) is not None
 
 
 def each_step_of_the_tutorial_prints_what_it_shows():

@@ -104,7 +104,7 @@ undo_as_a_user() { # undo_as_a_user FEATURE-LEVEL
 
     flush FLUSHALL
     cli SET later 1
-    eval "$("$BLOCK" "$MANUAL/history.md" 'mailraftd --history' |
+    eval "$(for text in '--key' '--before' 'mailraft-move --keep'; do "$BLOCK" "$MANUAL/history.md" "$text"; done |
         sed "s,/var/lib/mailraft,data1,; s/4711/$index/; s/raft1:6379/localhost:${PORT[1]}/")"
     [[ $(values a z) == 1,2 ]]
 }

@@ -21,7 +21,7 @@ SUBJECTS = {
     "long_log": ["src/storage/log_reader.*", "src/*/raft_log.*"],
     "moving": ["src/move/*", "src/rdb/*"],
     "network": ["src/mail/*"],
-    "pages": ["README.md", "conf/manual/tutorial.md", "conf/manual/outbox-and-timers.md"],
+    "pages": ["README.md", "conf/manual/tutorial.md", "conf/manual/tool.md", "conf/manual/outbox-and-timers.md"],
     "proxies": ["src/mail/arrivals.*", "src/mail/refusals.*", "src/raft/peers.*"],
     "release": ["src/store/feature.h", "src/*/configuration.*", "src/mail/hello.*", "src/storage/identity.*"],
     "sharding": ["conf/manual/production.md", "conf/haproxy.cfg"],

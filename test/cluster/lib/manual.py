@@ -46,3 +46,19 @@ def quoted(page, text):
     found = re.search(f"`({re.escape(text)}[^`]*)`", prose(page))
     assert found, f"{page} does not quote {text!r}"
     return found[1]
+
+
+def shape(line):
+    """Replaces the ids, times and numbers that differ between runs. A 0 or 1 stays if it counts or names something."""
+    line = re.sub(r"\b[0-9a-f]{32}\b|\d{4}-\d\d-\d\d\S*|\d(?= is the leader)", "N", " ".join(line.split()))
+    line = re.sub(r"\b[KMGT]iB\b", "B", line)
+    return re.sub(r"((?:\(integer\) |kept=|[Nn]ode |tolerate |^)[01]\b)|\d[\d.]*", lambda found: found[1] or "N", line)
+
+
+def shows(output, sample):
+    """Returns whether the output has exactly the lines of the sample, in which "..." stands for any lines."""
+    def lines(text):
+        return [shape(line) for line in text.splitlines()]
+
+    pattern = "".join(r"(.*\n)*" if line == "..." else re.escape(line) + "\n" for line in lines(sample))
+    return re.fullmatch(pattern, "".join(line + "\n" for line in lines(output))) is not None
