@@ -92,7 +92,7 @@ Test(settings_table, the_manual_has_no_other_setting)
     char line[LINE_BYTES];
     int count = 0;
     while (next_row(page, line) != NULL)
-        for (const char *at = line; strstr(line, "| name for") != line && (at = strchr(at, '`')) != NULL; count++) {
+        for (const char *at = line; strstr(line, "| Name for") != line && (at = strchr(at, '`')) != NULL; count++) {
             size_t size = strcspn(++at, "`");
             cr_assert(is_known(at, size), "there is no setting %.*s", (int)size, at);
             at += size + 1;
@@ -103,10 +103,10 @@ Test(settings_table, the_manual_has_no_other_setting)
 
 Test(settings_table, the_manual_has_the_restart_rule_of_each_setting)
 {
-    static const char *const RULES[] = {[RESTART_FORGETS] = "The config counts again",
-                                        [RESTART_OVERWRITES] = "The config counts if",
-                                        [RESTART_IF_CHANGED] = "The saved value stays, unless",
-                                        [RESTART_LIMITS] = "The saved value stays, and"};
+    static const char *const RULES[] = {[RESTART_FORGETS] = "The change is not saved",
+                                        [RESTART_OVERWRITES] = "The config file applies if",
+                                        [RESTART_IF_CHANGED] = "The saved value is kept, unless",
+                                        [RESTART_LIMITS] = "The saved value is kept, but"};
     CONFIG_FOR_EACH (row, CONFIG_KEYS) {
         const struct config_key *key = row->key;
         char line[LINE_BYTES];
