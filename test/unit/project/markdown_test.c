@@ -189,6 +189,68 @@ Test(markdown, only_the_pages_on_upgrading_and_versions_speak_of_commits_levels_
     cr_assert_geq(sum_over(MANUAL, count_lines_on_versions), 5);
 }
 
+/* Returns the prose of a page with spaces in place of inline code and link targets. The caller frees it. */
+static char *read_plain_text(const char *path)
+{
+    FILE *page = markdown_open_prose(path);
+    char *text = NULL, closer = '\0';
+    size_t capacity = 0;
+    cr_assert_gt(getdelim(&text, &capacity, '\0', page), 0, "%s", path);
+    fclose(page);
+    for (char *at = text; *at != '\0'; at++) {
+        bool is_hidden = closer != '\0';
+        if (*at == closer)
+            closer = '\0';
+        else if (!is_hidden && (*at == '`' || strncmp(at, "](", 2) == 0))
+            closer = *at == '`' ? '`' : ')';
+        if (is_hidden && *at != '\n')
+            *at = ' ';
+    }
+    return text;
+}
+
+/* Returns the number of the first line whose prose has a phrase that src/contributing.md replaces, or 0. */
+static int find_replaced_phrase(const char *path)
+{
+    regex_t phrases;
+    cr_assert_eq(regcomp(&phrases,
+                         "\\<(lone\\s+nodes?|(sub)?folders?|hand-overs?|the\\s+lead|real\\s+memory|in\\s+force|anew|"
+                         "ports?\\s+for\\s+(clients|peers|operators)|ends?\\s+with\\s+status)\\>",
+                         REG_EXTENDED | REG_ICASE),
+                 0);
+    char *text = read_plain_text(path);
+    regmatch_t match;
+    int number = regexec(&phrases, text, 1, &match, 0) == 0;
+    for (regoff_t i = 0; number > 0 && i < match.rm_so; i++)
+        number += text[i] == '\n';
+    free(text);
+    regfree(&phrases);
+    return number;
+}
+
+static int check_vocabulary(const char *path)
+{
+    int number = find_replaced_phrase(path);
+    cr_expect_eq(number, 0, "%s:%d: use the vocabulary in src/contributing.md", path, number);
+    return 1;
+}
+
+Test(markdown, the_manual_uses_the_usual_words)
+{
+    cr_assert_geq(sum_over(MANUAL, check_vocabulary), 35);
+}
+
+Test(markdown, the_vocabulary_applies_across_lines_but_not_to_code_or_link_targets)
+{
+    static const char PAGE[] = "A standalone node logs `lone\nnode`, and [the leader](a.md#folder) does not.\n\n"
+                               "```text\ndata folder\n```\n\nA Lone\nnode.\n";
+    char path[] = "/tmp/mailraft-page-XXXXXX";
+    int fd = mkstemp(path);
+    cr_assert_eq(write(fd, PAGE, strlen(PAGE)), (ssize_t)strlen(PAGE));
+    cr_expect_eq(find_replaced_phrase(path), 8);
+    cr_assert(close(fd) == 0 && unlink(path) == 0);
+}
+
 Test(markdown, the_words_of_operators_are_in_the_index_and_on_their_page)
 {
     static const struct {
