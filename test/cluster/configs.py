@@ -48,7 +48,7 @@ def names_in(page, heading):
 
 def v1_2_makes_the_same_of_json_configs():
     accepted = 0
-    for path in [*names_in("settings.md", "## Who belongs"), "unknown"]:
+    for path in [*names_in("settings.md", "## Cluster membership"), "unknown"]:
         for value in JSON_VALUES:
             settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
             outer, _, inner = path.partition(".")

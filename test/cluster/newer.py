@@ -382,7 +382,7 @@ def commands_of(port):
 def listed_as_missing(names):
     """Reads the manual's table. Between two commas are either commands, or a container and some of its subcommands. A
     container alone stands for all of them."""
-    section = prose("commands.md").split("## Missing commands")[1].split("\n## ")[0]
+    section = prose("commands.md").split("## Missing commands")[1].split("\n## ")[0].split("|---|")[-1]
     listed = set()
     for commands, reason in re.findall(r"^\| ([A-Z][^|]*) \|([^|]*)\|$", section, re.MULTILINE):
         assert reason.strip(), commands
