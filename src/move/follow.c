@@ -354,7 +354,7 @@ static bool tries_again(struct following *following, int64_t *failing_since_us)
     return true;
 }
 
-bool follow(const struct plan *plan, struct mailraft_error *err)
+bool move_follow(const struct plan *plan, struct mailraft_error *err)
 {
     struct following following = {.plan = plan, .err = err, .shards = {plan, &plan->source, .count = 0}};
     bool good;

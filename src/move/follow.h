@@ -12,6 +12,6 @@
 #include "move/plan.h"
 
 /* Follows until a switch has ended that. With TASK_SWITCH, it catches up with the source, and switches. */
-bool follow(const struct plan *plan, struct mailraft_error *err);
+bool move_follow(const struct plan *plan, struct mailraft_error *err);
 
 #endif

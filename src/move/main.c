@@ -19,7 +19,7 @@ static bool run(const struct plan *plan, struct mailraft_error *err)
         return compare(plan, err);
     case TASK_FOLLOW:
     case TASK_SWITCH:
-        return follow(plan, err);
+        return move_follow(plan, err);
     default:
         fputs(plan->task == TASK_HELP ? PLAN_USAGE : "mailraft-move " MAILRAFT_VERSION "\n", stdout);
         return true;
