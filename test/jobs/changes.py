@@ -17,7 +17,7 @@ SUBJECTS = {
     "half_broken": ["src/raft/heartbeat.*", "src/raft/succession.*", "src/raft/progress.*"],
     "http": ["src/admin/*"],
     "examples": ["include/*", "src/library/*", "conf/install.mk"],
-    "installed": ["include/*", "src/library/*", "conf/install.mk"],
+    "installed": ["include/*", "src/library/*", "conf/install.mk", "src/embedding.md"],
     "long_log": ["src/storage/log_reader.*", "src/*/raft_log.*"],
     "moving": ["src/move/*", "src/rdb/*"],
     "network": ["src/mail/*"],

@@ -60,6 +60,21 @@ static void assert_silent(const char *script)
     process_fini(&shell);
 }
 
+Test(installed, the_first_program_of_the_page_keeps_its_total_across_runs)
+{
+    struct cluster *cluster = cluster_new(1, TOLERANT);
+    char script[CLUSTER_PATH_MAX + 600];
+    snprintf(script, sizeof script,
+             "export PKG_CONFIG_LIBDIR=$(realpath \"$1\")/lib/pkgconfig LD_LIBRARY_PATH=$(realpath \"$1\")/lib;"
+             "block=$PWD/test/cluster/lib/block page=$PWD/src/embedding.md; cd '%s' || exit;"
+             "\"$block\" \"$page\" 'int main' >total.c;"
+             "\"$block\" \"$page\" 'cc -o total' | sed s/:7191/:%d/ >steps;"
+             "bash -e steps 2>&1 | diff - <(printf 'total 5\\ntotal 10\\n')",
+             cluster->folder, cluster_node(cluster, 1)->port);
+    assert_silent(script);
+    cluster_free(cluster);
+}
+
 Test(installed, both_libraries_export_exactly_what_the_headers_declare)
 {
     assert_silent("declared() { cat \"$1\"/include/mailraft/*.h | sed -nE '/^(extern|[a-z].*\\()/ "
