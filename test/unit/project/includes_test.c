@@ -111,7 +111,7 @@ static int check_file(const char *path)
 Test(includes, point_down_the_list_of_folders_and_never_out_of_the_raft_half)
 {
     static const char *const PATTERNS[] = {"src/{*,*/*}/*.{c,h,def}", "include/mailraft/*.h"};
-    read_order(&top_folders, "## Folders\n", "| `");
+    read_order(&top_folders, "## Directories\n", "| `");
     int count = 0;
     for (size_t i = 0; i < sizeof PATTERNS / sizeof PATTERNS[0]; i++) {
         glob_t files;

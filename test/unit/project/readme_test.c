@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define EVENTS_PAGE "conf/manual/log-events.md"
 
@@ -136,6 +137,30 @@ Test(readme, every_event_that_the_code_logs_is_listed)
     }
     globfree(&files);
     cr_assert_geq(count, 35, "only %d events were found in the code", count);
+}
+
+/* A row of the glossary has the term in its first cell, and the header in its last. */
+Test(readme, every_term_of_the_glossary_is_in_its_header)
+{
+    FILE *page = fopen("src/glossary.md", "r");
+    cr_assert_not_null(page, "tests run from the top folder");
+    char line[2048], term[64], header[128], path[140];
+    int count = 0;
+    while (fgets(line, sizeof line, page) != NULL) {
+        if (sscanf(line, "| `%63[^`]", term) != 1)
+            continue;
+        cr_assert_eq(sscanf(line, "|%*[^|]|%*[^|]|%*[^|]| `%127[^`]", header), 1, "no header in %s", line);
+        snprintf(path, sizeof path, "%s%s", strstr(header, "include/") == header ? "" : "src/", header);
+        cr_assert_eq(access(path, R_OK), 0, "the glossary names %s, which is not there", path);
+        const char *text = read_whole(path);
+        bool is_found = strcasestr(text, term) != NULL;
+        for (char *at = term; (at = strchr(at, ' ')) != NULL;)
+            *at = '_';
+        cr_expect(is_found || strcasestr(text, term) != NULL, "%s does not contain the term %s", path, term);
+        count++;
+    }
+    fclose(page);
+    cr_assert_geq(count, 200, "only %d terms were found", count);
 }
 
 /* The first target of the Makefile is what `make` alone makes; those that begin with a dot do not count. */
