@@ -20,7 +20,7 @@ Test(symbols, no_global_symbol_is_defined_twice)
     cr_assert_not_null(names);
     int count = 0;
     for (; fscanf(names, "%255s", name) == 1; count++) {
-        cr_expect_neq(strcmp(name, previous), 0, "two source files define %s; add its module's prefix", name);
+        cr_expect(strcmp(name, previous) != 0, "two source files define %s; add its module's prefix", name);
         memcpy(previous, name, sizeof previous);
     }
     cr_assert_eq(pclose(names), 0, "%s", command);
