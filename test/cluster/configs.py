@@ -258,6 +258,17 @@ def each_start_logs_the_saved_values_that_the_config_lacks():
         'is in force name=cache-databases setting=cache_databases value="1=2097152"']
 
 
+def users_do_not_keep_the_config_from_applying():
+    flags = "--redeliver-pops", "jobs"
+    node = start_alone(*flags)
+    assert client().execute_command("ACL", "SETUSER", "app", "on", "nopass")
+    assert client().config_set("maxmemory", "50mb")
+    stop(node)
+    assert saved_values_after_start(1, *flags, "--notify-keyspace-events", "Ex") == [
+        'is in force name=maxmemory setting=max_memory_bytes value="52428800"']
+    assert saved_values_after_start(2, *flags)[-1].endswith('setting=keyspace_events value="xE"')
+
+
 def mistakes_in_the_patterns_are_warned_of():
     def warnings(*lines):
         Path("redis.conf").write_text("".join(f"redeliver-pops {line}\n" for line in lines))

@@ -10,6 +10,8 @@
 #include "redis/queue/errand.h"
 #include "redis/queue/throttle.h"
 #include "resp/reply.h"
+#include "store/users/acl_user.h"
+#include "store/users/user_bulletin.h"
 
 /* ---- Values ---- */
 
@@ -63,14 +65,32 @@ void saved_settings_note(struct sessions *sessions, const struct config_key *key
 
 /* ---- The values of the config ---- */
 
+/* Stamps a request whose operation also serves CONFIG. Once there is an ACL user, the store rejects such a request as
+ * stale unless it has a stamp (store/users/stored_users.h). */
+static void stamp_for_node(const struct sessions *sessions, struct store_request *request)
+{
+    if (sessions->is_stamping)
+        store_request_stamp(request->bytes, (struct user_stamp){text_from(ACL_DEFAULT_NAME), STAMP_UNCHECKED});
+}
+
+/* Returns whether a reply is stale, and then sends the request again. It left before the node knew of the users. */
+static bool retry_if_stale(struct errand *errand, struct text answer)
+{
+    if (!stale_answer_take(&answer))
+        return false;
+    errand_want(errand, 0);
+    return true;
+}
+
 static void put_events(struct sessions *sessions, struct store_request *request)
 {
     store_request_op(request, STORE_SET_EVENTS, (struct text[]){text_from(sessions->settings.first.events)}, 1);
+    stamp_for_node(sessions, request);
 }
 
 static void end_events(struct sessions *sessions, struct text answer)
 {
-    if (text_begins(answer, "-"))
+    if (!retry_if_stale(&sessions->errands[ERRAND_EVENTS], answer) && text_begins(answer, "-"))
         log_warn(sessions->log, "Couldn't set keyspace_events: %.*s", (int)answer.size - (int)strlen("-\r\n"),
                  (const char *)answer.bytes + 1);
 }
@@ -107,6 +127,7 @@ static void put_question(struct sessions *sessions, struct store_request *reques
 {
     store_request_op(request, sessions->settings_level >= FEATURE_EVICTION ? STORE_GET_SETTINGS : STORE_GET_EVENTS,
                      NULL, 0);
+    stamp_for_node(sessions, request);
 }
 
 static void log_saved(struct sessions *sessions, const struct config_row *row, const char *value, const char *own)
@@ -123,6 +144,8 @@ static void log_saved(struct sessions *sessions, const struct config_row *row, c
 
 static void end_question(struct sessions *sessions, struct text answer)
 {
+    if (retry_if_stale(&sessions->errands[ERRAND_SETTINGS], answer))
+        return;
     const struct first_settings *first = &sessions->settings.first;
     struct saved_settings saved = saved_settings_read(sessions, answer);
     struct saved_settings own = {
