@@ -202,6 +202,7 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     struct choice choice = choose(plan, spool, sender_sink(&sender));
     choice.next.lack = sender_forget_key;
     target->failed |= !spool_read(spool, "Copying", &choice, target->err);
+    sender_flush(&sender);
     bool has_arrived = pipeline_finish(&pipeline) && check_arrival(plan, spool, &sender, evictions);
     if (pipeline.evictable != NULL)
         has_arrived &= evictable_finish(&evictable, target, choice.keys);

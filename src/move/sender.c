@@ -34,27 +34,71 @@ static struct text begin_large(struct sender *sender)
     return text_from_buffer(&sender->temporary);
 }
 
-/* Waits for the replies to a key's parts, and returns whether the server has accepted them. A full server rejects parts
- * but accepts the rename, and a second run that keeps existing keys would then keep the truncated one. */
-static bool await_parts(struct sender *sender)
+static void put_rename(struct sender *sender, const struct rdb_key *key, struct text temporary, bool keeps)
 {
-    bool has_parts = pipeline_commands(sender->pipeline) > sender->commands_before + 1;
-    return !sender->keeps || !has_parts || sender->pipeline->only_records || pipeline_finish(sender->pipeline);
+    pipeline_put(sender->pipeline, key, MEANS_STORED,
+                 (struct text[]){WORD(keeps ? "RENAMENX" : "RENAME"), temporary, key->name}, 3);
+    pipeline_put(sender->pipeline, key, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
+}
+
+/* The header of an entry in sender->unnamed. The key's name and its temporary name follow. */
+struct unnamed_key {
+    uint64_t database;
+    int64_t expiry_ms;
+    size_t name_size, temporary_size;
+};
+
+/* Takes the first entry from a view of sender->unnamed, and returns its temporary name. */
+static struct text take_unnamed(struct text *rest, struct rdb_key *key)
+{
+    struct unnamed_key head;
+    memcpy(&head, rest->bytes, sizeof head);
+    *key = (struct rdb_key){head.database, {rest->bytes + sizeof head, head.name_size}, .expiry_ms = head.expiry_ms};
+    *rest = text_behind(*rest, sizeof head + head.name_size + head.temporary_size);
+    return (struct text){key->name.bytes + head.name_size, head.temporary_size};
+}
+
+void sender_flush(struct sender *sender)
+{
+    if (sender->unnamed.size == 0 || !pipeline_finish(sender->pipeline))
+        return;
+    for (struct text rest = text_from_buffer(&sender->unnamed); rest.size > 0;) {
+        struct rdb_key key;
+        struct text temporary = take_unnamed(&rest, &key);
+        put_rename(sender, &key, temporary, true);
+    }
+    if (!sender->pipeline->remote->failed)
+        buffer_clear(&sender->unnamed);
+    sender->unnamed_bytes = 0;
+}
+
+/* Delays a key's rename until the server has accepted its parts. A full server rejects parts but accepts the rename,
+ * and a second run that keeps existing keys would then keep the truncated one. Small keys share one wait. */
+static void delay_rename(struct sender *sender)
+{
+    const struct rdb_key *key = &sender->key;
+    const struct unnamed_key head = {key->database, key->expiry_ms, key->name.size, sender->temporary.size};
+    mailraft_buffer_put(&sender->unnamed, &head, sizeof head);
+    mailraft_buffer_put(&sender->unnamed, key->name.bytes, key->name.size);
+    mailraft_buffer_put(&sender->unnamed, sender->temporary.bytes, sender->temporary.size);
+    sender->unnamed_bytes += sender->key_bytes;
+    if (sender->unnamed.size + sender->unnamed_bytes > SMALL_BYTES)
+        sender_flush(sender);
 }
 
 static void end_large(struct sender *sender)
 {
     char digits[RDB_DIGITS_MAX];
     struct text temporary = text_from_buffer(&sender->temporary), date = rdb_digits(digits, sender->key.expiry_ms);
-    if (!sender->builds_in_place && !await_parts(sender))
-        return;
+    bool has_parts = pipeline_commands(sender->pipeline) > sender->commands_before + 1;
     if (sender->key.expiry_ms != RDB_STAYS)
         put(sender, MEANS_NOTHING, (struct text[]){WORD("PEXPIREAT"), temporary, date}, 3);
     if (sender->builds_in_place)
         return;
-    put(sender, MEANS_STORED, (struct text[]){WORD(sender->keeps ? "RENAMENX" : "RENAME"), temporary, sender->key.name},
-        3);
-    put(sender, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
+    if (sender->keeps && has_parts && !sender->pipeline->only_records)
+        delay_rename(sender);
+    else
+        put_rename(sender, &sender->key, temporary, sender->keeps);
 }
 
 /* ---- Strings ---- */
@@ -170,6 +214,7 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     if (sender->date_of != NULL && key->expiry_ms != RDB_STAYS)
         sender->key.expiry_ms = sender->date_of(key->expiry_ms);
     sender->is_large = sender->is_disputed = sender->has_payload = false;
+    sender->key_bytes = 0;
     if (key->has_expiring_fields || (sender->lacks_restore && key->type != RDB_STRING && key->type != RDB_STREAM))
         begin_large(sender);
     buffer_clear(&sender->writer.out);
@@ -180,6 +225,7 @@ static bool take_part(void *context, const struct rdb_part *part, struct mailraf
 {
     struct sender *sender = context;
     (void)err; /* the remote has it */
+    sender->key_bytes += part->name.size + part->value.size + 1;
     if (sender->key.database == RDB_LIBRARIES)
         send_library(sender, part->name);
     else if (sender->key.type == RDB_STRING)
@@ -194,6 +240,7 @@ static bool end(void *context, struct mailraft_error *err)
     struct sender *sender = context;
     if (sender->key.type != RDB_STRING && !sender->is_large) {
         struct text payload = end_payload(sender);
+        sender->key_bytes = payload.size;
         bool needs_commands = payload.size > SMALL_BYTES || sender->is_disputed || sender->lacks_restore;
         if (sender->key.type != RDB_STREAM || !needs_commands)
             send_small_collection(sender, payload);
@@ -230,17 +277,28 @@ struct rdb_sink sender_sink(struct sender *sender)
     return (struct rdb_sink){.context = sender, .begin = begin, .part = take_part, .end = end};
 }
 
+static void put_deletion(struct remote *remote, uint64_t database, struct text name)
+{
+    remote_say(remote, "SELECT %" PRIu64, database);
+    remote_put(remote, (struct text[]){WORD("DEL"), name}, 2);
+}
+
 /* Uses the same connection, so that the deletion comes behind all commands that are under way. */
 void sender_clean_up(struct sender *sender)
 {
     struct remote *remote = sender->pipeline->remote;
     struct mailraft_error refusal = *remote->err;
-    if (!remote->failed || !error_is(&refusal, &SERVER_ERROR) || !sender->is_large)
+    if (!remote->failed || !error_is(&refusal, &SERVER_ERROR) || (!sender->is_large && sender->unnamed.size == 0))
         return;
     remote->failed = false;
     buffer_clear(&remote->out);
-    remote_say(remote, "SELECT %" PRIu64, sender->key.database);
-    remote_put(remote, (struct text[]){WORD("DEL"), text_from_buffer(&sender->temporary)}, 2);
+    if (sender->is_large)
+        put_deletion(remote, sender->key.database, text_from_buffer(&sender->temporary));
+    for (struct text rest = text_from_buffer(&sender->unnamed); rest.size > 0;) {
+        struct rdb_key key;
+        struct text temporary = take_unnamed(&rest, &key);
+        put_deletion(remote, key.database, temporary);
+    }
     remote_say(remote, "QUIT");
     while (!remote->failed)
         remote_take(remote);
@@ -251,4 +309,5 @@ void sender_fini(struct sender *sender)
 {
     rdb_writer_fini(&sender->writer);
     buffer_fini(&sender->temporary);
+    buffer_fini(&sender->unnamed);
 }

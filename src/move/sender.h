@@ -24,6 +24,9 @@ struct sender {
     bool has_built;                   /* any key was large */
     struct mailraft_buffer temporary; /* the name */
     uint64_t commands_before;         /* pipeline_commands() before the first part of the key */
+    size_t key_bytes;                 /* in the key's parts so far */
+    struct mailraft_buffer unnamed;   /* the keys that are complete under their temporary names, and await a rename */
+    size_t unnamed_bytes;             /* in the parts of those keys */
 };
 
 void sender_learn_rights(struct sender *sender);    /* call it first; it changes no key */
@@ -32,7 +35,11 @@ struct rdb_sink sender_sink(struct sender *sender); /* has no `lack`, so that no
 /* Serves as that `lack` for a caller that names the key itself. context: the sender. */
 bool sender_forget_key(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
 
-/* Deletes the key that was being built when the server refused a command, because mailraft never evicts that one. The
+/* Renames the keys that are waiting for the replies to their parts. A caller that sets `keeps` must call this before
+ * pipeline_finish(). */
+void sender_flush(struct sender *sender);
+
+/* Deletes the keys that were being built when the server refused a command, because mailraft never evicts those. The
  * connection ends, and its error stays. */
 void sender_clean_up(struct sender *sender);
 

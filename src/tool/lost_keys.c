@@ -432,6 +432,7 @@ bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, cons
             rewind_expect_last_show(before);
         if ((pass != PASS_UNMARKED || keys->has_unmarked) && !show(before, sink, keys->now_ms))
             delivery->remote->failed = true;
+        sender_flush(&returning.sender);
     }
     sender_clean_up(&returning.sender);
     names_fini(&returning.overtaken);

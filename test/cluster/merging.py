@@ -242,6 +242,27 @@ def a_full_node_leaves_no_truncated_key_that_a_second_run_would_keep():
         assert size("large") == whole and user.delete(*user.keys())
 
 
+def hashes_with_expiring_fields_return_whole_and_share_their_commits():
+    user, count = start(), 3000
+    with user.pipeline(transaction=False) as pipeline:
+        for n in range(count):
+            pipeline.hset(f"h{n}", mapping={"a": "x" * 100, "b": 2, "c": 3})
+            pipeline.execute_command("HEXPIRE", f"h{n}", 9999, "FIELDS", 2, "a", "b")
+        pipeline.execute()
+    whole, undo = user.info()["used_memory"], flush(user)
+    user.config_set("maxmemory", (user.info()["used_memory"] + whole) // 2)
+    assert "OOM" in undo(status=1)["error"]
+    assert 0 < user.dbsize() < count and not user.keys("mailraft-move:part:*"), user.dbsize()
+    assert user.config_set("maxmemory", 0)
+    reads = user.info("stats")["total_reads_processed"]
+    undo()
+    assert user.info("stats")["total_reads_processed"] - reads < count / 5  # each wait for replies ends a read
+    assert user.dbsize() == count
+    for n in range(count):
+        a, b, c = user.execute_command("HTTL", f"h{n}", "FIELDS", 3, "a", "b", "c")
+        assert a > 0 and b > 0 and c == -1
+
+
 def a_job_is_back_before_its_id():
     user = start()
     for n in range(50):
