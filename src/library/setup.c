@@ -1,5 +1,6 @@
 #include "library/setup.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -246,7 +247,8 @@ struct setup *setup_new(const struct mailraft_options *options, struct mailraft_
     struct node_settings *node = &setup->node;
     node->machine = options->machine != NULL ? options->machine : &NO_MACHINE;
     node->secret = secret_new();
-    node->format_allowed = FORMAT_HIGHEST;
+    static_assert(FORMAT_HIGHEST == FORMAT_LOCKOUT, "a newer format should become the default");
+    node->format_allowed = FORMAT_PAUSES; /* FORMAT_LOCKOUT would only prevent a downgrade to 1.2 */
     node->rejoin_empty = options->rejoin_empty;
     node->awaits_threads = node->is_embedded = true;
     node->pid = getpid();

@@ -618,7 +618,7 @@ Test(embedded, format_max_holds_the_format_of_an_older_library_until_it_is_remov
         .size = sizeof options, .config_path = config, .machine = &hosts[1].machine, .log_fd = log_fd};
     struct mailraft_node *node = mailraft_node_open(&options, &err);
     cr_assert_not_null(node, "%s", err.message);
-    AWAIT(has_text(log, "Raising the format of the log format=7 from=2"));
+    AWAIT(has_text(log, "Raising the format of the log format=6 from=2"));
     cr_assert(mailraft_node_close(node, &err), "%s", err.message);
     close(log_fd);
     finish();

@@ -215,8 +215,8 @@ def v1_1_comes_back_while_its_format_is_held_and_its_backup_is_restored():
     go_back_and_restore(library_of("f7ae1d43"), format_max=6)
 
 
-def v1_2_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    go_back_and_restore(library_of("41c6272d"), format_max=6)
+def v1_2_comes_back_without_a_setting_and_its_backup_is_restored():
+    go_back_and_restore(library_of("41c6272d"))
 
 
 if __name__ == "__main__":
