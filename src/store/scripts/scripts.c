@@ -667,6 +667,8 @@ static void put_denials(struct scripts *scripts, struct mailraft_buffer *answer)
     scripts->denials = (struct mailraft_buffer){.bytes = NULL};
 }
 
+#define SHORT_ANSWER_BYTES 256 /* the log takes a reply of this size even while the disks are short of room */
+
 /* A command whose answer is too large for the log is refused (raft/machine/trial_log.h). Its transcript must never be
  * the cause. The limit is very low while the disks are short of room. */
 void scripts_put_notes(struct scripts *scripts, enum mailraft_verdict verdict, struct mailraft_buffer *answer)
@@ -676,9 +678,10 @@ void scripts_put_notes(struct scripts *scripts, enum mailraft_verdict verdict, s
         put_denials(scripts, answer);
     if (verdict == MAILRAFT_REFUSED) /* the whole request is rolled back, whatever script-errors says */
         buffer_clear(&scripts->transcript.rollback);
-    if (given->room != MAILRAFT_ROOM_ENOUGH)
+    bool is_short = given->room != MAILRAFT_ROOM_ENOUGH;
+    if (is_short)
         transcript_drop_commands(&scripts->transcript);
-    transcript_put(&scripts->transcript, answer, given->effects_bytes_max / 2);
+    transcript_put(&scripts->transcript, answer, is_short ? SHORT_ANSWER_BYTES : given->effects_bytes_max / 2);
 }
 
 struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max)

@@ -11,6 +11,7 @@
 #define WORDS_MAX 16
 
 struct twins twins;
+static bool names_commands;
 static struct mailraft_buffer request, command;
 
 static struct mailraft_entry next_entry(const struct mailraft_buffer *bytes)
@@ -60,8 +61,18 @@ void twins_open_with(struct script_timeouts timeouts)
                                         .random = "8 bytes.and the secret....."},
                            .note = ""};
     store_enable_scripts(twins.leader.context,
-                         &(struct script_settings){.timeouts = timeouts, .resolve = command_for_script});
+                         &(struct script_settings){.timeouts = timeouts,
+                                                   .resolve = command_for_script,
+                                                   .name_of = names_commands ? command_name_for_script : NULL});
     twins_pass_time(INT64_C(1800000000000000));
+}
+
+void twins_enable_transcripts(void)
+{
+    twins_close();
+    names_commands = true;
+    twins_open(600000000);
+    names_commands = false;
 }
 
 void twins_close(void)

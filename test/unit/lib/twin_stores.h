@@ -26,6 +26,7 @@ extern struct twins twins;
 void twins_open(int64_t script_timeout_us);
 void twins_open_with(struct script_timeouts timeouts);
 void twins_close(void);
+void twins_enable_transcripts(void); /* opens new stores, whose scripts answer with a transcript */
 
 /* Carries out a request (store.h) from beginning to end. */
 void twins_run(const struct mailraft_buffer *request);

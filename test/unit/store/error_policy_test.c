@@ -5,6 +5,7 @@
 
 #include "check.h"
 #include "store/feature.h"
+#include "store/scripts/transcript.h"
 #include "unit/lib/twin_stores.h"
 
 #define POP            "redis.call('lpop', 'jobs') "
@@ -88,6 +89,18 @@ Test(error_policy, a_limit_on_memory_or_disks_rolls_back_despite_keep)
     twins.proposal.room = MAILRAFT_ROOM_SHORT;
     ask(AFTER_POP("redis.call('set', 'k', 'v')"), "-MISCONF");
     ask("llen|jobs", ":1");
+}
+
+/* On a nearly full disk, the log may reject a reply of more than 256 bytes (raft/machine/trial_log.c). */
+Test(error_policy, a_nearly_full_disk_reports_a_rollback_only_with_a_short_reply)
+{
+    twins_enable_transcripts();
+    ask("rpush|jobs|job", ":1");
+    twins.proposal.room = MAILRAFT_ROOM_SHORT;
+    twins_try((const char *[]){AFTER_POP(RAISE), NULL});
+    cr_assert_gt(transcript_take(&twins.answer).size, 0);
+    twins_try((const char *[]){AFTER_POP("error(string.rep('x', 150))"), NULL});
+    cr_assert_eq(transcript_take(&twins.answer).size, 0);
 }
 
 Test(error_policy, a_limit_on_replies_or_work_rolls_back_despite_keep)
