@@ -107,6 +107,7 @@ static const struct bad_config {
     {WITH(",'loglevel':1"), "loglevel: unknown setting; did you mean 'log.level'?"},
     {WITH(",'members':1"), "members: unknown setting; did you mean 'cluster.members'?"},
     {WITH(",'dir':1"), "dir: unknown setting; did you mean 'data_dir'?"},
+    {WITH(",'log.level':1"), "log.level: unknown setting; write it as a nested object: 'log': {'level': ...}"},
     {WITH(",'port':1"), "port: unknown setting; did you mean 'listen.client'?"},
     {WITH(",'appendonly':1"), "appendonly: unknown setting; see settings.md in the manual"},
     {WITH(",'databases':1"), "databases: unknown setting; see settings.md in the manual"},

@@ -375,7 +375,7 @@ static void tell_stalled_disk(const struct review *review, struct json_object *m
 
 struct tally {
     int voters, up, majority;
-    char text[64]; /* such as "2 of 3 voters answer" */
+    char text[64]; /* such as "2 of 3 voters are responding" */
 };
 
 static bool is_up(const struct review *review, struct json_object *member)

@@ -112,7 +112,13 @@ static bool refuse_unknown(const char *parent, const char *name, const struct co
         const char *format = byte < ' ' || byte == 0x7f ? "\\u%04x" : "%c"; /* an error is one line */
         length += (size_t)snprintf(path + length, sizeof path - length, format, byte);
     }
-    if (suggestion_find(name, table, closest))
+    bool has_suggestion = suggestion_find(name, table, closest);
+    const char *inner = has_suggestion && strcmp(name, closest) == 0 ? strchr(closest, '.') : NULL;
+    if (inner != NULL)
+        return error_raise(err, &CONFIG_ERROR,
+                           "%s: unknown setting; write it as a nested object: \"%.*s\": {\"%s\": ...}", path,
+                           (int)(inner - closest), closest, inner + 1);
+    if (has_suggestion)
         return error_raise(err, &CONFIG_ERROR, "%s: unknown setting; did you mean \"%s%s%s\"?", path, parent, dot,
                            closest);
     for (const struct config_key *key = table; key->name != NULL; key++) {

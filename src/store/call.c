@@ -115,7 +115,7 @@ void store_put_level_error(struct mailraft_buffer *out, uint32_t needed, uint32_
     reply_put_error(out,
                     "ERR this command or database needs feature level %" PRIu32 ", but level %" PRIu32
                     " is in force, as INFO raft shows. Run a version of mailraft that knows level %" PRIu32
-                    " on all nodes",
+                    " on all nodes, without a lower feature_level_max",
                     needed, in_force, needed);
 }
 

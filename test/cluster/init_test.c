@@ -86,7 +86,7 @@ Test(init, wrong_arguments_are_refused_and_write_nothing)
         "refuses 2 'no hosts given'\n"
         "for host in '' a/b 'a b' a:0 a:65536 a,DNS:b redis://a; do refuses 2 'not a valid host' \"$host\"; done\n"
         "refuses 2 'must not include a user name' root@a\n"
-        "refuses 2 'is a wildcard address' 0.0.0.0\n"
+        "refuses 2 'is a wildcard, broadcast' 0.0.0.0\n"
         "refuses 2 'cannot reach each other' localhost 192.0.2.1\n"
         "refuses 2 'is already used by node 1' '[::1]:7000' '[0::1]:7000'\n"
         "refuses 2 'choose a lower client port' localhost:65000\n"

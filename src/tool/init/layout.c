@@ -36,7 +36,8 @@ bool layout_parse_host(const char *text, struct address *address, struct mailraf
     return address_is_one_machine(address) ||
            error_raise(
                err, &CONFIG_ERROR,
-               "%s is a wildcard address; use a host name or address at which other machines can reach the node",
+               "%s is a wildcard, broadcast or multicast address; use a host name or address at which other machines "
+               "can reach the node",
                address->host);
 }
 
