@@ -5,10 +5,11 @@ import re
 import subprocess
 from pathlib import Path
 
+from lib import nodes as cluster
 from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, error_of, main, port_of, run, start, stop
 from lib.manual import prose
 from lib.tool import config, init, run_nodes, start_alone, tool
-from processes import WAIT_S, kill, spawn, wait_for
+from processes import WAIT_S, kill, launch, spawn, wait_for
 
 JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb", "lease", "replicas", "allkeys-lru",
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
@@ -267,6 +268,18 @@ def users_do_not_keep_the_config_from_applying():
     assert saved_values_after_start(1, *flags, "--notify-keyspace-events", "Ex") == [
         'is in force name=maxmemory setting=max_memory_bytes value="52428800"']
     assert saved_values_after_start(2, *flags)[-1].endswith('setting=keyspace_events value="xE"')
+
+
+def a_node_without_a_client_port_applies_its_config_despite_new_users():
+    cluster.configure(3)
+    cluster.run_nodes(1, 2, 3)
+    kill(3)
+    assert cluster.member(1).execute_command("ACL", "SETUSER", "app", "on", "nopass")
+    settings = json.loads(Path("3.json").read_text()) | {"keyspace_events": "Ex"}
+    del settings["cluster"]["members"][2]["client"]
+    Path("3.json").write_text(json.dumps(settings))
+    launch(3, MAILRAFTD, "3.json")
+    wait_for("the events", lambda: list(cluster.member(1).config_get("notify-keyspace-events").values()) == ["xE"])
 
 
 def mistakes_in_the_patterns_are_warned_of():

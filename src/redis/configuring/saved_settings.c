@@ -69,16 +69,17 @@ void saved_settings_note(struct sessions *sessions, const struct config_key *key
  * stale unless it has a stamp (store/users/stored_users.h). */
 static void stamp_for_node(const struct sessions *sessions, struct store_request *request)
 {
-    if (sessions->is_stamping)
+    if (sessions->is_stamping || sessions->had_stale_settings || sessions->status.feature_level >= FEATURE_USERS)
         store_request_stamp(request->bytes, (struct user_stamp){text_from(ACL_DEFAULT_NAME), STAMP_UNCHECKED});
 }
 
-/* Returns whether a reply is stale, and then sends the request again. It left before the node knew of the users. */
-static bool retry_if_stale(struct errand *errand, struct text answer)
+/* Returns whether a reply is stale, and then sends the request again with a stamp. */
+static bool retry_if_stale(struct sessions *sessions, size_t kind, struct text answer)
 {
     if (!stale_answer_take(&answer))
         return false;
-    errand_want(errand, 0);
+    sessions->had_stale_settings = true;
+    errand_want(&sessions->errands[kind], 0);
     return true;
 }
 
@@ -90,7 +91,7 @@ static void put_events(struct sessions *sessions, struct store_request *request)
 
 static void end_events(struct sessions *sessions, struct text answer)
 {
-    if (!retry_if_stale(&sessions->errands[ERRAND_EVENTS], answer) && text_begins(answer, "-"))
+    if (!retry_if_stale(sessions, ERRAND_EVENTS, answer) && text_begins(answer, "-"))
         log_warn(sessions->log, "Couldn't set keyspace_events: %.*s", (int)answer.size - (int)strlen("-\r\n"),
                  (const char *)answer.bytes + 1);
 }
@@ -144,7 +145,7 @@ static void log_saved(struct sessions *sessions, const struct config_row *row, c
 
 static void end_question(struct sessions *sessions, struct text answer)
 {
-    if (retry_if_stale(&sessions->errands[ERRAND_SETTINGS], answer))
+    if (retry_if_stale(sessions, ERRAND_SETTINGS, answer))
         return;
     const struct first_settings *first = &sessions->settings.first;
     struct saved_settings saved = saved_settings_read(sessions, answer);
@@ -166,7 +167,8 @@ static void end_question(struct sessions *sessions, struct text answer)
 
 /* ---- The errands ---- */
 
-/* keyspace_events reaches the store before any command of a client, because those wait for the errand of the users. */
+/* keyspace_events reaches the store before any command of a client, because those wait for the errand of the users.
+ * Only after a stale reply, which a new node can get, does it arrive one commit later. */
 void saved_settings_init(struct sessions *sessions)
 {
     const struct first_settings *first = &sessions->settings.first;
