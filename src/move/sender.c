@@ -10,6 +10,7 @@
 #include "rdb/format.h"
 
 #define SMALL_BYTES (128 * 1024)
+#define UNNAMED_MAX 64 /* keys that await a rename. They cannot be evicted, and an interruption leaves them behind */
 #define PART_PREFIX "mailraft-move:part:"
 #define WORD        text_from
 
@@ -69,7 +70,7 @@ void sender_flush(struct sender *sender)
     }
     if (!sender->pipeline->remote->failed)
         buffer_clear(&sender->unnamed);
-    sender->unnamed_bytes = 0;
+    sender->unnamed_count = sender->unnamed_bytes = 0;
 }
 
 /* Delays a key's rename until the server has accepted its parts. A full server rejects parts but accepts the rename,
@@ -82,7 +83,7 @@ static void delay_rename(struct sender *sender)
     mailraft_buffer_put(&sender->unnamed, key->name.bytes, key->name.size);
     mailraft_buffer_put(&sender->unnamed, sender->temporary.bytes, sender->temporary.size);
     sender->unnamed_bytes += sender->key_bytes;
-    if (sender->unnamed.size + sender->unnamed_bytes > SMALL_BYTES)
+    if (++sender->unnamed_count == UNNAMED_MAX || sender->unnamed_bytes > SMALL_BYTES)
         sender_flush(sender);
 }
 

@@ -26,7 +26,7 @@ struct sender {
     uint64_t commands_before;         /* pipeline_commands() before the first part of the key */
     size_t key_bytes;                 /* in the key's parts so far */
     struct mailraft_buffer unnamed;   /* the keys that are complete under their temporary names, and await a rename */
-    size_t unnamed_bytes;             /* in the parts of those keys */
+    size_t unnamed_count, unnamed_bytes; /* of those keys, and of their parts */
 };
 
 void sender_learn_rights(struct sender *sender);    /* call it first; it changes no key */

@@ -253,7 +253,7 @@ def hashes_with_expiring_fields_return_whole_and_share_their_commits():
     user.config_set("maxmemory", (user.info()["used_memory"] + whole) // 2)
     assert "OOM" in undo(status=1)["error"]
     assert 0 < user.dbsize() < count and not user.keys("mailraft-move:part:*"), user.dbsize()
-    assert user.config_set("maxmemory", 0)
+    assert user.config_set("maxmemory", whole + 300_000)  # keys under temporary names need little memory
     reads = user.info("stats")["total_reads_processed"]
     undo()
     assert user.info("stats")["total_reads_processed"] - reads < count / 5  # each wait for replies ends a read
