@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import redis
-from processes import WAIT_S, end, hold_port, spawn, spawned, wait_for
+from processes import WAIT_S, end, error_text, hold_port, spawn, spawned, wait_for
 
 SOURCE = Path.cwd()
 MAILRAFTD = str(SOURCE / os.environ["MAILRAFTD"])
@@ -92,7 +92,7 @@ def error_of(user: redis.Redis, *words: str) -> str:
     try:
         return f"no error, but {user.execute_command(*words)}"
     except redis.RedisError as error:
-        return str(error)
+        return error_text(error)
 
 
 def listens(host: str, port: int = 6379) -> bool:
