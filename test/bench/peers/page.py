@@ -111,9 +111,9 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         '`make bench PEERS=1` writes this page and its plot. Do not edit them. [The first page](README.md) leads to '
         'the other figures.',
         quick and '**This was a quick run, with short turns and few keys. Its figures are not exact.**',
-        'A Redis that must keep its data runs as a master with two replicas, and all three sync each write. So that is '
-        'the peer to compare with. A lone Redis does a third of the work, and shows the limit. If a ratio is above 1, '
-        'mailraft is faster. Half of the rounds had a ratio within the range beside it.',
+        'A Redis that must keep its data runs as a primary with two replicas, and all three sync each write. So that '
+        'is the peer to compare with. A standalone Redis does a third of the work, and shows the limit. If a ratio is '
+        'above 1, mailraft is faster. Half of the rounds had a ratio within the range beside it.',
         '![The ratios of the next table](peers.svg)',
         table([f'requests per second: mailraft / {REDIS}', *COLUMNS],
               ([row, *(ratio_and_range(parts[part].table.get(row), name) for part, name in COLUMNS.values())]
@@ -126,10 +126,10 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'A read sees every write that was acknowledged before it began. For the row "by lease", the nodes have '
         '`"reads": "lease"`.\n'
         '- **Redis** and **Valkey** have `appendfsync always`, and rewrite their append-only file as by default. They '
-        'save no other snapshots. The master does not wait for its replicas, so a failover can lose writes.\n'
+        'save no other snapshots. The primary does not wait for its replicas, so a failover can lose writes.\n'
         '- **etcd** has three nodes with the default settings, and promises the same as mailraft.',
         f'There are {fast.keys:,} keys of 16 bytes, and values have {VALUE_BYTES}. Clients are connected to the leader '
-        'or master. They wait for each reply, unless they send 16 requests at once. `redis-benchmark` plays them. For '
+        'or primary. They wait for each reply, unless they send 16 requests at once. `redis-benchmark` plays them. For '
         'etcd, `h2load` sends what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add '
         'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed. '
         'Of ten calls through ioredis, eight are a `GET`, one is a `MULTI` with two writes, and one is a script.',
@@ -138,7 +138,7 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'include snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a '
         'round. '
         f'So a ratio may differ from the quotient of two rates. Rounds for each disk: {fast.rounds}. Valkey, etcd and '
-        f'the lone Redis take part in {math.ceil(fast.rounds / SIDE_EVERY)}. An empty field was not measured.'
+        f'the standalone Redis take part in {math.ceil(fast.rounds / SIDE_EVERY)}. An empty field was not measured.'
         + (f' Turns that were repeated because a request had failed: {repeated}.' if repeated else ''),
         '## Loopback',
         *disk_tables(fast),
@@ -157,7 +157,7 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'The network is the same, but each zone has a third of the clients, and each client sends an equal share of '
         'the requests. The rate is that of the first 95 %, so the slower zones decide. '
         'Our clients use the node of their zone. Those of Redis use its '
-        'master, two thirds of them through the relay, whose work then counts against Redis. In the last column, they '
+        'primary, two thirds of them through the relay, whose work then counts against Redis. In the last column, they '
         'add `WAITAOF 1 1 0` to the writes that they send at once. That is the nearest promise to ours, though a '
         f'failover may still lose such a write. `zone_load.c` plays the clients. Rounds: {zones.rounds}.',
         by_server(zones, 'requests per second', (OURS, REDIS, REDIS_WAITING), rate),
@@ -171,7 +171,7 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         f'Rounds: {parts["snapshots"].rounds}.',
         pair_table(parts['snapshots']),
         '## Other commands and nodes',
-        'These run on loopback. Redis gets all writes at its master, and its replicas may answer with stale data. '
+        'These run on loopback. Redis gets all writes at its primary, and its replicas may answer with stale data. '
         f'Rounds: {parts["others"].rounds}.',
         pair_table(parts['others']),
         '## Polling',
