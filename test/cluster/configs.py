@@ -15,11 +15,10 @@ JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
 REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
                 "KEA", "warning", "x y", "a\tb"]
-NEW_NAMES = {"script_errors", "script-errors", "feature-level-max"}  # the last release does not know these
 
 
 def last_release():
-    return str(SOURCE / os.environ["MAILRAFTD_41c6272d"])
+    return str(SOURCE / os.environ["MAILRAFTD_413732bc"])
 
 
 def log():
@@ -44,10 +43,10 @@ def assert_alike(*arguments):
 
 def names_in(page, heading):
     rows = re.findall(r"^\| (.*?) \|", prose(page).partition(heading)[2], re.MULTILINE)
-    return [name for name in re.findall(r"`([\w.-]+)[` ]", " ".join(rows)) if name not in NEW_NAMES]
+    return re.findall(r"`([\w.-]+)[` ]", " ".join(rows))
 
 
-def v1_2_makes_the_same_of_json_configs():
+def v1_3_makes_the_same_of_json_configs():
     accepted = 0
     for path in [*names_in("settings.md", "## Cluster membership"), "unknown"]:
         for value in JSON_VALUES:
@@ -59,7 +58,7 @@ def v1_2_makes_the_same_of_json_configs():
     assert accepted > 200, accepted
 
 
-def v1_2_makes_the_same_of_directives():
+def v1_3_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     accepted = 0
     for name in set(names):
@@ -75,12 +74,12 @@ def start_release(*arguments, program=None):
     return node
 
 
-def v1_2_answers_config_alike():
+def v1_3_answers_config_alike():
     # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
     shortest = "client-timeout-ms", "1"
 
     def settings_of(user):
-        return [pair for pair in user.config_get("*").items() if pair[0] not in NEW_NAMES]
+        return list(user.config_get("*").items())
 
     def answers(node):
         user = client()

@@ -6,9 +6,9 @@ TestSuite(configs, .timeout = 300);
 
 #define SCRIPTED(...) ISOLATED_TEST(configs, "test/cluster/configs.py", __VA_ARGS__)
 
-SCRIPTED(v1_2_makes_the_same_of_json_configs, NEEDS("the last release"))
-SCRIPTED(v1_2_makes_the_same_of_directives, NEEDS("the last release"))
-SCRIPTED(v1_2_answers_config_alike, NEEDS("the last release"))
+SCRIPTED(v1_3_makes_the_same_of_json_configs, NEEDS("the last release"))
+SCRIPTED(v1_3_makes_the_same_of_directives, NEEDS("the last release"))
+SCRIPTED(v1_3_answers_config_alike, NEEDS("the last release"))
 SCRIPTED(v1_1_grows_with_its_settings, NEEDS("a release"))
 SCRIPTED(a_lone_node_grows_with_its_settings, IS_SLOW)
 SCRIPTED(a_restart_in_a_grown_cluster_keeps_the_values_of_config_set, IS_SLOW)

@@ -180,6 +180,10 @@ def v1_2_has_built_a_program_that_runs_with_this_library():
     upgrade_the_counter(library_of("41c6272d"))
 
 
+def v1_3_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("413732bc"))
+
+
 def go_back_and_restore(released, **settings):
     build_with(released, released / "examples/kv.c", "kv")
     configure(**settings)
@@ -217,6 +221,10 @@ def v1_1_comes_back_while_its_format_is_held_and_its_backup_is_restored():
 
 def v1_2_comes_back_without_a_setting_and_its_backup_is_restored():
     go_back_and_restore(library_of("41c6272d"))
+
+
+def v1_3_comes_back_without_a_setting_and_its_backup_is_restored():
+    go_back_and_restore(library_of("413732bc"))
 
 
 if __name__ == "__main__":

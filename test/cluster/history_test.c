@@ -65,3 +65,8 @@ Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_2, NEE
 {
     repack_and_read("MAILRAFTD_41c6272d", 9);
 }
+
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_3, NEEDS("a release"))
+{
+    repack_and_read("MAILRAFTD_413732bc", 10);
+}

@@ -52,8 +52,8 @@ def a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_caus
     assert [changes(id, "handover") for id in nodes] == planned and EXPLANATION not in str(status())
 
 
-def v1_2_takes_over_from_a_stalled_leader():
-    released = SOURCE / os.environ["MAILRAFTD_41c6272d"]
+def v1_3_takes_over_from_a_stalled_leader():
+    released = SOURCE / os.environ["MAILRAFTD_413732bc"]
     start(MAILRAFTD, released, released)
     stall_the_leader()
 

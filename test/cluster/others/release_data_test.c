@@ -87,6 +87,15 @@ static const struct archive OF_41C6272D = {
     .last_logged = "2027-01-04T15:08:12.311438Z index=736 wrote db=0",
 };
 
+static const struct archive OF_413732BC = {
+    .path = "test/cluster/releases/413732bc.tar.gz",
+    .level = FEATURE_SCRIPT_ERRORS,
+    .rows = 77,
+    .voters = {1, 2, 3},
+    .first_logged = "2027-01-05T10:56:35.057854Z index=357 wrote db=0",
+    .last_logged = "2027-01-05T10:56:37.921708Z index=746 wrote db=0",
+};
+
 static const struct archive *archive; /* the one that this test has unpacked */
 
 /* ---- Nodes ---- */
@@ -404,6 +413,15 @@ Test(release_data, the_history_of_41c6272d_reaches_back_behind_its_snapshot)
     cluster_free(cluster);
 }
 
+Test(release_data, the_history_of_413732bc_reaches_back_behind_its_snapshot)
+{
+    struct cluster *cluster = unpack(&OF_413732BC);
+    for (int id = 1; id <= VOTER_COUNT; id++)
+        check_change(cluster, id, "s:expired", "2027-01-05T10:56:32.338645Z index=6 expired db=0");
+    check_going_back(cluster, "356", 34, "27");
+    cluster_free(cluster);
+}
+
 /* In the end, a new snapshot has moved the release's own snapshot and log into the history. */
 Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_its_own_level_at_the_highest_and_after_restarts)
 {
@@ -453,6 +471,14 @@ Test(release_data, of_41c6272d_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
+Test(release_data, of_413732bc_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+{
+    struct cluster *cluster = unpack(&OF_413732BC);
+    upgrade(cluster, check_rows_users_and_history);
+    check_going_back(cluster, "746", 68, "54");
+    cluster_free(cluster);
+}
+
 static void check_backup(const struct archive *chosen)
 {
     struct cluster *origin = unpack(chosen), *copy = restore(origin, "backup.snap");
@@ -487,7 +513,12 @@ Test(release_data, a_backup_of_f7ae1d43_is_restored_whole)
     check_backup(&OF_F7AE1D43);
 }
 
-Test(release_data, a_backup_of_41c6272d_is_restored_whole, IS_QUICK)
+Test(release_data, a_backup_of_41c6272d_is_restored_whole)
 {
     check_backup(&OF_41C6272D);
+}
+
+Test(release_data, a_backup_of_413732bc_is_restored_whole, IS_QUICK)
+{
+    check_backup(&OF_413732BC);
 }

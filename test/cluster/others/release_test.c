@@ -36,6 +36,7 @@ static const struct release V0_4 = {"MAILRAFTD_9fef401d", FEATURE_EVICTION, true
 static const struct release V1_0 = {"MAILRAFTD_5f9a9dd1", FEATURE_LONG_SCRIPTS, true};
 static const struct release V1_1 = {"MAILRAFTD_f7ae1d43", FEATURE_ATOMICITY, true};
 static const struct release V1_2 = {"MAILRAFTD_41c6272d", FEATURE_ATOMICITY, true};
+static const struct release V1_3 = {"MAILRAFTD_413732bc", FEATURE_SCRIPT_ERRORS, true};
 
 static const struct release *old; /* the one that this test has started */
 
@@ -257,10 +258,8 @@ Test(release, v1_2_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     upgrade(&V1_2);
 }
 
-static void upgrade_and_go_back(const struct release *release)
+static void replace_all_twice(struct cluster *cluster)
 {
-    struct cluster *cluster = start_old_cluster(release);
-    hold_level(cluster);
     struct load *load = start_clients(cluster);
     for (int id = 1; id <= NODES; id++)
         replace(cluster, load, id, NEW);
@@ -270,6 +269,13 @@ static void upgrade_and_go_back(const struct release *release)
         replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
+}
+
+static void upgrade_and_go_back(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    hold_level(cluster);
+    replace_all_twice(cluster);
 }
 
 Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
@@ -305,6 +311,11 @@ Test(release, v1_1_comes_back_node_by_node_while_one_node_holds_its_level)
 Test(release, v1_2_comes_back_node_by_node_while_one_node_holds_its_level)
 {
     upgrade_and_go_back(&V1_2);
+}
+
+Test(release, v1_3_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
+{
+    replace_all_twice(start_old_cluster(&V1_3));
 }
 
 /* A node sends only a few files at once, so each backup must free its place. */
@@ -351,10 +362,14 @@ Test(release, v1_2_makes_backups_in_a_row_from_a_node_of_today)
     make_backups_in_a_row(&V1_2);
 }
 
+Test(release, v1_3_makes_backups_in_a_row_from_a_node_of_today)
+{
+    make_backups_in_a_row(&V1_3);
+}
+
 /* ---- Folders that the programs have laid out ---- */
 
 static const struct release TODAY = {NEW, FEATURE_HIGHEST, true};
-static const struct release TODAY_AT_LEVEL_9 = {NEW, FEATURE_ATOMICITY, true};
 
 static void carry_between(const struct release *from, const struct release *to, const char *function)
 {
@@ -397,6 +412,11 @@ Test(release, v1_2_has_left_the_folder_of_a_lone_node_that_opens_whole)
     carry_over(&V1_2, "open_a_lone_node");
 }
 
+Test(release, v1_3_has_left_the_folder_of_a_lone_node_that_opens_whole)
+{
+    carry_over(&V1_3, "open_a_lone_node");
+}
+
 Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
 {
     carry_over(&V0_3, "run_and_grow_the_folders_of_init");
@@ -422,24 +442,29 @@ Test(release, v1_2_has_made_folders_with_init_that_run_and_grow)
     carry_over(&V1_2, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_2_opens_the_folder_of_a_lone_node_of_today)
+Test(release, v1_3_has_made_folders_with_init_that_run_and_grow)
 {
-    carry_between(&TODAY_AT_LEVEL_9, &V1_2, "open_a_lone_node");
+    carry_over(&V1_3, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_2_runs_and_grows_the_folders_of_todays_init)
+Test(release, v1_3_opens_the_folder_of_a_lone_node_of_today)
 {
-    carry_between(&TODAY_AT_LEVEL_9, &V1_2, "run_and_grow_the_folders_of_init");
+    carry_between(&TODAY, &V1_3, "open_a_lone_node");
 }
 
-Test(release, v1_2_knows_each_setting_that_todays_init_writes)
+Test(release, v1_3_runs_and_grows_the_folders_of_todays_init)
 {
-    carry_between(&TODAY, &V1_2, "check_the_configs_of_init");
+    carry_between(&TODAY, &V1_3, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_2_restores_a_backup_of_today)
+Test(release, v1_3_knows_each_setting_that_todays_init_writes)
 {
-    carry_between(&TODAY_AT_LEVEL_9, &V1_2, "restore_a_backup");
+    carry_between(&TODAY, &V1_3, "check_the_configs_of_init");
+}
+
+Test(release, v1_3_restores_a_backup_of_today)
+{
+    carry_between(&TODAY, &V1_3, "restore_a_backup");
 }
 
 /* ---- Formats ---- */
@@ -734,6 +759,11 @@ Test(release, v1_1_has_stored_users_that_survive_the_upgrade_the_way_back_and_th
 Test(release, v1_2_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V1_2);
+}
+
+Test(release, v1_3_has_stored_users_that_survive_the_upgrade_and_the_way_back)
+{
+    carry_users(&V1_3);
 }
 
 Test(release, v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk)
