@@ -41,6 +41,7 @@ enum letter_kind {
     LETTER_BALLOT_SAVED,     /* the answer to LETTER_SAVE_BALLOT: term and vote are durable [number, ballot, took_us] */
     LETTER_ENTRIES_SAVED,    /* a frame of entries has become durable [number, place, took_us] */
     LETTER_UUID_SAVED,       /* the answer to LETTER_SAVE_UUID [cluster_uuid] */
+    LETTER_SYNC_TESTED,      /* the answer to LETTER_TEST_SYNC */
     LETTER_FAILED,           /* the scribe, the log reader or the applier has failed, so the node must stop [error] */
     LETTER_SCRIBE_ENDED,     /* the scribe's last letter: joining its thread takes no time */
     LETTER_LOG_READER_ENDED, /* the log reader's last letter */
@@ -96,6 +97,7 @@ enum letter_kind {
     LETTER_SAVE_OFFSET,  /* make the offset of our wall clock durable [clock_offset] */
     LETTER_CONTRADICTED, /* mark the folder (raft/repair/rollback.h) */
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
+    LETTER_TEST_SYNC,    /* write and sync something, to show that the disk works */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
     LETTER_NO_MORE,      /* the last letter: finish your work and end. Other threads get it in the control lane */
 

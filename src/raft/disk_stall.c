@@ -1,11 +1,32 @@
 #include "raft/disk_stall.h"
 
+#include <sys/param.h>
+
 #include "raft/entries.h"
 #include "raft/server.h"
+
+#define SPEED_FACTOR  4    /* a disk does better than ours if it is this many times as fast */
+#define GATHER_US_MIN 2000 /* the shortest wait for more responses after the first positive one */
 
 static int64_t waited_us(const struct server *server)
 {
     return server->now_us - server->unsaved_since_us;
+}
+
+/* Returns how long a sync may take before it counts as stalled. */
+static int64_t patience_us(const struct server *server)
+{
+    return server->settings.disk_stall_us / (server->disk_stall.slow_sync_us != 0 ? 2 : 1);
+}
+
+static bool is_stalled(const struct server *server)
+{
+    return server->unsaved_since_us != CLOCK_NEVER && waited_us(server) >= patience_us(server);
+}
+
+void disk_stall_note_sync(struct server *server, int64_t waited_us)
+{
+    server->disk_stall.slow_sync_us = waited_us >= patience_us(server) ? waited_us : 0;
 }
 
 /* Returns whether the leader stays, however long its disk stalls. */
@@ -21,18 +42,92 @@ static bool asks_first(const struct server *server)
     return server->room.own == MAILRAFT_ROOM_ENOUGH && server->stop_phase == RUNNING && membership_is_born(server);
 }
 
-/* Returns how long a stall may last before the leader steps down. */
+/* Returns whether the leader would give way now if the others could do better. */
+static bool seeks_successor(const struct server *server)
+{
+    return is_stalled(server) && !must_stay(server) && asks_first(server) && server->handover.successor_id == 0;
+}
+
+static bool has_old_voter(const struct server *server)
+{
+    return server->disk_stall.has_old_voter || disk_check_has_old_voter(server);
+}
+
+/* Returns when the leader steps down without knowing whether the others can do better, or CLOCK_NEVER. */
 static int64_t limit_us(const struct server *server)
 {
-    return server->settings.disk_stall_us + (asks_first(server) ? DISK_STALL_EXTRA_US : 0);
+    if (server->unsaved_since_us == CLOCK_NEVER || must_stay(server) || (asks_first(server) && !has_old_voter(server)))
+        return CLOCK_NEVER;
+    return server->unsaved_since_us + server->settings.disk_stall_us + (asks_first(server) ? DISK_STALL_EXTRA_US : 0);
 }
+
+/* ---- Giving way ---- */
 
 void disk_stall_step_down(struct server *server, int64_t waited_us)
 {
     server_transition(server, FOLLOWER, "the disk has not answered for %" PRId64 " ms", waited_us / 1000);
 }
 
-/* ---- Probes ---- */
+/* Transfers leadership to the best of the successors. If none of them is ready, steps down if some voter would win. */
+static void give_way(struct server *server, bool has_winner)
+{
+    raft_id successor_id = succession_best_of(server, server->disk_stall.successors);
+    if (successor_id != 0)
+        transfer_plan(server, successor_id, RESIGNATION_DISK);
+    else if (has_winner)
+        disk_stall_step_down(server, server->disk_stall.waited_us);
+}
+
+bool disk_stall_allows_commits(const struct server *server)
+{
+    peer_set followers = 0;
+    for (int i = 0; i < server->peer_count; i++)
+        if (i != server->self && quorum_counts(server, i) && server_keeps_up(server, i))
+            followers |= (peer_set)1 << i;
+    return quorum_has(server, followers);
+}
+
+/* ---- Checks ---- */
+
+static void begin_check(struct server *server)
+{
+    struct disk_stall *stall = &server->disk_stall;
+    int64_t sync_us = MAX(waited_us(server), stall->slow_sync_us);
+    int64_t sync_us_max = MIN(sync_us / SPEED_FACTOR, server->settings.election_timeout_max_us / 2);
+    if (stall->decide_us != 0 || (stall->round != 0 && server->now_us - stall->asked_us < 2 * sync_us_max))
+        return;
+    stall->asked_us = server->now_us;
+    stall->successors = 0;
+    stall->has_winner = false;
+    disk_check_ask(server, server->current_term, ++stall->round, sync_us_max);
+}
+
+void disk_stall_checked(struct server *server)
+{
+    const struct message *response = server->message;
+    struct disk_stall *stall = &server->disk_stall;
+    if (response->prev_term != server->current_term || response->round != stall->round || !seeks_successor(server))
+        return;
+    stall->has_old_voter = response->has_old_voter;
+    stall->has_winner |= response->has_winner;
+    stall->successors |= (peer_set)response->is_electable << server_find(server, response->server_id);
+    if (stall->decide_us != 0 || (!response->is_electable && !response->has_winner))
+        return;
+    stall->decide_us = server->now_us + MAX(server->now_us - stall->asked_us, GATHER_US_MIN);
+    stall->waited_us = waited_us(server);
+}
+
+static void end_check(struct server *server)
+{
+    struct disk_stall *stall = &server->disk_stall;
+    if (stall->decide_us == 0 || server->now_us < stall->decide_us)
+        return;
+    stall->decide_us = 0;
+    if (seeks_successor(server))
+        give_way(server, stall->has_winner);
+}
+
+/* ---- Probes, for voters that run 1.3 ---- */
 
 /* Returns whether a probe would harm a script (trials.h). Between the parts of a trial, any other entry voids them. An
  * exclusive trial waits until the log is committed. If every sync counts as a stall, each probe would cause the next
@@ -48,8 +143,7 @@ static bool disturbs_trial(const struct server *server)
 static void probe(struct server *server)
 {
     struct disk_stall *stall = &server->disk_stall;
-    if (stall->is_probing || server->now_us < stall->retry_us || server->handover.successor_id != 0 ||
-        disturbs_trial(server))
+    if (stall->is_probing || server->now_us < stall->retry_us || !server_disk_hangs(server) || disturbs_trial(server))
         return;
     entries_append_time(server, ENTRY_TIME);
     stall->probe_index = raft_log_last_index(&server->raft_log);
@@ -57,56 +151,67 @@ static void probe(struct server *server)
     stall->is_probing = true;
 }
 
-static bool others_have_probe(const struct server *server)
-{
-    peer_set holders = 0;
-    for (int i = 0; i < server->peer_count; i++)
-        if (i != server->self && quorum_counts(server, i) &&
-            server->peers[i].progress.match_index >= server->disk_stall.probe_index)
-            holders |= (peer_set)1 << i;
-    return quorum_has(server, holders);
-}
-
 void disk_stall_answered(struct server *server)
 {
     struct disk_stall *stall = &server->disk_stall;
-    if (!stall->is_probing || server->role != LEADER || !others_have_probe(server))
+    if (!stall->is_probing || server->role != LEADER)
+        return;
+    peer_set holders = 0;
+    for (int i = 0; i < server->peer_count; i++)
+        if (i != server->self && quorum_counts(server, i) &&
+            server->peers[i].progress.match_index >= stall->probe_index)
+            holders |= (peer_set)1 << i;
+    if (!quorum_has(server, holders))
         return;
     stall->is_probing = false;
     stall->retry_us = server->now_us + server->settings.disk_stall_us / 2;
     if (server->now_us - stall->probe_us > server->settings.disk_stall_us || !server_disk_hangs(server) ||
-        must_stay(server) || !asks_first(server) || server->handover.successor_id != 0)
+        !seeks_successor(server))
         return;
     stall->waited_us = waited_us(server);
-    raft_id successor_id = succession_best_with(server, stall->probe_index);
-    if (successor_id != 0)
-        transfer_plan(server, successor_id, RESIGNATION_DISK);
-    else
-        disk_stall_step_down(server, stall->waited_us);
+    stall->successors = holders;
+    give_way(server, true);
 }
 
 /* ---- Deadlines ---- */
 
+/* Says nothing during the first half of disk_stall_us, in which the leader usually gives way. */
+static void warn(struct server *server)
+{
+    int64_t stall_us = server->settings.disk_stall_us;
+    if (!server_disk_hangs(server) || (!must_stay(server) && waited_us(server) < stall_us + stall_us / 2) ||
+        server->handover.successor_id != 0 || !server_may_warn(server, &server->warnings.disk_us))
+        return;
+    if (disk_stall_allows_commits(server) && !server->backpressure.holds_writes)
+        log_warn(server->log, "The disk does not answer, and no other node can take over waited_ms=%" PRId64,
+                 waited_us(server) / 1000);
+    else
+        log_warn(server->log, "Writes wait, because the disk does not answer waited_ms=%" PRId64,
+                 waited_us(server) / 1000);
+}
+
 bool disk_stall_check(struct server *server)
 {
-    if (!server_disk_hangs(server))
-        return true;
-    if (!must_stay(server) && waited_us(server) >= limit_us(server)) {
+    if (server->now_us >= limit_us(server)) {
         disk_stall_step_down(server, waited_us(server));
         return false;
     }
-    if (!must_stay(server))
+    end_check(server);
+    if (server->role != LEADER)
+        return false;
+    if (seeks_successor(server))
+        begin_check(server);
+    if (seeks_successor(server) && has_old_voter(server))
         probe(server);
-    bool has_just_asked = server->now_us - server->disk_stall.probe_us < server->settings.disk_stall_us / 2;
-    if (!has_just_asked && server->handover.successor_id == 0 && server_may_warn(server, &server->warnings.disk_us))
-        log_warn(server->log, "Writes wait, because the disk does not answer waited_ms=%" PRId64,
-                 waited_us(server) / 1000);
+    warn(server);
     return true;
 }
 
 int64_t disk_stall_next_us(const struct server *server)
 {
+    if (server->disk_stall.decide_us != 0)
+        return server->disk_stall.decide_us;
     if (server->unsaved_since_us == CLOCK_NEVER || must_stay(server))
         return CLOCK_NEVER;
-    return server->unsaved_since_us + (server_disk_hangs(server) ? limit_us(server) : server->settings.disk_stall_us);
+    return is_stalled(server) ? limit_us(server) : server->unsaved_since_us + patience_us(server);
 }

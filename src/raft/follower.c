@@ -35,6 +35,7 @@ static void hear_leader(struct server *server)
         digest_heard(server);
         healing_heard(server);
         room_heard(server);
+        backpressure_heard(server);
         server->hint.round_trip_us = server->message->round_trip_max_us;
     }
     if (is_heartbeat || !server->hint.leader_silent)
@@ -56,9 +57,11 @@ static void answer_append(struct server *server)
         server_finish(server, server->settings.heartbeat_us);
 }
 
-/* A node whose disk or state machine hangs could not lead. is_told: the leader hands over to us. */
+/* Returns succession_may_stand(), and logs the obstacle. */
 static bool may_stand(struct server *server, bool is_told)
 {
+    if (succession_may_stand(server, is_told))
+        return true;
     const char *obstacle = succession_obstacle(server, is_told);
     if (server_disk_hangs(server))
         log_info(server->log, "Not standing cause=\"the disk has not answered for %" PRId64 " ms\"",
@@ -72,8 +75,6 @@ static bool may_stand(struct server *server, bool is_told)
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
     else if (obstacle != NULL)
         log_info(server->log, "Not standing cause=\"%s\"", obstacle);
-    else
-        return membership_obstacle(server) == NULL && !namesakes_forbid_standing(server);
     return false;
 }
 

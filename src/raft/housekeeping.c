@@ -56,6 +56,7 @@ int64_t housekeeping_before_wait(struct server *server)
         housekeeping_look_at_route(server);
     trials_check(server);
     backlog_report(server);
+    int64_t heartbeat_us = backpressure_go_on(server);
     int64_t barrier_us = barriers_go_on(server);
 
     /* 3. Look after the disk, the peers and the memory. Healing may ask for a snapshot, so compaction follows it. */
@@ -66,7 +67,8 @@ int64_t housekeeping_before_wait(struct server *server)
     int64_t scrub_us = scrub_go_on(server);
 
     /* 4. Show operators the result. */
-    return clock_earlier(clock_earlier(probe_us, scrub_us), clock_earlier(barrier_us, publish_status(server)));
+    int64_t due_us = clock_earlier(clock_earlier(probe_us, scrub_us), clock_earlier(barrier_us, heartbeat_us));
+    return clock_earlier(due_us, publish_status(server));
 }
 
 void housekeeping_after_wait(struct server *server)
@@ -101,6 +103,9 @@ void housekeeping_open_letter(struct server *server)
         break;
     case LETTER_UUID_SAVED:
         note_uuid(server);
+        break;
+    case LETTER_SYNC_TESTED:
+        disk_check_synced(server);
         break;
     case LETTER_SNAPSHOT_SAVED:
         if (letter->saved.received)
@@ -175,6 +180,7 @@ void housekeeping_open_letter(struct server *server)
 static void refuse_mail(struct server *server)
 {
     inbox_drop(server);
+    backpressure_release(server);
     while ((server->letter = pile_try(server->pile, LANE_CLIENTS, &server->now_us)) != NULL) {
         enum letter_kind kind = server->letter->kind;
         if (kind == LETTER_PROPOSE || kind == LETTER_READ || kind == LETTER_BARRIER || kind == LETTER_REPLICAS ||

@@ -138,6 +138,8 @@ static const struct handler {
     [LINK_PROBE] = {links_take, WITHOUT_TERM}, /* says nothing about terms and leaders */
     [REQUEST_CREDENTIAL_CHECK] = {credential_check_answer, WITHOUT_TERM},
     [RESPONSE_CREDENTIAL_CHECK] = {credential_check_take, WITHOUT_TERM},
+    [REQUEST_DISK_CHECK] = {disk_check_take_request, IN_ANY_TERM}, /* a voter may not have heard of that leader */
+    [RESPONSE_DISK_CHECK] = {disk_check_take_response, IN_ANY_TERM},
 };
 
 /* Returns whether a rule lets the present message pass without sort_by_term(). */
@@ -200,6 +202,8 @@ static void take_request(struct server *server)
                              : letter->kind == LETTER_ADMIN    ? REQUEST_ADMIN
                              : letter->behind                  ? REQUEST_QUERY_BEHIND
                                                                : REQUEST_QUERY;
+    if (backpressure_hold(server))
+        return;
     if (letter->is_local)
         barriers_take_query(server);
     else if (route_leads_on(server))
@@ -240,6 +244,9 @@ static void note_saved(struct server *server)
     proposals_time_disk(server);
     raft_log_saved(&server->raft_log, letter->number, &letter->place);
     compaction_logged(server);
+    int64_t waited_us = server->now_us - clock_earlier(server->unsaved_since_us, server->now_us);
+    disk_stall_note_sync(server, waited_us);
+    disk_check_note_sync(server, waited_us);
     server->unsaved_since_us = raft_log_is_saved(&server->raft_log, letter) ? CLOCK_NEVER : server->now_us;
     if (server->role != LEADER) {
         append_saved(server);
@@ -312,24 +319,12 @@ static enum mail open_letter(struct server *server)
 
 /* ---- Waiting ---- */
 
-/* Proposals that are not committed and entries that are not durable may take this much beside the cache. Above it,
- * clients wait, because the disk or the followers are slower than they are. The letters that proposals_take() keeps
- * are not counted, and may take up to three times as much. */
-#define AHEAD_BYTES_MAX (8 * 1024 * 1024)
-
 /* While a ballot is on its way to the disk, only storage and stop requests are heard (see server.h). */
 static enum lane lanes_open(const struct server *server)
 {
-    const struct raft_log *log = &server->raft_log;
     if (server->waiting)
         return LANE_CONTROL;
-    size_t ahead_max = settings_queue_bytes(&server->settings, AHEAD_BYTES_MAX);
-    bool is_durable = log->durable_index == raft_log_last_index(log); /* the last entry stays, however large it is */
-    bool full = server->proposals.pending_bytes > ahead_max ||
-                (!is_durable && log->window_bytes > log->cache_bytes + ahead_max);
-    if (server->role != LEADER)
-        full = server->routing.route.open && server->forwarding.bytes > FORWARD_WINDOW_BYTES;
-    return full ? LANE_INNER : LANE_CLIENTS;
+    return backpressure_stops_clients(server) ? LANE_INNER : LANE_CLIENTS;
 }
 
 void inbox_flush(struct server *server)

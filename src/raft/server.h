@@ -44,6 +44,7 @@
 #include "mail/mailbox.h"
 #include "raft/commit.h"
 #include "raft/departure.h"
+#include "raft/disk_check.h"
 #include "raft/disk_stall.h"
 #include "raft/heartbeat.h"
 #include "raft/machine/applier.h"
@@ -71,6 +72,7 @@
 #include "raft/report/publish.h"
 #include "raft/report/tolerance.h"
 #include "raft/requests/backlog.h"
+#include "raft/requests/backpressure.h"
 #include "raft/requests/barriers.h"
 #include "raft/requests/cluster_time.h"
 #include "raft/requests/downtime.h"
@@ -194,6 +196,10 @@ struct server {
     struct link append_link; /* ... over this connection */
     struct hint hint;        /* timer.h */
 
+    /* Follower or candidate. */
+    struct disk_check disk_check; /* disk_check.h */
+    struct test_sync test_sync;
+
     /* Candidate. */
     struct campaign campaign;
 
@@ -251,6 +257,7 @@ struct server {
     struct forwarding forwarding;
     struct tags tags;
     struct backlog backlog;
+    struct backpressure backpressure;
 
     /* ---- machine/: the state machine and its snapshots ---- */
 

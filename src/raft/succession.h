@@ -7,7 +7,7 @@
  *     reason                             the successor                           the leader waits for
  *     we stop, or our data is wrong      answers                                 it to have our log
  *     our disk is short of room          has more room                           it to have our log
- *     our disk has stalled               is ready, and has the probe             a probe (disk_stall.h)
+ *     our disk has stalled               is ready, and can win without us        a check (disk_stall.h)
  *     stuck links cost us the majority   is left to an election                  our back-off, unless commits fail
  *     lossy links stall our commits      has good links, and can win without us  our back-off
  *     several of our links are stuck     is ready                                nothing, but tries this only once
@@ -29,7 +29,7 @@
 #ifndef RAFT_SUCCESSION_H
 #define RAFT_SUCCESSION_H
 
-#include "base/cargo/message.h"
+#include "raft/quorum.h"
 
 #define PREFERENCE_WAIT_US      10000000
 #define PREFERENCE_FAILURES_MAX 9 /* so the wait grows to 85 minutes */
@@ -72,11 +72,14 @@ bool succession_declines(const struct server *server); /* we should not lead, fo
 /* Returns why we stand back, or NULL. is_told: the leader hands over to us, so it has found no better voter. */
 const char *succession_obstacle(const struct server *server, bool is_told);
 
+/* Returns false if we stand back or could not lead, for example because our disk or state machine hangs. */
+bool succession_may_stand(struct server *server, bool is_told);
+
 /* ---- On the leader ---- */
 
 bool succession_is_ready(const struct server *server, int position);
 raft_id succession_best(const struct server *server); /* of the voters that are ready; 0: there is none */
-raft_id succession_best_with(const struct server *server, raft_index index); /* likewise, of those with this entry */
+raft_id succession_best_of(const struct server *server, peer_set voters); /* likewise, among these voters */
 
 bool succession_stop(struct server *server);     /* starts HANDING_OVER; false: no follower could take over now */
 void succession_answered(struct server *server); /* a log has grown, so a successor may have all of ours */

@@ -30,7 +30,9 @@ void transfer_go_on(struct server *server)
 {
     raft_index last = raft_log_last_index(&server->raft_log);
     const struct peer *next = &server->peers[server_find(server, server->handover.successor_id)];
-    if (next->progress.match_index < last || server->commit_index < last || !next->connected[CHANNEL_URGENT])
+    bool awaits_commit = server->commit_index < last &&
+                         (server->handover.reason != RESIGNATION_DISK || disk_stall_allows_commits(server));
+    if (next->progress.match_index < last || awaits_commit || !next->connected[CHANNEL_URGENT])
         return;
     transfer_tell_to_stand(server, next->id);
     if (server->handover.reason == RESIGNATION_DISK)

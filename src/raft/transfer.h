@@ -23,7 +23,8 @@ void transfer_tell_to_stand(struct server *server, raft_id id);
 
 void transfer_plan(struct server *server, raft_id successor_id, enum resignation reason);
 
-/* Hands over as planned if the successor has our whole log, and all of it is committed. */
+/* Hands over as planned if the successor has our whole log, and all of it is committed. A leader whose disk has
+ * stalled does not wait for a commit that needs that disk. */
 void transfer_go_on(struct server *server);
 
 #endif

@@ -316,6 +316,16 @@ static bool may_fill_cache(struct session *session, struct text input)
     return false;
 }
 
+/* Returns whether the next request need not wait for the room that stalled writes take. That holds for a read, and for
+ * input that is too short to tell. */
+static bool passes_writes(const struct session *session, struct text input)
+{
+    if (!session->sessions->status.writes_may_wait || session->pipeline.commands_in_flight > 0)
+        return false;
+    const struct command *command = peek_command(input);
+    return input.size < PEEK_BYTES || (command != NULL && (command->flags & CMD_READONLY) != 0);
+}
+
 /* Returns whether one more request may be read now. While the requests of all clients take too many bytes, sessions
  * stand in line. let_go_on() in sessions.c gives them their turn in order. A session leaves the line only when it finds
  * room. */
@@ -333,7 +343,8 @@ static bool may_read(struct session *session, struct text input)
         return false;
     bool has_turn = session->has_turn || TAILQ_EMPTY(&sessions->waiting);
     bool has_room = has_turn && usage_limited(sessions) < sessions->settings.flight_bytes_max;
-    if ((!has_room && !is_urgent(session, input)) || sessions->startup.holds_requests) {
+    if ((!has_room && !is_urgent(session, input) && !passes_writes(session, input)) ||
+        sessions->startup.holds_requests) {
         pause(session);
         session->has_turn = false;
         stand_in(session, &sessions->waiting);

@@ -354,6 +354,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
     outage_take_status(sessions, status);
     bool removed = status->excluded && !sessions->status.excluded && status->configured.count > 0;
     sessions->removed = removed || (sessions->removed && status->excluded);
+    bool begins_to_wait = status->writes_may_wait && !sessions->status.writes_may_wait;
     sessions->status = *status;
     if (status->configured.count > 0)
         sessions->settings.members = status->configured;
@@ -370,6 +371,8 @@ static void take_status(struct sessions *sessions, const struct status *status)
     if (status->open)
         finish_awaiting(sessions, NEEDS_LEADER);
     send_held(sessions);
+    if (begins_to_wait) /* the readers in the line can go on now */
+        give_turns(&sessions->waiting, 0, SIZE_MAX);
     if (status->parted && !sessions->ended) /* this node's data is wrong, so clients must find another one */
         disconnect_all(sessions, "this node stops");
     if (removed && !sessions->ended)

@@ -537,6 +537,14 @@ static bool save_ballot(struct scribe *scribe, const struct letter *request, str
     return ballot_copy(file, err);
 }
 
+static bool test_sync(struct scribe *scribe, struct mailraft_error *err)
+{
+    if (!ballot_copy(&scribe->folder.ballot, err))
+        return false;
+    answer(scribe, letter_new(LETTER_SYNC_TESTED));
+    return true;
+}
+
 /* Saves the cluster's uuid. This writes the whole identity again, which needs room. If the disk is full, tries again
  * later, because nobody waits for the answer. */
 static bool save_uuid(struct scribe *scribe, const struct letter *request, struct mailraft_error *err)
@@ -566,6 +574,8 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
         return save_uuid(scribe, request, err);
     case LETTER_SAVE_OFFSET:
         return ballot_save_offset(&scribe->folder.ballot, request->clock_offset, err);
+    case LETTER_TEST_SYNC:
+        return test_sync(scribe, err);
     case LETTER_CONTRADICTED:
         return folder_mark_contradicted(&scribe->folder, err);
     case LETTER_SPARE:
@@ -734,6 +744,11 @@ void scribe_merge_offset(struct scribe *scribe, struct clock_offset offset)
     mutex_unlock(&scribe->mutex);
     if (!is_queued)
         scribe_save_offset(scribe, offset);
+}
+
+void scribe_test_sync(struct scribe *scribe)
+{
+    pile_put(scribe->pile, LANE_INNER, letter_new(LETTER_TEST_SYNC));
 }
 
 void scribe_mark_contradicted(struct scribe *scribe)

@@ -7,6 +7,7 @@
  *                scribe_save_ballot   LETTER_BALLOT_SAVED     term and vote are durable
  *                scribe_save_entries  LETTER_ENTRIES_SAVED    the log is durable up to the entry place.last
  *                scribe_save_uuid     LETTER_UUID_SAVED       the cluster's uuid is durable
+ *                scribe_test_sync     LETTER_SYNC_TESTED      the disk has completed a sync
  *                scribe_close         LETTER_SCRIBE_ENDED     always the last letter
  *
  * Entries:   requests that wait on the pile together are written as one frame, with one sync, up to about 1 MiB. A
@@ -69,6 +70,9 @@ void scribe_save_offset(struct scribe *scribe, struct clock_offset offset);
 /* Works like scribe_save_offset(). But if the last such request still waits, changes the offset in that request
  * instead. So the caller may call faster than the disk syncs. */
 void scribe_merge_offset(struct scribe *scribe, struct clock_offset offset);
+
+/* Asks for a write and a sync that change nothing. They take as long as those of a vote. */
+void scribe_test_sync(struct scribe *scribe);
 
 /* Asks for the mark `contradicted` (folder.h). There is no answer. */
 void scribe_mark_contradicted(struct scribe *scribe);

@@ -1,18 +1,20 @@
 /* Scenarios with stalled disks, for all sizes of clusters (raft/disk_stall.h). */
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
+#include "store/feature.h"
 
 #define VOTERS_MAX 7
 #define STALL_US   ((int64_t)SECOND) /* disk_stall_us */
 #define LIMIT_US   (STALL_US + DISK_STALL_EXTRA_US)
 #define RESUME_US  (3 * STALL_US) /* two transfers and an election, but far less than the limit */
 
-enum trait { PLAIN, LEASES, PRIORITIES, REMOVAL, TRAIT_COUNT };
+enum trait { PLAIN, LEASES, PRIORITIES, REMOVAL, TRAIT_COUNT, OLD_VOTERS };
 
 /* A set of nodes has one bit for each. Bit 0 is the first leader, and the others follow in the order of their ids. */
 static struct {
@@ -61,6 +63,8 @@ static struct sim *open_scene(uint64_t seed, int count, enum trait trait)
         sim_configure(&settings, id, count);
         settings.segment_bytes = UINT64_C(392) * 1024;
         settings.lease_us = trait == LEASES ? (uint32_t)(2 * settings.heartbeat_us) : 0;
+        if (trait == OLD_VOTERS) /* the simulated network derives the protocol version from this level */
+            settings.feature_highest = settings.feature_allowed = FEATURE_ATOMICITY;
         if (trait == PRIORITIES)
             placement_set_priority(&settings.members.list[id - 1].placement, 100 - 10 * id);
         sim_add_node(sim, &settings);
@@ -264,7 +268,7 @@ static void stall_too_many(int count, unsigned stalled, enum trait trait)
     hang(stalled, true);
     begin_removal(trait);
     caller_say(writer, "INCR count");
-    read_for(voters, LIMIT_US - INT64_C(100) * MS);
+    read_for(voters, LIMIT_US + STALL_US);
     end_without_election(writer, "1");
 }
 
@@ -328,10 +332,95 @@ Test(stalls, hold_up_only_the_reads_of_a_key_that_is_due_to_expire)
     end_without_election(reader, "nil");
 }
 
-/* The leader cannot tell this from a stall of the follower that it does not reach. */
-Test(stalls, end_the_term_at_the_limit_so_that_followers_behind_a_cut_link_take_over)
+/* ---- The bound on unsaved entries ---- */
+
+enum { VALUE_BYTES = 1500, FLOOD_WRITES = 40 };
+
+/* Opens a connection that pipelines large pushes to its own list, and a read behind them. */
+static struct caller *flood(raft_id id, int number)
+{
+    struct caller *writer = caller_open(scene.sim, id);
+    for (int i = 0; i < FLOOD_WRITES; i++)
+        caller_say(writer, "RPUSH list%d %0*d", number, VALUE_BYTES, i);
+    caller_say(writer, "LLEN list%d", number);
+    return writer;
+}
+
+/* Floods all nodes during a stall. Returns the largest size of the leader's entries in memory. */
+static size_t flood_during_stall(void)
+{
+    struct caller *writers[9];
+    size_t bytes_max = 0;
+    sim_server(scene.sim, scene.leader)->settings.queue_bytes_max = 8 * 1024;
+    for (int i = 0; i < 9; i++)
+        writers[i] = flood(node_at(i % 3), i);
+    for (int i = 0; i < 15; i++) {
+        sim_run_us(scene.sim, STALL_US / 2);
+        read_for(i > 1 ? 3 : 0, STALL_US / 2);
+        size_t bytes = sim_server(scene.sim, scene.leader)->raft_log.window_bytes;
+        bytes_max = bytes > bytes_max ? bytes : bytes_max;
+    }
+    hang(~0u, false);
+    for (int i = 0; i < 9; i++) {
+        for (int length = 1; length <= FLOOD_WRITES; length++)
+            cr_assert_eq(strtol(caller_wait(writers[i]), NULL, 10), length);
+        cr_assert_eq(strtol(caller_wait(writers[i]), NULL, 10), FLOOD_WRITES);
+        caller_close(writers[i]);
+    }
+    cr_assert_eq(scene.sim->led_term, scene.term);
+    sim_free(scene.sim);
+    return bytes_max;
+}
+
+Test(stalls, of_a_leader_that_commits_through_its_followers_make_writes_wait_at_a_bound_and_stop_no_read)
 {
     struct sim *sim = open_scene(1, 3, PLAIN);
+    sim_cut(sim, node_at(1), node_at(2));
+    hang(1, true);
+    cr_assert_lt(flood_during_stall(), 100 * 1024, "the leader's unsaved entries have no bound");
+}
+
+Test(stalls, of_all_disks_stop_no_read_although_writes_fill_every_queue)
+{
+    open_scene(1, 3, PLAIN);
+    hang(~0u, true);
+    cr_assert_lt(flood_during_stall(), 100 * 1024);
+}
+
+Test(stalls, reject_a_held_write_as_not_executed_when_its_time_is_over)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    sim_cut(sim, node_at(1), node_at(2));
+    sim_server(sim, scene.leader)->settings.queue_bytes_max = 8 * 1024;
+    hang(1, true);
+    struct caller *writer = flood(node_at(1), 0);
+    read_for(3, 2 * STALL_US);
+    cr_assert_str_eq(ask(node_at(2), "INCR count"),
+                     "-CLUSTERDOWN a stalled disk did not recover within 33000 ms; not executed");
+    hang(1, false);
+    cr_assert_str_eq(ask(node_at(2), "INCR count"), "1");
+    caller_close(writer);
+    sim_free(sim);
+}
+
+/* ---- Voters that take no part in checks ---- */
+
+Test(stalls, of_the_leader_lead_to_a_transfer_among_old_voters)
+{
+    struct sim *sim = open_scene(1, 3, OLD_VOTERS);
+    struct caller *writer = caller_open(sim, node_at(1));
+    hang(1, true);
+    write_for(writer, 2 * STALL_US);
+    cr_assert(sim_log_has(sim, scene.leader, "Handing over to"));
+    cr_assert_eq(sim->led_term, scene.term + 1);
+    caller_close(writer);
+    sim_free(sim);
+}
+
+/* The leader cannot tell this from a stall of the follower that it does not reach. */
+Test(stalls, end_the_term_at_the_limit_so_that_old_voters_behind_a_cut_link_take_over)
+{
+    struct sim *sim = open_scene(1, 3, OLD_VOTERS);
     struct caller *writer = caller_open(sim, node_at(1));
     sim_cut(sim, scene.leader, node_at(2));
     sim_cut(sim, node_at(2), scene.leader);

@@ -75,6 +75,8 @@ static void add_append(struct description *description, const struct message *me
         " round_trip_max_us=%" PRIu32 " time_us=%" PRId64,
         message->prev_index, message->prev_term, message->commit_index, message->entry_count,
         message->round_trip_max_us, message->time_us);
+    if (message->is_log_full || message->is_stalled)
+        add(description, " is_log_full=%d is_stalled=%d", message->is_log_full, message->is_stalled);
 }
 
 static void add_append_result(struct description *description, const struct message *message)
@@ -123,6 +125,19 @@ static void add_probe(struct description *description, const struct message *mes
         add(description, " down_members=%" PRIu32, message->down_members);
     if (message->credential_loads != 0)
         add(description, " credential_loads=%" PRIu32, message->credential_loads);
+}
+
+static void add_disk_check(struct description *description, const struct message *message)
+{
+    add(description, " prev_term=%" PRIu64 " round=%" PRIu64, message->prev_term, message->round);
+    if (message->type_of_message == REQUEST_DISK_CHECK)
+        add(description, " time_us=%" PRId64, message->time_us);
+    else
+        add(description,
+            " last_log_index=%" PRIu64 " last_log_term=%" PRIu64
+            " has_synced=%d is_electable=%d has_winner=%d has_old_voter=%d",
+            message->last_log_index, message->last_log_term, message->has_synced, message->is_electable,
+            message->has_winner, message->has_old_voter);
 }
 
 const char *message_describe(const struct message *message, char *text, size_t size)
@@ -176,6 +191,10 @@ const char *message_describe(const struct message *message, char *text, size_t s
         break;
     case LINK_PROBE:
         add_probe(&description, message);
+        break;
+    case REQUEST_DISK_CHECK:
+    case RESPONSE_DISK_CHECK:
+        add_disk_check(&description, message);
         break;
     case HELLO:
     case TIMEOUT_NOW:

@@ -8,7 +8,8 @@
  * Stalls:    such a command is uncertain if our log shows no progress for as long as the proposers are patient.
  * Untagged:  the outcome of any other command is uncertain then. But if only the term has ended, the command waits for
  *            another election timeout, because a deposed leader may still learn what became of it.
- * Bounds:    at most FORWARD_WINDOW_BYTES of requests are on their way. Above that, clients wait. */
+ * Bounds:    at most FORWARD_WINDOW_BYTES of requests are on their way. Above that, clients wait
+ *            (backpressure.h). */
 #ifndef RAFT_FORWARD_H
 #define RAFT_FORWARD_H
 

@@ -53,6 +53,7 @@ enum hold {
     HOLD_APPLICANT,    /* another session's SUBSCRIBE waits for the users */
     HOLD_STRAGGLER,    /* an earlier XREAD of another session has not reached the store */
     /* throttle.h */
+    HOLD_DISK,     /* the leader takes no more entries until a disk has caught up */
     HOLD_EVICTION, /* evictions lag behind the writes */
     HOLD_COUNT
 };

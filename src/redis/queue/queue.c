@@ -385,7 +385,9 @@ void queue_let_go(struct session *session)
 bool queue_is_full(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
-    bool is_crowded = session->choked || sessions->usage.choked >= sessions->settings.flight_bytes_max;
+    bool is_crowded =
+        session->choked || sessions->usage.choked >= sessions->settings.flight_bytes_max ||
+        (sessions->status.writes_may_wait && usage_limited(sessions) >= sessions->settings.flight_bytes_max);
     return session->is_held || session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
            session->usage.total >= (is_crowded ? COUNTED_CROWDED : COUNTED_MAX) || session->usage.is_throttled;
 }

@@ -76,9 +76,18 @@ static bool has_room(struct sessions *sessions, size_t number)
     return is_in_vain && throttle->flight_bytes <= slack;
 }
 
+static bool awaits_disk(const struct exchange *exchange)
+{
+    return exchange->session->sessions->status.holds_writes && exchange->needs == NEEDS_COMMAND && !exchange->is_once;
+}
+
 enum hold throttle_admit(struct exchange *exchange)
 {
     struct sessions *sessions = exchange->session->sessions;
+    if (awaits_disk(exchange)) {
+        usage_set_throttled(exchange->session, true);
+        return HOLD_DISK;
+    }
     if (exchange->needs != NEEDS_COMMAND || !find_pool(exchange, &throttle_memory(sessions)->settings, &exchange->pool))
         return HOLD_NONE;
     struct throttle *throttle = &sessions->throttles[exchange->pool];
@@ -102,6 +111,8 @@ void throttle_land(struct exchange *exchange)
 enum hold throttle_hold(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
+    if (awaits_disk(exchange))
+        return HOLD_DISK;
     return session->usage.is_throttled && session->sessions->throttles[exchange->pool].holds ? HOLD_EVICTION
                                                                                              : HOLD_NONE;
 }

@@ -1,4 +1,4 @@
-/* throttle.h - lets the writes of this node's clients wait while the leader's evictions lag behind them.
+/* throttle.h - lets the writes of this node's clients wait while the leader's evictions or disks lag behind them.
  *
  * No write needs this to succeed. But if writes ran ahead, the backstop would evict keys without regard to their use
  * (store/eviction/eviction.h). So a request that may grow a pool is held while its pool and the requests in flight for
@@ -8,6 +8,8 @@
  * Growth:    the same holds for all data together and the growth limit (raft/repair/growth.h).
  * Patience:  if the data stay too large, the limit was lowered, nothing can be evicted, or this node is behind. Writes
  *            then go on, with only the slack in flight.
+ * Disks:     all writes are held while the status has `holds_writes` (raft/requests/backpressure.h). With
+ *            `writes_may_wait`, reads do not wait for flight_bytes_max, which the writes in flight may have used up.
  * Room:      a session that is held is not read from. Its requests do not count against flight_bytes_max, until they
  *            take as much again. Otherwise a flood would keep the node from reading any other client.
  * Caches:    writes to caches get only a share of flight_bytes_max, and wait for it in a line of their own, before they

@@ -368,7 +368,10 @@ static void to_living(struct faults *faults, enum fault fault, struct machine *m
         sim_disk_hang(sim, machine->id, true);
         break;
     case SLOW:
-        sim_disk_sync_us(sim, machine->id, faults->settings.timeout_us / 20, faults->settings.timeout_us);
+        if (sim_random(sim) % 4 == 0) /* so slow that most syncs count as stalls */
+            sim_disk_sync_us(sim, machine->id, 2 * faults->settings.timeout_us, 5 * faults->settings.timeout_us);
+        else
+            sim_disk_sync_us(sim, machine->id, faults->settings.timeout_us / 20, faults->settings.timeout_us);
         break;
     case SLOW_CALL:
         sim_disk_delay(sim, machine->id, draw_times(faults, 0.05, 3));
