@@ -23,6 +23,7 @@ static void begin(struct server *server)
     server->campaign.phase = ENTERING;
     server->campaign.began_us = server->now_us;
     server->campaign.rounds_failed = 0;
+    server->campaign.patience_us = 0;
     server->campaign.granted = 0;
     server->campaign.refused = 0;
 }
@@ -101,6 +102,7 @@ static void ask_votes(struct server *server)
     log_info(server->log, "Candidate! cause=\"%s\" last_log=%" PRIu64 "@%" PRIu64, server->saving.cause,
              raft_log_last_index(&server->raft_log), raft_log_last_term(&server->raft_log));
     begin_round(server, VOTING);
+    server->election_deadline_us += server->campaign.patience_us;
     ask(server, REQUEST_VOTE, server->current_term);
     count_votes(server);
 }
@@ -264,6 +266,16 @@ static void log_summary(struct server *server)
              used > 0 ? missing : "none");
 }
 
+/* Waits longer for the next votes if nobody has refused these, because saving a vote may take longer than an election
+ * timeout. The voters would otherwise save one term after another, and never respond in time. */
+static void note_slow_voters(struct server *server)
+{
+    struct campaign *campaign = &server->campaign;
+    if (campaign->phase == VOTING && campaign->refused == 0 && !campaign->round_lost && server->hint.span_us == 0)
+        campaign->patience_us = clock_earlier(2 * campaign->patience_us + server->settings.election_timeout_max_us,
+                                              2 * server->settings.disk_stall_us);
+}
+
 /* "If election timeout elapses: start new election." If the leader's connection closed, a lost round ends earlier
  * (timer.h). */
 static void start_over(struct server *server)
@@ -282,6 +294,7 @@ static void start_over(struct server *server)
                  __builtin_popcountll(server->campaign.granted), quorum_voters(server), server->current_term + 1);
     else
         log_summary(server);
+    note_slow_voters(server);
     timer_round_failed(server);
     server->campaign.transfer = false;
     server->campaign.phase = ENTERING;

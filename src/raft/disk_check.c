@@ -12,10 +12,10 @@ static bool takes_part(const struct peer *peer)
     return message_type_is_known(REQUEST_DISK_CHECK, peer->hello.version_highest);
 }
 
-bool disk_check_has_old_voter(const struct server *server)
+bool disk_check_has_old_member(const struct server *server)
 {
     for (int i = 0; i < server->peer_count; i++)
-        if (i != server->self && quorum_is_voter(server, i) && server->peers[i].incarnation != 0 &&
+        if (i != server->self && server->peers[i].place >= 0 && server->peers[i].incarnation != 0 &&
             !takes_part(&server->peers[i]))
             return true;
     return false;
@@ -50,8 +50,8 @@ static void respond(struct server *server, peer_set askers)
                                .has_synced = has(check->synced, server->self),
                                .is_electable = check->is_electable,
                                .has_winner = check->has_winner,
-                               .has_old_voter = check->has_old_voter};
-    if (!response.has_synced && !response.has_winner && !response.has_old_voter)
+                               .has_old_member = check->has_old_member};
+    if (!response.has_synced && !response.has_winner && !response.has_old_member)
         return;
     for (int i = 0; i < server->peer_count; i++)
         if (has(askers, i) && server->peers[i].id != 0)
@@ -146,7 +146,7 @@ static void begin(struct server *server)
                                              .round = request->round,
                                              .began_us = server->now_us,
                                              .limit_us = request->time_us,
-                                             .has_old_voter = disk_check_has_old_voter(server)};
+                                             .has_old_member = disk_check_has_old_member(server)};
     disk_check_ask(server, request->prev_term, request->round, request->time_us);
     if (test->is_running || server->now_us < test->rest_until_us || !may_pass(server))
         return;

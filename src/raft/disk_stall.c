@@ -5,8 +5,9 @@
 #include "raft/entries.h"
 #include "raft/server.h"
 
-#define SPEED_FACTOR  4    /* a disk does better than ours if it is this many times as fast */
-#define GATHER_US_MIN 2000 /* the shortest wait for more responses after the first positive one */
+#define SPEED_FACTOR  4            /* a disk does better than ours if it is this many times as fast */
+#define LARGE_BYTES   (256 * 1024) /* entries of this size may take much longer than a test sync */
+#define GATHER_US_MIN 2000         /* the shortest wait for more responses after the first positive one */
 
 static int64_t waited_us(const struct server *server)
 {
@@ -48,15 +49,15 @@ static bool seeks_successor(const struct server *server)
     return is_stalled(server) && !must_stay(server) && asks_first(server) && server->handover.successor_id == 0;
 }
 
-static bool has_old_voter(const struct server *server)
+static bool has_old_member(const struct server *server)
 {
-    return server->disk_stall.has_old_voter || disk_check_has_old_voter(server);
+    return server->disk_stall.has_old_member || disk_check_has_old_member(server);
 }
 
 /* Returns when the leader steps down without knowing whether the others can do better, or CLOCK_NEVER. */
 static int64_t limit_us(const struct server *server)
 {
-    if (server->unsaved_since_us == CLOCK_NEVER || must_stay(server) || (asks_first(server) && !has_old_voter(server)))
+    if (server->unsaved_since_us == CLOCK_NEVER || must_stay(server) || (asks_first(server) && !has_old_member(server)))
         return CLOCK_NEVER;
     return server->unsaved_since_us + server->settings.disk_stall_us + (asks_first(server) ? DISK_STALL_EXTRA_US : 0);
 }
@@ -89,12 +90,29 @@ bool disk_stall_allows_commits(const struct server *server)
 
 /* ---- Checks ---- */
 
+/* Returns whether so many followers are slow to acknowledge our entries that the rest is no majority. A test sync is
+ * small, so it would not show that a large entry takes long for everybody. */
+static bool followers_are_slow(const struct server *server)
+{
+    peer_set others = 0;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct progress *progress = &server->peers[i].progress;
+        bool is_slow = progress->count > 0 && server->now_us - progress->awaited_us >= patience_us(server) / 2 &&
+                       progress->in_flight_bytes >= LARGE_BYTES && server_is_answered(server, i) &&
+                       !links_are_stuck(server, i);
+        others |= (peer_set)(i != server->self && quorum_counts(server, i) && !is_slow) << i;
+    }
+    return !quorum_has(server, others);
+}
+
 static void begin_check(struct server *server)
 {
     struct disk_stall *stall = &server->disk_stall;
     int64_t sync_us = MAX(waited_us(server), stall->slow_sync_us);
-    int64_t sync_us_max = MIN(sync_us / SPEED_FACTOR, server->settings.election_timeout_max_us / 2);
-    if (stall->decide_us != 0 || (stall->round != 0 && server->now_us - stall->asked_us < 2 * sync_us_max))
+    int64_t useful_us = MAX(server->settings.disk_stall_us, server->settings.election_timeout_max_us) / 2;
+    int64_t sync_us_max = MIN(sync_us / SPEED_FACTOR, useful_us);
+    bool is_running = stall->round != 0 && server->now_us - stall->asked_us < sync_us_max + sync_us_max / 2;
+    if (stall->decide_us != 0 || is_running || followers_are_slow(server))
         return;
     stall->asked_us = server->now_us;
     stall->successors = 0;
@@ -108,7 +126,7 @@ void disk_stall_checked(struct server *server)
     struct disk_stall *stall = &server->disk_stall;
     if (response->prev_term != server->current_term || response->round != stall->round || !seeks_successor(server))
         return;
-    stall->has_old_voter = response->has_old_voter;
+    stall->has_old_member = response->has_old_member;
     stall->has_winner |= response->has_winner;
     stall->successors |= (peer_set)response->is_electable << server_find(server, response->server_id);
     if (stall->decide_us != 0 || (!response->is_electable && !response->has_winner))
@@ -127,7 +145,7 @@ static void end_check(struct server *server)
         give_way(server, stall->has_winner);
 }
 
-/* ---- Probes, for voters that run 1.3 ---- */
+/* ---- Probes, for members that run 1.3 ---- */
 
 /* Returns whether a probe would harm a script (trials.h). Between the parts of a trial, any other entry voids them. An
  * exclusive trial waits until the log is committed. If every sync counts as a stall, each probe would cause the next
@@ -201,7 +219,7 @@ bool disk_stall_check(struct server *server)
         return false;
     if (seeks_successor(server))
         begin_check(server);
-    if (seeks_successor(server) && has_old_voter(server))
+    if (seeks_successor(server) && has_old_member(server))
         probe(server);
     warn(server);
     return true;

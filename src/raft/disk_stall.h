@@ -6,14 +6,14 @@
  * Stalled:   the leader's entries have waited for disk_stall_us. After such a sync, half of that time is enough, until
  *            one sync is faster. So a series of slow syncs counts as one stall.
  * Check:     during a stall, the leader starts one check after another (disk_check.h). A voter's disk does better if it
- *            syncs in a quarter of the leader's time. It must also be fast enough to save a vote before the candidate
- *            gives up, which takes up to two syncs.
+ *            syncs in a quarter of the leader's time, and within half of disk_stall_us or of the longest election
+ *            timeout, whichever is more. There is no check while large entries are slow to reach the followers.
  * Transfer:  after the first positive response, the leader waits briefly for others. The best electable voter that
  *            keeps up then takes over. If there is none, but some voter would win, the leader steps down.
- * Old:       a voter that runs 1.3 takes no part in checks. The leader then also appends a TIME entry as a *probe*, and
- *            gives way if a majority without the leader acknowledges it within disk_stall_us. A late acknowledgement is
- *            followed by another probe after half of disk_stall_us. A missing one proves nothing, so the leader steps
- *            down when a single sync has taken DISK_STALL_EXTRA_US more.
+ * Old:       a member that runs 1.3 takes no part in checks. The leader then also appends a TIME entry as a *probe*,
+ *            and gives way if a majority without the leader acknowledges it within disk_stall_us. After a late
+ *            acknowledgement, the next probe waits for half of disk_stall_us. A missing one proves nothing, so the
+ *            leader steps down when a single sync has taken DISK_STALL_EXTRA_US more.
  * Exempt:    a sole voter stays, and so does a leader that drains, because it could not save its successor's term
  *            (departure.h). A leader steps down without asking if its disk is full, if it is stopping, or if the
  *            cluster has not been bootstrapped yet.
@@ -36,7 +36,7 @@ struct disk_stall {
     int64_t asked_us;    /* when that check began */
     int64_t decide_us;   /* when to act on its responses; 0: none has been positive */
     peer_set successors; /* the voters that are electable */
-    bool has_winner, has_old_voter;
+    bool has_winner, has_old_member;
 
     raft_index probe_index; /* of the newest probe; 0: there was none */
     int64_t probe_us;       /* when that probe was appended */

@@ -19,6 +19,8 @@ void progress_sent(struct progress *progress, raft_index last, size_t bytes, int
     unsigned place = (progress->first + progress->count) % PROGRESS_MESSAGES_MAX;
     if (progress->count == 0)
         progress->moved_us = now_us;
+    if (progress->count == 0 && progress->resent == 0)
+        progress->awaited_us = now_us;
     progress->sent_us = now_us;
     progress->in_flight[place].last = last;
     progress->in_flight[place].bytes = bytes;
@@ -49,7 +51,7 @@ bool progress_acknowledged(struct progress *progress, raft_index match_index, in
     bool news = match_index > progress->match_index;
     if (news) {
         progress->match_index = match_index;
-        progress->moved_us = now_us;
+        progress->moved_us = progress->awaited_us = now_us;
         progress->probing = false;
         progress->resent = 0;
     }

@@ -110,6 +110,7 @@ struct campaign {
     int64_t began_us;          /* when we stopped being a follower */
     bool false_alarm;          /* a refusal in this round has ended the hint (timer.h) */
     bool round_lost;           /* this round cannot be won any more */
+    int64_t patience_us;       /* a round of votes lasts this much longer, because voters were slow in earlier ones */
     int rounds_failed;         /* in a row, since we became a candidate */
     int64_t summary_due_us;    /* when the next line about failed rounds may be logged */
 };

@@ -403,6 +403,12 @@ static void make_peers(void)
     put_message(&(struct message){.type_of_message = LINK_PROBE, .round = 2, .wants_padding = true, .is_padded = true});
     save("peer", "probes");
     put_u8(1);
+    put_hello(CHANNEL_URGENT, 1, "test");
+    put_message(
+        &(struct message){.type_of_message = REQUEST_DISK_CHECK, .prev_term = 1, .round = 1, .time_us = 250000});
+    put_message(&(struct message){.type_of_message = RESPONSE_DISK_CHECK, .round = 1, .has_synced = true});
+    save("peer", "disk_check");
+    put_u8(1);
     put_hello(CHANNEL_CLIENTS, 1, "test");
     put_body_message(FORWARD, 0);
     put_body_message(FORWARDED, 0);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "check.h"
+#include "raft/entries.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
@@ -172,6 +173,24 @@ Test(stalls, of_the_leader_cost_no_election_timeout_and_skip_a_preferred_voter_t
     sim_free(sim);
 }
 
+Test(stalls, of_the_leader_end_its_term_although_votes_take_longer_than_an_election_timeout)
+{
+    for (unsigned slow = 2; slow <= 6; slow += 2) {
+        struct sim *sim = open_scene(slow, 3, PLAIN);
+        struct caller *writer = caller_open(sim, node_at(1));
+        for (int place = 1; place < 3; place++)
+            if ((slow >> place & 1) != 0)
+                sim_disk_sync_us(sim, node_at(place), INT64_C(400) * MS, INT64_C(400) * MS);
+        hang(1, true);
+        cr_assert_str_eq(caller_ask(writer, "INCR count"), "1");
+        sim_run_us(sim, 8 * STALL_US);
+        cr_assert(sim_leader(sim) != NO_ONE && sim_leader(sim) != scene.leader, "slow voters elect nobody");
+        cr_assert_str_eq(caller_ask(writer, "INCR count"), "2");
+        caller_close(writer);
+        sim_free(sim);
+    }
+}
+
 Test(stalls, of_the_leader_end_its_term_although_its_write_queue_is_full)
 {
     struct sim *sim = open_scene(1, 3, PLAIN);
@@ -299,6 +318,32 @@ Test(stalls, that_reach_the_followers_later_and_leave_them_earlier_cause_no_elec
     }
 }
 
+Test(stalls, of_followers_that_have_nothing_to_save_cause_no_election)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    hang(1, true);
+    cr_assert_str_eq(ask(node_at(1), "INCR count"), "1");
+    sim_run_us(sim, STALL_US / 2);
+    hang(~0u, true);
+    read_for(3, 4 * STALL_US);
+    sim_free(sim);
+}
+
+Test(stalls, are_no_reason_for_an_election_while_a_large_entry_is_slow_for_everybody)
+{
+    struct sim *sim = open_scene(1, 3, PLAIN);
+    struct server *leader = sim_server(sim, scene.leader);
+    static char payload[300 * 1024];
+    for (int place = 0; place < 3; place++)
+        sim_server(sim, node_at(place))->settings.entry_bytes_max = 2 * sizeof payload;
+    for (int place = 1; place < 3; place++)
+        sim_throttle(sim, scene.leader, node_at(place), CHANNEL_BULK, sizeof payload / 3);
+    hang(1, true);
+    entries_append(leader, ENTRY_NO_OP, payload, sizeof payload);
+    read_for(3, 2 * STALL_US);
+    sim_free(sim);
+}
+
 Test(stalls, put_off_a_transfer_to_a_higher_priority)
 {
     struct sim *sim = open_scene(1, 3, PRIORITIES);
@@ -396,7 +441,7 @@ Test(stalls, reject_a_held_write_as_not_executed_when_its_time_is_over)
     struct caller *writer = flood(node_at(1), 0);
     read_for(3, 2 * STALL_US);
     cr_assert_str_eq(ask(node_at(2), "INCR count"),
-                     "-CLUSTERDOWN a stalled disk did not recover within 33000 ms; not executed");
+                     "-CLUSTERDOWN earlier writes were not saved within 33000 ms; not executed");
     hang(1, false);
     cr_assert_str_eq(ask(node_at(2), "INCR count"), "1");
     caller_close(writer);

@@ -135,9 +135,9 @@ static void add_disk_check(struct description *description, const struct message
     else
         add(description,
             " last_log_index=%" PRIu64 " last_log_term=%" PRIu64
-            " has_synced=%d is_electable=%d has_winner=%d has_old_voter=%d",
+            " has_synced=%d is_electable=%d has_winner=%d has_old_member=%d",
             message->last_log_index, message->last_log_term, message->has_synced, message->is_electable,
-            message->has_winner, message->has_old_voter);
+            message->has_winner, message->has_old_member);
 }
 
 const char *message_describe(const struct message *message, char *text, size_t size)

@@ -62,6 +62,12 @@ static struct message full_message(enum message_type type)
         .file_bytes = 1ull << 49,
         .wants_snapshot = true,
         .about_clients = true,
+        .is_log_full = true,
+        .is_stalled = true,
+        .has_synced = true,
+        .is_electable = true,
+        .has_winner = true,
+        .has_old_member = true,
         .with_figures = true,
         .is_chosen = true,
         .proven_channels = 6,
@@ -191,6 +197,12 @@ static void assert_same(const struct message *left, const struct message *right)
     cr_assert_eq(left->file_bytes, right->file_bytes);
     cr_assert_eq(left->wants_snapshot, right->wants_snapshot);
     cr_assert_eq(left->about_clients, right->about_clients);
+    cr_assert_eq(left->is_log_full, right->is_log_full);
+    cr_assert_eq(left->is_stalled, right->is_stalled);
+    cr_assert_eq(left->has_synced, right->has_synced);
+    cr_assert_eq(left->is_electable, right->is_electable);
+    cr_assert_eq(left->has_winner, right->has_winner);
+    cr_assert_eq(left->has_old_member, right->has_old_member);
     cr_assert_eq(left->with_figures, right->with_figures);
 }
 
