@@ -45,7 +45,7 @@ OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
 CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
 # The commits that were released, oldest first. Tests run their real programs.
 RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7 9fef401d 5f9a9dd1 f7ae1d43 41c6272d 413732bc
-LAST_RELEASE_TESTS := @(release|examples|small_cluster|configs)/v1_3_*
+LAST_RELEASE_TESTS := @(release|examples|small_cluster|configs|access)/v1_3_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
 CHECK_O  := $(call objects,test/marks.c $(if $(SANITIZE),test/check.c,test/criterion_hooks.c))

@@ -170,7 +170,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} is close to max_clients, where it rejects new connections. Check CLIENT LIST.
+            {{ $labels.instance }} is close to max_clients, where it rejects connections. Check CLIENT LIST LOCAL.
 
       # A sync that never ends is in no bucket.
       - alert: MailraftDiskSlow

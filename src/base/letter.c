@@ -100,6 +100,7 @@ static void free_contents(struct letter *letter)
         memory_free(letter->scrub.error);
         break;
     case LETTER_MESSAGE:
+    case LETTER_CLIENTS_WANTED:
     case LETTER_CLIENTS_LISTED:
     case LETTER_OWN_ANSWERS:
         buffer_fini(&letter->body);

@@ -68,8 +68,8 @@ enum letter_kind {
     LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
     LETTER_SCRUBBED,       /* the answer to LETTER_SCRUB, in the same letter [scrub] */
-    LETTER_CLIENTS_WANTED, /* the watcher wants the lists of the other members' clients [number] */
-    LETTER_CLIENTS_LISTED, /* the watcher's answer to another member that wants its list [number, link: peer, large] */
+    LETTER_CLIENTS_WANTED, /* the watcher has a command for another member's clients [number, link: peer, large] */
+    LETTER_CLIENTS_LISTED, /* the watcher's answer to such a command of another member [number, link: peer, large] */
     LETTER_HISTORY,        /* the archivist has measured the history [history] */
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
@@ -146,7 +146,7 @@ enum letter_kind {
     LETTER_APPLYING, /* this node works without a break, and has committed entries left to apply */
     /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves
      * (raft/requests/backlog.h) */
-    /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */
+    /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a request about clients */
 };
 
 /* The `client` of a query that needs no order with any other. Clients have higher numbers. 0: the client is unknown. */

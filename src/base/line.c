@@ -67,6 +67,12 @@ const char *line_escape(const char *value, char *out, size_t size)
     return out;
 }
 
+const char *line_escape_controls(const char *value, char *out, size_t size)
+{
+    out[put_escaped(out, size - 1, value, strlen(value), false)] = '\0';
+    return out;
+}
+
 /* Formats an event into LINE_MAX_BYTES, with a zero byte for each quote of the format itself. Returns its length. The
  * event is formatted a second time, with apostrophes for these quotes. Quotes of the arguments are the same in both. */
 static size_t format_event(char *event, const char *format, va_list arguments)

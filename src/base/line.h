@@ -39,4 +39,7 @@ size_t line_format(char *line, const struct line_head *head, const char *format,
  * `out`, which has `size` bytes. A value that does not fit is cut. */
 const char *line_escape(const char *value, char *out, size_t size);
 
+/* Works like line_escape(), but leaves quotes and backslashes as they are. */
+const char *line_escape_controls(const char *value, char *out, size_t size);
+
 #endif

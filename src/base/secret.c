@@ -17,6 +17,7 @@ struct secret {
     struct mutex mutex; /* guards the hashes */
     struct secret_hashes hashes;
     _Atomic uint32_t loads;
+    _Atomic bool is_drawn;
 };
 
 _Static_assert(crypto_auth_KEYBYTES == crypto_hash_sha256_BYTES, "the hash is the key of proofs");
@@ -75,6 +76,25 @@ int secret_count(struct secret *secret)
 bool secret_is_set(struct secret *secret)
 {
     return secret_count(secret) > 0;
+}
+
+void secret_mark_drawn(struct secret *secret, bool is_drawn)
+{
+    secret->is_drawn = is_drawn;
+}
+
+bool secret_is_drawn(const struct secret *secret)
+{
+    return secret != NULL && secret->is_drawn;
+}
+
+struct secret_hash_texts secret_hash_texts(struct secret *secret)
+{
+    struct secret_hashes hashes = secret != NULL ? hashes_of(secret) : (struct secret_hashes){.count = 0};
+    struct secret_hash_texts texts = {.count = hashes.count};
+    for (int i = 0; i < hashes.count; i++)
+        sodium_bin2hex(texts.list[i], sizeof texts.list[i], hashes.list[i], sizeof hashes.list[i]);
+    return texts;
 }
 
 bool secret_matches(struct secret *secret, const void *guess, size_t size)

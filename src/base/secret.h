@@ -14,6 +14,8 @@
 #define SECRET_POINT_BYTES 32
 #define SECRET_VALUES_MAX  4
 
+#define SECRET_HASH_TEXT_MAX 65 /* bytes, with the final zero */
+
 struct secret;
 
 struct secret *secret_new(void); /* not set yet */
@@ -25,6 +27,17 @@ void secret_set(struct secret *secret, const char *text); /* to this one value *
 int secret_count(struct secret *secret);                  /* of its values; 0 for NULL */
 bool secret_is_set(struct secret *secret);                /* false for NULL */
 uint32_t secret_loads(const struct secret *secret);       /* how often it was set; 0 for NULL */
+
+/* Whether this node has made the secret up, so that no other node can know it. */
+void secret_mark_drawn(struct secret *secret, bool is_drawn);
+bool secret_is_drawn(const struct secret *secret); /* false for NULL */
+
+struct secret_hash_texts { /* the SHA-256 of each value, in hex */
+    int count;
+    char list[SECRET_VALUES_MAX][SECRET_HASH_TEXT_MAX];
+};
+
+struct secret_hash_texts secret_hash_texts(struct secret *secret); /* none for NULL */
 
 bool secret_matches(struct secret *secret, const void *guess, size_t size);
 

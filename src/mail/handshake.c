@@ -107,6 +107,12 @@ static bool check_settings(const struct handshake *handshake, struct mailraft_er
         return error_raise(err, &PROTOCOL_ERROR, "it does not use TLS, and this node needs it");
     if (stream_tls(handshake->stream) == NULL && theirs->needs_tls)
         return error_raise(err, &PROTOCOL_ERROR, "it needs TLS, and this node does not use it");
+    if (ours->is_secret_drawn || theirs->is_secret_drawn)
+        return error_raise(err, &PROTOCOL_ERROR,
+                           "node %" PRId32
+                           " has a password but no cluster.secret, so it accepts no other nodes; add the "
+                           "same cluster.secret to both configs, and send SIGHUP to both nodes",
+                           ours->is_secret_drawn ? ours->sender : theirs->sender);
     return ours->has_secret == theirs->has_secret ||
            error_raise(err, &PROTOCOL_ERROR, "it has %s cluster.secret, and this node has %s",
                        theirs->has_secret ? "a" : "no", ours->has_secret ? "one" : "none");

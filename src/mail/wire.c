@@ -161,6 +161,7 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.lease_us = said.lease_us;
     hello_packet.stance = said.stance;
     hello_packet.challenge = (ProtobufCBinaryData){said.has_secret ? sizeof said.challenge : 0, said.challenge};
+    hello_packet.is_secret_drawn = said.is_secret_drawn;
     hello_packet.secret_count = said.secret_count;
     hello_packet.needs_tls = said.needs_tls;
     char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX], sentinel[ADDRESS_TEXT_MAX];
@@ -254,6 +255,8 @@ static uint64_t large_bytes_max(const Mailraft__RaftMessage *packet, const struc
         return FIGURES_BYTES_MAX + DIARY_BYTES_MAX;
     if (type == RESPONSE_DIARY)
         return packet->about_clients ? CLIENT_LIST_BYTES_MAX : DIARY_BYTES_MAX;
+    if (type == REQUEST_CLIENT_COMMAND)
+        return CLIENT_COMMAND_BYTES_MAX;
     if (type == REQUEST_CREDENTIAL_CHECK || type == RESPONSE_CREDENTIAL_CHECK)
         return CREDENTIAL_CHECK_BYTES_MAX;
     return type == REQUEST_INSTALL_SNAPSHOT ? SNAPSHOT_PART_BYTES : 0;
@@ -441,6 +444,7 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .stance = said->stance,
         .needs_tls = said->needs_tls,
         .has_secret = said->challenge.len > 0,
+        .is_secret_drawn = said->is_secret_drawn,
         .secret_count = said->secret_count,
     };
     if (hello->has_secret)

@@ -62,6 +62,7 @@ struct config {
     struct tls_files tls_files; /* empty: there is no TLS */
     bool tls_optional;
     struct config_secret password, cluster_secret;
+    bool is_secret_drawn;            /* cluster_secret is not from the config (credentials_guard_peers) */
     struct credentials *credentials; /* what was loaded, and from which files */
 };
 

@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "config/placeholder.h"
 #include "config/secret_file.h"
+#include "storage/folder.h"
 
 #define DAY_S (24 * 60 * 60)
 
@@ -106,6 +107,7 @@ static bool apply(const struct config *config, const struct secret_file secrets[
         return false;
     secret_file_apply(&secrets[SOURCE_PASSWORD], config->service.sessions.password);
     secret_file_apply(&secrets[SOURCE_SECRET], config->node.secret);
+    secret_mark_drawn(config->node.secret, config->credentials->wanted.is_secret_drawn);
     return true;
 }
 
@@ -115,6 +117,26 @@ void credentials_draw(struct config_secret *secret)
     random_bytes(bytes, sizeof bytes);
     *secret = (struct config_secret){.text = ""};
     id_format(bytes, secret->text);
+}
+
+bool credentials_guard_peers(struct config *config, struct mailraft_error *err)
+{
+    if (!config_secret_is_given(&config->password) || config_secret_is_given(&config->cluster_secret) ||
+        config->node.port.required || config->trusted_network)
+        return true;
+    if (config->node.members.count > 1 || folder_has_other_members(config->node.data_dir))
+        return error_raise(
+            err, &CONFIG_ERROR,
+            "%s: cluster.secret: is missing, so other users of this machine could bypass requirepass "
+            "through the peer port. To add it: (1) run `(umask 077; openssl rand -hex 32 > secret)`, and "
+            "put that file next to every node's config; (2) add \"secret\": {\"file\": \"secret\"} to "
+            "the cluster section of every config; (3) send SIGHUP to the nodes that are running; (4) "
+            "start this node. If you trust every user who can reach the peer ports, set "
+            "\"trusted_network\": true instead",
+            config->path);
+    credentials_draw(&config->cluster_secret);
+    config->is_secret_drawn = true;
+    return true;
 }
 
 bool credentials_open(struct config *config, struct mailraft_error *err)
@@ -264,10 +286,16 @@ static bool check_whole(const struct credentials *credentials, const struct read
 /* Reads the config's file again. From now on, the files that it names are the ones to watch. */
 static bool read_config(const struct config *config, struct mailraft_error *err)
 {
-    struct config *fresh = memory_new(sizeof *fresh);
+    struct config *fresh = memory_new(sizeof *fresh), *wanted = &config->credentials->wanted;
     bool good = config_read(config->path, config->node.id, fresh, err);
+    if (good && !config_secret_is_given(&fresh->cluster_secret) && wanted->is_secret_drawn) {
+        fresh->cluster_secret = wanted->cluster_secret;
+        fresh->is_secret_drawn = true;
+    } else if (good && !secret_is_set(config->node.secret)) { /* a missing secret stops only the next startup */
+        credentials_guard_peers(fresh, &(struct mailraft_error){0});
+    }
     if (good)
-        config->credentials->wanted = *fresh;
+        *wanted = *fresh;
     memory_free(fresh);
     return good;
 }

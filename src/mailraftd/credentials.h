@@ -15,6 +15,11 @@
 /* Makes up a password or secret that nobody can guess. */
 void credentials_draw(struct config_secret *secret);
 
+/* Keeps other users of this machine from bypassing the clients' password through an unprotected peer port. A node
+ * without other members gets a secret that nobody knows. Otherwise raises CONFIG_ERROR. Call it before
+ * credentials_open(), and only to run or check a node. */
+bool credentials_guard_peers(struct config *config, struct mailraft_error *err);
+
 /* Loads the credentials for the first time. Raises CONFIG_ERROR. */
 bool credentials_open(struct config *config, struct mailraft_error *err);
 

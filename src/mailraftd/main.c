@@ -404,10 +404,6 @@ static int print_lone_config(const struct config *config, struct json_object *ob
         fprintf(stderr, "mailraftd: warning: %s\n", err.message);
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
         json_object_object_del(object, "take_over");
-    if (config_secret_is_given(&config->password))
-        fputs("mailraftd: warning: add cluster.secret to this config. Otherwise other users of this machine can bypass "
-              "the password by connecting to the peer port\n",
-              stderr);
     return print_config(object);
 }
 
@@ -521,9 +517,10 @@ int main(int count, char **arguments)
         return print_file(&options, &config);
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
+    bool starts_or_checks = options.backup.target == NULL && options.restore == NULL && !options.force_new_cluster;
     if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err) ||
         !redirect(&config, &options, reach, &err) || !set_rejoining(&config.node, &options, &err) ||
-        !credentials_open(&config, &err))
+        (starts_or_checks && !credentials_guard_peers(&config, &err)) || !credentials_open(&config, &err))
         return die_of(&err);
     if (options.backup.target != NULL)
         return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);

@@ -133,6 +133,7 @@ static const struct handler {
     [NOT_A_MEMBER] = {membership_told, IN_ANY_TERM}, /* is about a committed entry */
     [REQUEST_DIARY] = {reports_pass_on, IN_ANY_TERM},
     [RESPONSE_DIARY] = {reports_pass_on, IN_ANY_TERM},
+    [REQUEST_CLIENT_COMMAND] = {reports_pass_on, IN_ANY_TERM},
     [REQUEST_ENTRIES] = {rescue_take, UP_TO_OUR_TERM}, /* an entry is the same in every term */
     [RESPONSE_ENTRIES] = {rescue_take, UP_TO_OUR_TERM},
     [LINK_PROBE] = {links_take, WITHOUT_TERM}, /* says nothing about terms and leaders */

@@ -43,7 +43,7 @@ struct peer {
     struct links links; /* whether work gets through these connections */
     struct link_loss loss;
     struct voter_record record;
-    bool is_down; /* liveness.h */
+    bool is_down, is_gone; /* liveness.h */
 
     /* About its present process, for operators (tolerance.h). */
     bool has_been_member;

@@ -67,7 +67,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     server->leader_id = NO_ONE;
     server->unsaved_since_us = CLOCK_NEVER;
     server->campaign.round = (uint64_t)random_between(1, INT64_MAX / 2);
-    server->now_us = clock_now_us();
+    server->now_us = server->started_us = clock_now_us();
     housekeeping_init(server);
     raft_log_init(&server->raft_log, opened, settings->log_cache_bytes);
     if (!read_log(server, &opened->snapshot, err)) {

@@ -224,6 +224,7 @@ struct server {
     struct applier *applier;
     struct mailbox *mailbox;
     struct data_id data_id; /* of our data folder */
+    int64_t started_us;
 
     struct warnings warnings;
 

@@ -31,11 +31,6 @@
 #define PEEK_BYTES       64 /* of a request, which hold the name of its command */
 #define URGENT_BYTES_MAX 1024
 
-/* Each node has a range of ids of its own, so that an id never names another client by mistake, as in a REDIRECT to a
- * connection at another node. JavaScript's numbers hold all of them. */
-#define ID_RANGE  UINT64_C(1000000000000)
-#define ID_RANGES 8192
-
 struct session *session_new(struct sessions *sessions, struct connection *connection, const char *peer,
                             const char *local)
 {
@@ -43,7 +38,7 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     session->sessions = sessions;
     session->connection = connection;
     session->reader = resp_reader_new(sessions->settings.request_bytes_max);
-    session->id = (uint64_t)(sessions->settings.id - 1) % ID_RANGES * ID_RANGE + ++sessions->last_id;
+    session->id = session_id_base(sessions->settings.id) + ++sessions->last_id;
     tree_put_address(&sessions->forest, &sessions->by_id, session->id, session);
     login_reset(session);
     session->protocol = 2;

@@ -36,6 +36,7 @@
 #include "redis/queue/queue.h"
 #include "redis/queue/local_reads.h"
 #include "redis/queue/throttle.h"
+#include "redis/operating/other_clients.h"
 #include "redis/operating/roll_call.h"
 #include "redis/session.h"
 #include "redis/statistics/statistics.h"
@@ -421,6 +422,10 @@ static void take_news(struct sessions *sessions)
 
 static void take_message(struct sessions *sessions, const struct letter *letter)
 {
+    if (letter->message.type_of_message != RESPONSE_DIARY) {
+        other_clients_serve(sessions, letter);
+        return;
+    }
     roll_call_take(sessions, letter);
     raft_take_diary(sessions, letter);
 }

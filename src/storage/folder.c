@@ -344,6 +344,17 @@ uint64_t folder_read_memory(const char *data_dir)
     return is_read && bytes > 0 && *end == '\n' ? (uint64_t)bytes : 0;
 }
 
+bool folder_has_other_members(const char *data_dir)
+{
+    char path[PATH_MAX_BYTES];
+    struct mailraft_error ignored;
+    struct ballot_file ballot;
+    snprintf(path, sizeof path, "%s/ballot", data_dir);
+    bool has_others = ballot_open(&ballot, path, &ignored) && ballot.has_others;
+    ballot_close(&ballot);
+    return has_others;
+}
+
 bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err)
 {
     char path[PATH_MAX_BYTES], temporary[PATH_MAX_BYTES], text[24];

@@ -65,6 +65,9 @@ bool folder_is_to_blame(int os_errno);
 /* Returns the number in the file `memory`, or 0 if there is no valid one. Any thread may call this. */
 uint64_t folder_read_memory(const char *data_dir);
 
+/* Returns whether the ballot notes that the cluster has other members. False if it cannot be read. Takes no lock. */
+bool folder_has_other_members(const char *data_dir);
+
 /* Saves that number. Does nothing if it is 0, or if the disk is full. */
 bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err);
 

@@ -212,7 +212,7 @@ tests:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
             exp_annotations:
               summary: >-
-                a is close to max_clients, where it rejects new connections. Check CLIENT LIST.
+                a is close to max_clients, where it rejects connections. Check CLIENT LIST LOCAL.
 
   - interval: 1m
     input_series:

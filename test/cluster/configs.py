@@ -98,6 +98,7 @@ def v1_3_answers_config_alike():
         return result
 
     flags = "--maxmemory", "100mb", "--notify-keyspace-events", "KEA", "--cache-databases", "1=2mb", "--timeout", "300"
+    flags += "--list-all-clients", "no"  # its default differs
     for old, new in zip(answers(start_release(*flags)), answers(start_alone(*flags)), strict=True):
         assert old == new, (old, new)
 
@@ -322,7 +323,7 @@ def likely_mix_ups_get_a_pointer():
         assert "rediss:// URL" in error, error
 
 
-def a_password_that_acl_cannot_remove_is_warned_of():
+def doctor_notes_a_second_password_of_the_default_user():
     def notes():
         return tool("doctor", "--url", f"redis://:{old}@127.0.0.1:{port_of(6379)}", "--skip", "voters,history")["notes"]
 
@@ -331,11 +332,9 @@ def a_password_that_acl_cannot_remove_is_warned_of():
     user = client(password=old)
     user.execute_command("ACL", "SETUSER", "other", "reset")
     assert notes() == []
-    user.execute_command("ACL", "SETUSER", "default", "resetpass", ">new")
-    user.pipeline().execute_command("ACL", "SETUSER", "default", "RESET", "on", ">newer", "+@all", "~*").execute()
-    wait_for("the warnings", lambda: log().count("requirepass still logs in") == 2)
+    user.execute_command("ACL", "SETUSER", "default", ">new")
     assert "requirepass password is also still accepted" in notes()[0]["finding"]
-    user.execute_command("ACL", "SETUSER", "default", "resetpass")
+    user.execute_command("ACL", "SETUSER", "default", "<new")
     assert notes() == []
 
 

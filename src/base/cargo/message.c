@@ -123,6 +123,8 @@ static void add_probe(struct description *description, const struct message *mes
             message->unreached_members, message->tolerance_plus_one, message->wanted_tolerance);
     if (message->down_members != 0)
         add(description, " down_members=%" PRIu32, message->down_members);
+    if (message->gone_members != 0)
+        add(description, " gone_members=%" PRIu32, message->gone_members);
     if (message->credential_loads != 0)
         add(description, " credential_loads=%" PRIu32, message->credential_loads);
 }
@@ -176,6 +178,7 @@ const char *message_describe(const struct message *message, char *text, size_t s
             message->request_connection);
         break;
     case RESPONSE_DIARY:
+    case REQUEST_CLIENT_COMMAND:
     case REQUEST_CREDENTIAL_CHECK:
     case RESPONSE_CREDENTIAL_CHECK:
         add(&description, " large_bytes=%" PRIu64, message->large_bytes);

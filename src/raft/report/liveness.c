@@ -1,8 +1,11 @@
 #include "raft/report/liveness.h"
 
+#include <sys/param.h>
+
 #include "raft/server.h"
 
 #define SILENT_US 1000000 /* a shorter hiccup is not worth moving clients */
+#define GONE_US   60000000
 
 /* Takes a view, and has the clients' thread told if that is news. Until a term's first view, that thread goes by our
  * own connections. */
@@ -47,11 +50,24 @@ void liveness_judge(struct server *server)
         set_down(server, own_view(server));
 }
 
+bool liveness_is_gone(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    if (server->role != LEADER)
+        return server->routing.route.open && peer->is_gone;
+    int64_t heard_us = MAX(MAX(peer->spoke_us, peer->probed_us), server->started_us);
+    return position != server->self && server->now_us - heard_us >= GONE_US;
+}
+
 void liveness_describe(const struct server *server, struct message *probe)
 {
-    for (const struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++)
-        if (server->role == LEADER && peer->is_down && peer->place >= 0)
-            probe->down_members |= 1U << peer->place;
+    for (int i = 0; i < server->peer_count && server->role == LEADER; i++) {
+        const struct peer *peer = &server->peers[i];
+        if (peer->place < 0)
+            continue;
+        probe->down_members |= (member_set)peer->is_down << peer->place;
+        probe->gone_members |= (member_set)liveness_is_gone(server, i) << peer->place;
+    }
 }
 
 void liveness_take(struct server *server)
@@ -63,6 +79,9 @@ void liveness_take(struct server *server)
         set_down(server, own_view(server));
     else if (probe->prev_index == server->configuration.index)
         set_down(server, probe->down_members);
+    for (struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++)
+        peer->is_gone = probe->prev_index == server->configuration.index && peer->place >= 0 &&
+                        (probe->gone_members >> peer->place & 1U) != 0;
 }
 
 /* Until a new leader has sent its view, a member that was down stays so. */

@@ -5,6 +5,7 @@
  * Down:      a member is down if it is not connected to the leader, has a stuck link with it, or has not answered for a
  *            second or an election timeout, whichever is longer. It stays down until it has answered, and has loaded
  *            its snapshot.
+ * Gone:      a member is gone if the leader has not heard from it for a minute. If it still runs, it serves no clients.
  * Spreading: the leader names these members in its probes (raft/repair/links.h).
  * Threads:   the server's thread. */
 #ifndef RAFT_LIVENESS_H
@@ -19,5 +20,6 @@ void liveness_describe(const struct server *server, struct message *probe);
 void liveness_take(struct server *server); /* the present message is a LINK_PROBE */
 
 enum liveness liveness_of(const struct server *server, int position);
+bool liveness_is_gone(const struct server *server, int position);
 
 #endif

@@ -22,13 +22,44 @@ static bool names_command(const struct acl_rule *rule, const struct command *com
     return rule->command == command || (rule->command->subcommands != NULL && text_is(words[0], rule->command->name));
 }
 
+/* Returns the command of Redis that gives the same access as a subcommand of RAFT, or NULL. Deny lists that were
+ * written for Redis can name only that one. */
+static const char *counterpart_of(const struct command *command)
+{
+    static const char *const PAIRS[][2] = {{"raft|backup", "sync"},       {"raft|fetch", "sync"},
+                                           {"raft|add", "replicaof"},     {"raft|remove", "replicaof"},
+                                           {"raft|replace", "replicaof"}, {"raft|cancel", "replicaof"},
+                                           {"raft|transfer", "failover"}};
+    for (size_t i = 0; i < sizeof PAIRS / sizeof *PAIRS && (command->flags & CMD_ADMIN) != 0; i++)
+        if (strcmp(command->name, PAIRS[i][0]) == 0)
+            return PAIRS[i][1];
+    return NULL;
+}
+
+/* Returns true if a command has no counterpart. mailraft lacks some counterparts, so rules are compared by name. Each
+ * counterpart has the same categories as its command. */
+static bool allows_counterpart(const struct acl_selector *selector, const struct command *command)
+{
+    const char *name = counterpart_of(command);
+    for (size_t i = selector->commands.count; i > 0 && name != NULL; i--) {
+        const struct acl_rule *rule = &selector->commands.list[i - 1];
+        if (strcmp(rule->text + 1, name) == 0 || (rule->bits & command_categories(command)) != 0)
+            return rule->text[0] == '+';
+    }
+    return name == NULL || selector->has_all_commands;
+}
+
+/* A category allows a command only together with its counterpart. An earlier rule may still allow it by name. */
 static bool allows_command(const struct acl_selector *selector, const struct command *command, const struct text *words,
                            size_t count)
 {
-    for (size_t i = selector->commands.count; i > 0; i--)
-        if (names_command(&selector->commands.list[i - 1], command, words, count))
-            return selector->commands.list[i - 1].text[0] == '+';
-    return selector->has_all_commands;
+    for (size_t i = selector->commands.count; i > 0; i--) {
+        const struct acl_rule *rule = &selector->commands.list[i - 1];
+        if (names_command(rule, command, words, count) &&
+            (rule->text[0] == '-' || rule->command != NULL || allows_counterpart(selector, command)))
+            return rule->text[0] == '+';
+    }
+    return selector->has_all_commands && allows_counterpart(selector, command);
 }
 
 static bool has_match(const struct acl_rules *patterns, struct text name, unsigned access)
@@ -129,8 +160,8 @@ static size_t position_of(struct acl_verdict verdict, const struct text *words, 
 }
 
 /* If all selectors refuse, the verdict is that of the one which got furthest, as in Redis. */
-struct acl_verdict acl_check(const struct acl_user *user, const struct command *command, const struct text *words,
-                             size_t count)
+static struct acl_verdict check_user(const struct acl_user *user, const struct command *command,
+                                     const struct text *words, size_t count)
 {
     struct acl_verdict reported = {.reason = ACL_ALLOWED};
     for (size_t i = 0; i < user->selector_count && (command->flags & CMD_NO_AUTH) == 0; i++) {
@@ -143,6 +174,18 @@ struct acl_verdict acl_check(const struct acl_user *user, const struct command *
             reported = verdict;
     }
     return reported;
+}
+
+/* Applications have +sentinel, to find the leader. That alone must not let them move it. */
+struct acl_verdict acl_check(const struct acl_user *user, const struct command *command, const struct text *words,
+                             size_t count)
+{
+    struct acl_verdict verdict = check_user(user, command, words, count);
+    if (verdict.reason != ACL_ALLOWED || (command->flags & CMD_ADMIN) == 0 ||
+        strcmp(command->name, "sentinel|failover") != 0)
+        return verdict;
+    const struct text transfer[] = {text_from("raft"), text_from("transfer")};
+    return check_user(user, command_named(transfer, 2), transfer, 2);
 }
 
 bool acl_allows_channel(const struct acl_user *user, struct text channel, bool is_pattern)

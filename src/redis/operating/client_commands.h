@@ -6,14 +6,10 @@
 
 #include "redis/queue/session_state.h"
 
-void client_describe(const struct session *session, struct mailraft_buffer *out);  /* its line of CLIENT LIST */
-void client_put_all(struct mailraft_buffer *out, const struct sessions *sessions); /* the lines of CLIENT LIST */
+void client_describe(const struct session *session, struct mailraft_buffer *out); /* its line of CLIENT LIST */
 
 /* Sets the client's name. Returns false, with an error in session_reply(), if it is not allowed. For CLIENT SETNAME and
  * HELLO. */
 bool client_set_name(struct session *session, struct text name);
-
-/* Completes the CLIENT UNBLOCK that has ended an exchange's wait. This is `end_unblocked` of hooks.h. */
-void client_end_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer);
 
 #endif

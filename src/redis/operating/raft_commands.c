@@ -11,7 +11,6 @@
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
 #include "redis/finding/sentinel.h"
-#include "redis/users/acl.h"
 #include "resp/number.h"
 
 #define ASK_AGAIN_US 5000
@@ -181,13 +180,13 @@ void run_raft_transfer(struct session *session, const struct text *arguments, si
         begin(session, ADMIN_TRANSFER, id, 0);
 }
 
-/* Applications have the ACL right +sentinel, to find the leader. That alone must not let them move it. */
+/* Disabling RAFT disables this command, too. acl_check() also requires the permission for RAFT TRANSFER. */
 void run_sentinel_failover(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
     const struct text words[] = {text_from("raft"), text_from("transfer")};
     const struct command *transfer = command_of(words, 2, session_reply(session));
-    if (transfer != NULL && acl_permits(session, transfer, words, 2) && sentinel_check_master(session, arguments[2]))
+    if (transfer != NULL && sentinel_check_master(session, arguments[2]))
         begin(session, ADMIN_TRANSFER, 0, 0);
 }
 

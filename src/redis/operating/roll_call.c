@@ -3,21 +3,9 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/commands/local_commands.h"
-#include "redis/operating/client_commands.h"
 #include "redis/queue/queue.h"
-
-#define ANSWER_WAIT_US 1000000
-
-struct roll_call {
-    LIST_ENTRY(roll_call) in_all;
-    struct session *session;
-    struct exchange *exchange;
-    uint64_t round;               /* the answers repeat it */
-    raft_id missing[MEMBERS_MAX]; /* the members that have not answered */
-    int missing_count;
-    struct mailraft_buffer lines;
-};
+#include "resp/number.h"
+#include "resp/reply.h"
 
 static void recount(struct roll_call *call, size_t bytes)
 {
@@ -25,18 +13,12 @@ static void recount(struct roll_call *call, size_t bytes)
     usage_recount(call->exchange);
 }
 
-static void send_alone(struct sessions *sessions, struct letter *letter)
+struct roll_call *roll_call_new(struct sessions *sessions, const struct text *words, size_t count)
 {
-    struct letter_list alone = {NULL, NULL};
-    letter_list_add(&alone, letter);
-    sessions->ask(sessions->ask_context, &alone);
-}
-
-static void put_lines(struct session *session, void *context, const uint8_t *bytes, size_t size)
-{
-    (void)bytes, (void)size;
-    const struct roll_call *call = context;
-    reply_put_verbatim(session_reply(session), call->lines.bytes, call->lines.size, session_is_resp3(session));
+    struct roll_call *call = memory_new(sizeof *call);
+    LIST_INSERT_HEAD(&sessions->roll_calls, call, in_all);
+    call->words = text_list_copy(words, count);
+    return call;
 }
 
 static void drop(void *context)
@@ -46,73 +28,87 @@ static void drop(void *context)
         recount(call, 0);
     LIST_REMOVE(call, in_all);
     buffer_fini(&call->lines);
+    memory_free(call->words);
     memory_free(call);
 }
 
-void roll_call_begin(struct session *session)
+void roll_call_add(struct roll_call *call, raft_id id)
+{
+    call->replies[call->count++] = (struct roll_reply){.id = id, .is_awaited = true, .absence = ABSENCE_UNREACHABLE};
+}
+
+static struct letter *new_request(const struct roll_call *call, raft_id id)
+{
+    struct letter *letter = letter_new(LETTER_CLIENTS_WANTED);
+    const struct text_list *words = call->words;
+    letter->number = call->round;
+    letter->link.peer = id;
+    if (words->count == 2)
+        return letter;
+    reply_put_array(&letter->large, words->count);
+    for (size_t i = 0; i < words->count; i++)
+        reply_put_bulk(&letter->large, words->list[i].bytes, words->list[i].size);
+    return letter;
+}
+
+void roll_call_begin(struct session *session, struct roll_call *call, int64_t wait_us, finish_function *finish)
 {
     struct sessions *sessions = session->sessions;
-    const struct members *members = &sessions->settings.members;
-    struct roll_call *call = memory_new(sizeof *call);
-    LIST_INSERT_HEAD(&sessions->roll_calls, call, in_all);
-    call->session = session;
-    client_put_all(&call->lines, sessions);
-    for (int i = 0; i < members->count; i++)
-        if (members->list[i].id != sessions->settings.id)
-            call->missing[call->missing_count++] = members->list[i].id;
-    if (call->missing_count == 0 || sessions->status.view == 0 || sessions->ended) {
-        put_lines(session, call, NULL, 0);
+    if (call->count == 0 || sessions->status.view == 0 || sessions->ended) {
+        finish(session, call, NULL, 0);
         drop(call);
         return;
     }
-    struct letter *letter = letter_new(LETTER_CLIENTS_WANTED);
-    letter->number = call->round = ++sessions->last_roll_call;
+    call->round = ++sessions->last_roll_call;
     call->exchange = queue_current(session);
     recount(call, call->lines.size);
-    call->exchange->then = (struct continuation){.finish = put_lines, .drop = drop, .context = call};
+    call->exchange->then = (struct continuation){.finish = finish, .drop = drop, .context = call};
     queue_await(call->exchange, NEEDS_TIME);
-    queue_wake_at(call->exchange, clock_now_us() + ANSWER_WAIT_US);
-    send_alone(sessions, letter);
+    queue_wake_at(call->exchange, clock_now_us() + wait_us);
+    for (int i = 0; i < call->count; i++)
+        queue_ask_alone(sessions, new_request(call, call->replies[i].id));
 }
 
-static void answer_member(struct sessions *sessions, const struct message *request)
+static void take_reply(struct roll_call *call, const struct letter *letter)
 {
-    if (sessions->stopped)
-        return;
-    struct letter *letter = letter_new(LETTER_CLIENTS_LISTED);
-    struct mailraft_buffer *lines = &letter->large;
-    letter->number = request->round;
-    letter->link.peer = request->server_id;
-    client_put_all(lines, sessions);
-    while (lines->size > CLIENT_LIST_BYTES_MAX || (lines->size > 0 && lines->bytes[lines->size - 1] != '\n'))
-        lines->size--;
-    send_alone(sessions, letter);
-}
-
-static void take_answer(struct roll_call *call, const struct letter *letter)
-{
-    for (int i = 0; i < call->missing_count; i++) {
-        if (call->missing[i] != letter->message.server_id)
-            continue;
-        if (letter->message.about_clients)
-            mailraft_buffer_put(&call->lines, letter->large.bytes, letter->large.size);
-        recount(call, call->lines.size);
-        call->missing[i] = call->missing[--call->missing_count];
-        if (call->missing_count == 0)
-            queue_finish(call->exchange, NULL, 0);
-        return;
+    const struct message *message = &letter->message;
+    struct text bytes = message->about_clients ? text_from_buffer(&letter->large) : text_from("");
+    bool is_complete = true;
+    for (struct roll_reply *each = call->replies; each < call->replies + call->count; each++) {
+        if (each->id == message->server_id && each->is_awaited) {
+            *each = (struct roll_reply){.id = each->id, .absence = message->absence};
+            if (!number_read(bytes, &each->number))
+                mailraft_buffer_put(&call->lines, bytes.bytes, bytes.size);
+            recount(call, call->lines.size);
+        }
+        is_complete &= !each->is_awaited;
     }
+    if (is_complete)
+        queue_finish(call->exchange, NULL, 0);
 }
 
 void roll_call_take(struct sessions *sessions, const struct letter *letter)
 {
-    if (letter->message.type_of_message == REQUEST_DIARY) {
-        answer_member(sessions, &letter->message);
-        return;
-    }
     struct roll_call *call = LIST_FIRST(&sessions->roll_calls);
     while (call != NULL && call->round != letter->message.round)
         call = LIST_NEXT(call, in_all);
     if (call != NULL && !letter->message.with_figures)
-        take_answer(call, letter);
+        take_reply(call, letter);
+}
+
+void roll_call_reply(struct sessions *sessions, raft_id id, uint64_t round, struct mailraft_buffer *reply)
+{
+    if (sessions->stopped) {
+        buffer_fini(reply);
+        return;
+    }
+    struct letter *letter = letter_new(LETTER_CLIENTS_LISTED);
+    while (reply->size > CLIENT_LIST_BYTES_MAX) /* whole lines are left out */
+        for (reply->size--; reply->bytes[reply->size - 1] != '\n';)
+            reply->size--;
+    letter->number = round;
+    letter->link.peer = id;
+    letter->large = *reply;
+    *reply = (struct mailraft_buffer){.bytes = NULL};
+    queue_ask_alone(sessions, letter);
 }

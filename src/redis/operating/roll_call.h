@@ -1,8 +1,7 @@
-/* roll_call.h - CLIENT LIST with the clients of all members, for the setting list_all_clients.
+/* roll_call.h - lets other members run a CLIENT command on their own clients, and gathers their replies.
  *
- * The command asks every other member for its lines, over the messages that carry diaries (raft/report/evidence.h).
- * That needs neither a leader nor the log. The answer leaves out the clients of a member that is not connected, runs an
- * older version, or does not answer within a second.
+ * That needs neither a leader nor the log (raft/report/reports.h). A member replies with lines of CLIENT LIST, or with
+ * a number. A member that cannot be asked costs no time, and one that does not respond costs the whole wait.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_ROLL_CALL_H
@@ -10,9 +9,37 @@
 
 #include "redis/queue/session_state.h"
 
-void roll_call_begin(struct session *session); /* carries out CLIENT LIST */
+struct roll_call {
+    /* The caller may set these before roll_call_begin(). The members' replies add to the lines. */
+    struct mailraft_buffer lines;
+    int64_t own_number; /* this node's own result */
 
-/* Takes a LETTER_MESSAGE: another member's question, or its answer. Ignores a diary that no roll call has asked for. */
+    struct text_list *words; /* of the command */
+    int count;
+    struct roll_reply {
+        raft_id id;
+        bool is_awaited;
+        enum absence absence;
+        int64_t number; /* 0 unless the member has replied with one */
+    } replies[MEMBERS_MAX];
+
+    LIST_ENTRY(roll_call) in_all;
+    struct exchange *exchange;
+    uint64_t round; /* the replies repeat it */
+};
+
+/* Prepares a command for no member yet. Two words stand for a plain CLIENT LIST, which 1.3 also supports. */
+struct roll_call *roll_call_new(struct sessions *sessions, const struct text *words, size_t count);
+void roll_call_add(struct roll_call *call, raft_id id);
+
+/* Asks the members, and takes over the call. `finish` gets it as its context, when all have replied or the time is
+ * over. That may happen before this function returns. */
+void roll_call_begin(struct session *session, struct roll_call *call, int64_t wait_us, finish_function *finish);
+
+/* Takes a LETTER_MESSAGE with a member's reply. Ignores a diary that no roll call has asked for. */
 void roll_call_take(struct sessions *sessions, const struct letter *letter);
+
+/* Replies to a member's command. Empties `reply`. */
+void roll_call_reply(struct sessions *sessions, raft_id id, uint64_t round, struct mailraft_buffer *reply);
 
 #endif

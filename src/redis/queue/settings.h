@@ -98,7 +98,7 @@ struct sessions_settings {
     bool is_portless;               /* no client can connect. The sessions log nothing, and only run errands */
     bool refuse_without_leader;     /* see outage.h */
     bool disconnect_without_leader; /* see Failures in queue.h */
-    bool list_all_clients;          /* see roll_call.h */
+    bool list_all_clients;          /* see operating/other_clients.h */
     int64_t client_timeout_us;
     int64_t idle_timeout_s;  /* see idle.h; 0: none */
     int64_t client_stall_us; /* as in struct clients_settings */

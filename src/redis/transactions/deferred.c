@@ -23,6 +23,7 @@ struct deferred {
     STAILQ_HEAD(, deferred_command) list; /* those that have no answer yet */
     bool changes_users;                   /* the transaction does, and this node has yet to learn the result */
     bool needs_all_users;                 /* a command behind such a change may show them, or log in */
+    struct default_login default_login;   /* after the changes so far */
     struct mailraft_buffer result, answer;
     struct text rest;          /* of the result ... */
     size_t position;           /* ... which begins with this reply */
@@ -65,7 +66,8 @@ void deferred_add(struct deferred *deferred, struct session *session, const stru
     *added = (struct deferred_command){.command = command, .words = text_list_copy(words, count), .position = position};
     STAILQ_INSERT_TAIL(&deferred->list, added, in_list);
     if (command->run == run_acl_change)
-        deferred->changes_users |= added->has_op = acl_change_put_op(session, words, count, request);
+        deferred->changes_users |= added->has_op =
+            acl_change_put_op(session, &deferred->default_login, words, count, request);
     else if (command->run == run_config_set)
         added->has_op = config_set_put_op(session, words, count, request);
     deferred->needs_all_users |= deferred->changes_users && !added->has_op;

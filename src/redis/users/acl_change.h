@@ -4,11 +4,12 @@
 #ifndef REDIS_ACL_CHANGE_H
 #define REDIS_ACL_CHANGE_H
 
-#include "redis/queue/session_state.h"
+#include "redis/users/requirepass.h"
 
-/* Adds the command to a transaction's request. Returns false if it is wrong, or the store has no operation for it. */
-bool acl_change_put_op(const struct session *session, const struct text *words, size_t count,
-                       struct store_request *request);
+/* Adds the command to a transaction's request. Returns false if it is wrong, or the store has no operation for it.
+ * login: as the transaction's earlier commands have left it. */
+bool acl_change_put_op(const struct session *session, struct default_login *login, const struct text *words,
+                       size_t count, struct store_request *request);
 
 /* Passes on the store's answer to that operation. An error gets back the password that a hash has replaced. */
 void acl_change_put_answer(const struct text *words, size_t count, struct text answer, struct mailraft_buffer *out);

@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/random.h"
 #include "redis/users/acl.h"
+#include "redis/users/requirepass.h"
 #include "redis/commands/local_commands.h"
 #include "resp/number.h"
 
@@ -13,14 +14,6 @@
 
 /* ---- LIST, USERS, GETUSER and DRYRUN ---- */
 
-/* Returns the user as it acts here: requirepass takes the place of nopass. The copy shares the user's memory. */
-static struct acl_user as_in_force(const struct session *session, const struct acl_user *user)
-{
-    struct acl_user shown = *user;
-    shown.needs_no_password = !login_needs_password(session->sessions, user);
-    return shown;
-}
-
 void run_acl_list(struct session *session, const struct text *words, size_t count)
 {
     (void)count;
@@ -28,12 +21,13 @@ void run_acl_list(struct session *session, const struct text *words, size_t coun
     struct mailraft_buffer line = {.bytes = NULL};
     reply_put_array(session_reply(session), accounts_count(sessions));
     for (size_t i = 0; i < accounts_count(sessions); i++) {
-        struct acl_user shown = as_in_force(session, accounts_at(sessions, i)->user);
+        struct acl_user *shown = requirepass_add_to(sessions, accounts_at(sessions, i)->user);
         buffer_clear(&line);
-        buffer_print(&line, "%s", text_is(words[1], "list") ? "user " : shown.name);
+        buffer_print(&line, "%s", text_is(words[1], "list") ? "user " : shown->name);
         if (text_is(words[1], "list"))
-            acl_user_describe(&shown, true, &line);
+            acl_user_describe(shown, true, &line);
         reply_put_bulk(session_reply(session), line.bytes, line.size);
+        acl_user_free(shown);
     }
     buffer_fini(&line);
 }
@@ -61,24 +55,25 @@ void run_acl_getuser(struct session *session, const struct text *words, size_t c
         reply_put_null(reply, resp3);
         return;
     }
-    struct acl_user user = as_in_force(session, found->user);
+    struct acl_user *user = requirepass_add_to(session->sessions, found->user);
     reply_put_map(reply, 6, resp3);
     reply_put_text(reply, "flags");
-    reply_put_set(reply, 1 + user.needs_no_password, resp3);
-    reply_put_text(reply, user.is_on ? "on" : "off");
-    if (user.needs_no_password)
+    reply_put_set(reply, 1 + user->needs_no_password, resp3);
+    reply_put_text(reply, user->is_on ? "on" : "off");
+    if (user->needs_no_password)
         reply_put_text(reply, "nopass");
     reply_put_text(reply, "passwords");
-    reply_put_array(reply, user.passwords.count);
-    for (size_t i = 0; i < user.passwords.count; i++)
-        reply_put_text(reply, user.passwords.list[i].text);
-    put_selector(reply, &user.selectors[0]);
+    reply_put_array(reply, user->passwords.count);
+    for (size_t i = 0; i < user->passwords.count; i++)
+        reply_put_text(reply, user->passwords.list[i].text);
+    put_selector(reply, &user->selectors[0]);
     reply_put_text(reply, "selectors");
-    reply_put_array(reply, user.selector_count - 1);
-    for (size_t i = 1; i < user.selector_count; i++) {
+    reply_put_array(reply, user->selector_count - 1);
+    for (size_t i = 1; i < user->selector_count; i++) {
         reply_put_map(reply, 3, resp3);
-        put_selector(reply, &user.selectors[i]);
+        put_selector(reply, &user->selectors[i]);
     }
+    acl_user_free(user);
 }
 
 void run_acl_dryrun(struct session *session, const struct text *words, size_t count)

@@ -10,7 +10,7 @@
  * Fallen:    a client without a password must log in. Any other is disconnected, and so is one that listens.
  * Changes:   a session is disconnected at once if its user is deleted. So it is if it subscribes, monitors, tracks or
  *            is blocked, and the login that gave this command could not give it any more.
- * Default:   requirepass is one of the default user's passwords, and takes the place of nopass.
+ * Default:   requirepass is one of the default user's passwords, and takes the place of nopass (requirepass.h).
  * Ownership: a session holds a reference. So do its exchanges, its subscriptions, its monitor and its tracker,
  *            because the client may log in as another user meanwhile.
  * Threads:   the clients' thread. */

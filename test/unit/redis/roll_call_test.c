@@ -30,7 +30,7 @@ static void answer(raft_id id, uint64_t round, bool about_clients, const char *b
 Test(roll_call, ignores_stale_and_repeated_answers_and_the_diary_of_an_older_member)
 {
     client_says(client, "CLIENT LIST\r\nPING\r\n");
-    cr_assert_str_eq(desk_asked(), "CLIENTS 1");
+    cr_assert_str_eq(desk_asked(), "CLIENTS 1; CLIENTS 1");
     answer(2, 7, true, "stale\n");
     answer(2, 1, true, "second\n");
     answer(2, 1, true, "again\n");

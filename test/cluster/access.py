@@ -1,0 +1,261 @@
+"""access.py TEST - denied access stays denied, with real nodes. It is run as lone.py is."""
+import hashlib
+import json
+import os
+import signal
+import socket
+from pathlib import Path
+
+from lib.daemon import MAILRAFTD, SOURCE, client, error_of, fails, main, port_of, run, start, stop
+from lib.nodes import configure, member, run_nodes
+from lib.tool import tool
+from processes import kill, launch, nodes, wait_for
+
+OLD, NEW = "old-4f1c9a7be2d3", "new-90b7c1e55a62"
+RAFT = {"sync": ["RAFT BACKUP", "RAFT FETCH 1 0"], "failover": ["RAFT TRANSFER", "SENTINEL FAILOVER mailraft"],
+        "replicaof": ["RAFT ADD 9", "RAFT REMOVE 9", "RAFT REPLACE 8 9", "RAFT CANCEL"]}
+
+
+def hash_of(password):
+    return hashlib.sha256(password.encode()).hexdigest()
+
+
+# ---- RAFT ----
+
+def raft_needs_its_counterpart_unless_a_rule_names_it():
+    start()
+    operator = client()
+    everything = {command for commands in RAFT.values() for command in commands}
+    cases = [("+@all", everything), ("+@admin", everything), ("+@all -sync -psync -replicaof -failover", set()),
+             ("+@dangerous -sync -replicaof -failover", set()), ("+@all -@admin +sync +replicaof +failover", set()),
+             ("+@all -sync -replicaof -failover +raft", everything), ("+@all -sync -failover +@admin", everything),
+             ("+raft +sentinel +@admin -sync -replicaof -failover", everything), ("+sentinel", set()),
+             ("+raft -@dangerous +@admin -sync -replicaof -failover", set()),
+             ("(+@all -sync)", everything - {*RAFT["sync"]}), ("+raft|backup +raft|fetch", {*RAFT["sync"]}),
+             *((f"+@all -{name}", everything - {*commands}) for name, commands in RAFT.items())]
+    for rules, allowed in cases:
+        operator.execute_command("ACL", "SETUSER", "shop", "reset", "on", "nopass", *rules.split())
+        for command in everything:
+            verdict = operator.execute_command("ACL", "DRYRUN", "shop", *command.split())
+            assert (verdict == "OK") == (command in allowed), (rules, command, verdict)
+            if command not in allowed:
+                assert "no permissions" in error_of(client(username="shop", password="any"), *command.split())
+    operator.execute_command("ACL", "SETUSER", "shop", "reset", "on", "nopass", "+@all", "-sync", "-replicaof")
+    assert operator.execute_command("ACL", "DRYRUN", "shop", "RAFT", "MEMBERS") == "OK"
+
+
+# ---- requirepass ----
+
+def logs_in(password):
+    return not fails(client(password=password).ping)
+
+
+def start_with_admin(password=OLD):
+    node = start("--requirepass", password)
+    if logs_in(password):
+        client(password=password).execute_command("ACL", "SETUSER", "admin", "on", "nopass", "~*", "+@all")
+    return node, client(username="admin", password="any")
+
+
+def no_rule_pretends_to_remove_the_password_of_the_config():
+    _, admin = start_with_admin()
+
+    def outcome(rules):
+        return error_of(admin, "ACL", "SETUSER", "default", *rules.split())
+
+    for rules in [f"resetpass >{NEW}", "RESETPASS", f"reset on >{NEW}", f">{NEW} <{OLD}", f"!{hash_of(OLD)}",
+                  f"nopass >{NEW}", f"nopass #{hash_of(NEW)}", f"off resetpass >{NEW} on", f">{OLD} resetpass"]:
+        assert "change requirepass in the config" in outcome(rules), rules
+        assert logs_in(OLD) and not logs_in(NEW), rules
+    for rules in [f">{NEW}", f"resetpass >{OLD}", f"reset on #{hash_of(OLD)} ~* +@all", f"<{OLD} >{OLD}", "nopass",
+                  f"nopass >{NEW} >{OLD}", "resetpass nopass", "off", "on"]:
+        assert outcome(rules).startswith("no error"), rules
+        assert logs_in(OLD) == (rules != "off"), rules
+    for removal in "reset ~* +@all", f"off <{OLD}", f"off nopass >{NEW}":
+        for confirmation in "nopass", f">{OLD}":
+            assert outcome(removal).startswith("no error") and not logs_in(OLD)
+            assert "lets the password from the config log in again" in outcome(f"on >{NEW}") and not logs_in(OLD)
+            assert outcome(f"on {confirmation}").startswith("no error") and logs_in(OLD)
+
+    outcome("nopass")
+    transaction = admin.pipeline().execute_command("ACL", "SETUSER", "default", "off", "resetpass")
+    replies = transaction.execute_command("ACL", "SETUSER", "default", "on", f">{NEW}").execute(raise_on_error=False)
+    assert "log in again" in str(replies[1]) and not logs_in(OLD), replies
+
+
+def the_password_of_the_config_is_listed_but_never_stored():
+    node, admin = start_with_admin()
+    assert admin.acl_list()[1] == f"user default on #{hash_of(OLD)} ~* &* +@all"
+    admin.execute_command("ACL", "SETUSER", "default", "reset", *admin.acl_list()[1].split()[2:], ">second")
+    assert {*admin.acl_getuser("default")["passwords"]} == {hash_of(OLD), hash_of("second")}
+    assert admin.acl_getuser("admin")["passwords"] == []
+    stop(node)
+
+    node, admin = start_with_admin(NEW)
+    assert not logs_in(OLD) and logs_in(NEW) and logs_in("second")
+    stop(node)
+    assert not any(hash_of(OLD).encode() in path.read_bytes() for path in Path("mailraft-data").rglob("*.seg"))
+
+    node, admin = start_with_admin("second")  # now the config's password is also a stored one
+    admin.execute_command("ACL", "SETUSER", "default", ">second")
+    stop(node)
+    start_with_admin(NEW)
+    assert not logs_in("second")
+
+    admin.execute_command("ACL", "SETUSER", "a\x1b[2J\"b", "on", "nopass", "+@all")
+    odd_user = client(username="a\x1b[2J\"b", password="any")
+    assert ' user=a\\x1b[2J"b ' in odd_user.execute_command("CLIENT", "LIST", "LOCAL")
+
+
+# ---- The peer port ----
+
+def edit_cluster(id, **changes):
+    config = json.loads(Path(f"{id}.json").read_text())
+    config["cluster"] = {key: value for key, value in (config["cluster"] | changes).items() if value is not None}
+    Path(f"{id}.json").write_text(json.dumps(config))
+    return config["cluster"]
+
+
+def configure_without_secret(count, **settings):
+    configure(count, requirepass=OLD, **settings)
+    return [edit_cluster(id, secret=None) for id in range(1, count + 1)][0]["members"]
+
+
+def start_node(id, program=MAILRAFTD):
+    launch(id, program, f"{id}.json")
+
+
+def await_service(*ids):
+    wait_for("writes", lambda: all(member(id, password=OLD).set("key", "value") for id in ids))
+
+
+def reload(id):
+    def count():
+        return Path(f"log{id}").read_text().count("Reloaded the credentials")
+
+    before = count()
+    nodes[id].send_signal(signal.SIGHUP)
+    wait_for("the reload", lambda: count() > before)
+
+
+def add_secret(*ids):
+    Path("secret").write_text("4f1c9a7be2d390b7c1e55a624f1c9a7b\n")
+    for id in ids:
+        edit_cluster(id, secret={"file": "secret"})
+
+
+def assert_rejected(id):
+    for result in run(f"{id}.json"), run("--check", f"{id}.json"):
+        assert result.returncode == 2 and "cluster.secret: is missing" in result.stderr and "SIGHUP" in result.stderr
+
+
+def a_password_without_a_secret_stops_a_cluster_but_not_its_tools():
+    configure_without_secret(3, trusted_network=True)
+    for id in 1, 2, 3:
+        start_node(id)
+    await_service(1, 2, 3)
+    configure_without_secret(3)
+    assert_rejected(1)
+    assert tool("status", "--config", "1.json", status=None)["members"]
+    assert run("--backup", "backup.snap", "1.json").returncode == 0 and run("--print-config", "1.json").returncode == 0
+
+
+def a_single_node_draws_a_secret_until_it_gets_one_and_grows():
+    members = configure_without_secret(2)
+    edit_cluster(1, members=members[:1])
+    assert run("--check", "1.json").returncode == 0
+    start_node(1)
+    await_service(1)
+    reload(1)
+    add_secret(2)
+    start_node(2)
+    wait_for("the advice", lambda: all("node 1 has a password but no cluster.secret" in Path(f"log{id}").read_text()
+                                       for id in (1, 2)))
+    add_secret(1)
+    reload(1)
+    wait_for("node 2 to connect", lambda: "Node 2 is connected" in Path("log1").read_text())
+    tool("add", "2", "--config", "1.json")
+    await_service(1, 2)
+    kill(1)
+    edit_cluster(1, secret=None)
+    assert_rejected(1)
+
+
+def v1_3_gets_a_secret_by_the_printed_steps_and_is_named_by_client_kill():
+    configure_without_secret(3, election_timeout_ms={"min": 1000, "max": 2000})
+    for id in 1, 2, 3:
+        start_node(id, SOURCE / os.environ["MAILRAFTD_413732bc"])
+    await_service(1, 2, 3)
+    kill(1)
+    assert_rejected(1)
+    add_secret(1, 2, 3)
+    reload(2)
+    reload(3)
+    start_node(1)
+    await_service(1, 2, 3)
+
+    operator, workers = member(1, password=OLD), [member(id, password=OLD, client_name="worker") for id in nodes]
+    assert all(worker.ping() for worker in workers)
+    wait_for("all workers", lambda: [each["name"] for each in operator.client_list()].count("worker") == 3)
+    assert workers[0].config_set("list-all-clients", "yes")
+    wait_for("all workers", lambda: [each["name"] for each in workers[0].client_list()].count("worker") == 3)
+    assert "node 2 runs 1.3 or earlier and node 3 runs 1.3" in error_of(operator, "CLIENT", "KILL", "TYPE", "pubsub")
+    for id in 2, 3:
+        kill(id)
+        start_node(id)
+        await_service(1, 2, 3)
+    wait_for("a complete kill", lambda: operator.client_kill_filter(_type="pubsub") == 0)
+
+
+# ---- CLIENT ----
+
+def connect(id, source_port=0):
+    connection = socket.socket()
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    connection.bind(("127.0.0.1", source_port))
+    connection.connect(("127.0.0.1", port_of(7000 + id)))
+    assert is_open(connection)
+    return connection
+
+
+def is_open(connection):
+    try:
+        connection.sendall(b"PING\r\n")
+        return connection.recv(100) == b"+PONG\r\n"
+    except OSError:
+        return False
+
+
+def client_kill_by_address_closes_only_one_nodes_clients():
+    configure(3)
+    run_nodes(1, 2, 3)
+    operator, first = member(1), connect(1)
+    twins = [first, *(connect(id, first.getsockname()[1]) for id in (2, 3))]
+    address = "%s:%d" % first.getsockname()
+    assert operator.client_kill_filter(addr=address) == 1
+    assert [is_open(each) for each in twins] == [False, True, True]
+    assert "nodes 2 and 3 both have a client" in error_of(operator, "CLIENT", "KILL", address)
+    assert member(2).client_kill(address) and [is_open(each) for each in twins[1:]] == [False, True]
+    assert operator.client_kill(address) and not is_open(twins[2])
+    assert "No such client" in error_of(operator, "CLIENT", "KILL", address)
+
+    others = connect(2), connect(3)
+    assert operator.client_kill_filter(laddr=f"127.0.0.1:{port_of(7003)}") >= 1
+    assert [is_open(each) for each in others] == [True, False]
+
+
+def client_commands_stay_on_their_node_in_cluster_mode():
+    configure(2, present_as="cluster")
+    run_nodes(1, 2)
+    operator, other = member(1), connect(2)
+    assert operator.config_get("list-all-clients") == {"list-all-clients": "no"}
+    assert all(each["laddr"].endswith(f":{port_of(7001)}") for each in operator.client_list())
+    operator.client_kill_filter(_type="normal", skipme=True)
+    assert is_open(other)
+    assert operator.config_set("list-all-clients", "yes")
+    wait_for("the kill", lambda: operator.client_kill_filter(_type="normal", skipme=True) >= 1)
+    assert not is_open(other)
+
+
+if __name__ == "__main__":
+    main(globals())
