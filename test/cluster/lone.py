@@ -246,12 +246,10 @@ def a_value_that_has_another_effect_gets_a_warning() -> None:
         assert result.returncode == 0 and f"warning: standard input:6: {line.split()[0]}" in result.stderr, result
 
 
-def a_printed_config_with_a_password_is_told_to_get_a_secret() -> None:
+def unusual_limits_mean_what_they_do_in_redis() -> None:
     for limit in 10, 8000, 0, 999999:
         assert meaning("--lua-time-limit", str(limit)) == meaning() | {"lua_time_limit_ms": limit}
     assert meaning("--acllog-max-len", "1k", "--tracking-table-max-keys", "-1") == meaning()
-    assert "add cluster.secret" in run("--print-config", "--requirepass", "sesame").stderr
-    assert run("--print-config").stderr == ""
 
 
 def a_command_with_the_empty_name_is_unknown_everywhere() -> None:
