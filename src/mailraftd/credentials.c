@@ -124,7 +124,10 @@ bool credentials_guard_peers(struct config *config, struct mailraft_error *err)
     if (!config_secret_is_given(&config->password) || config_secret_is_given(&config->cluster_secret) ||
         config->node.port.required || config->trusted_network)
         return true;
-    if (config->node.members.count > 1 || folder_has_other_members(config->node.data_dir))
+    bool has_others = config->node.members.count > 1 || folder_has_other_members(config->node.data_dir);
+    if (has_others && config->service.sessions.unlocks_default_user) /* the password only guards that repair */
+        return true;
+    if (has_others)
         return error_raise(
             err, &CONFIG_ERROR,
             "%s: cluster.secret: is missing, so other users of this machine could bypass requirepass "

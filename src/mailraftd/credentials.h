@@ -16,8 +16,8 @@
 void credentials_draw(struct config_secret *secret);
 
 /* Keeps other users of this machine from bypassing the clients' password through an unprotected peer port. A node
- * without other members gets a secret that nobody knows. Otherwise raises CONFIG_ERROR. Call it before
- * credentials_open(), and only to run or check a node. */
+ * without other members gets a secret that nobody knows. Otherwise raises CONFIG_ERROR, except during a repair with
+ * unlock_default_user. Call it before credentials_open(), and only to run or check a node. */
 bool credentials_guard_peers(struct config *config, struct mailraft_error *err);
 
 /* Loads the credentials for the first time. Raises CONFIG_ERROR. */

@@ -436,6 +436,7 @@ bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment
     return make_subfolders(folder, err) && remove_log(folder, err) &&
            make_log(folder, segment_bytes, &folder->identity, err) &&
            ballot_save(&folder->ballot, (struct ballot){term, NO_ONE}, err) && ballot_copy(&folder->ballot, err) &&
-           make_identity(folder, &folder->identity, err) && disk_sync_folder(folder->path, err) &&
-           disk_unlink(path_of(folder, "founding", path), err) && disk_sync_folder(folder->path, err);
+           ballot_note_others(&folder->ballot, false, err) && make_identity(folder, &folder->identity, err) &&
+           disk_sync_folder(folder->path, err) && disk_unlink(path_of(folder, "founding", path), err) &&
+           disk_sync_folder(folder->path, err);
 }

@@ -107,6 +107,15 @@ def the_password_of_the_config_is_listed_but_never_stored():
     assert ' user=a\\x1b[2J"b ' in odd_user.execute_command("CLIENT", "LIST", "LOCAL")
 
 
+def adding_the_password_of_the_config_ends_nopass():
+    node, admin = start_with_admin()
+    admin.execute_command("ACL", "SETUSER", "default", f">{OLD}")
+    stop(node)
+    start()
+    wait_for("the users", lambda: client(username="admin", password="any").ping())
+    assert fails(lambda: client().get("key")) and not logs_in(OLD)
+
+
 # ---- The peer port ----
 
 def edit_cluster(id, **changes):
@@ -158,6 +167,8 @@ def a_password_without_a_secret_stops_a_cluster_but_not_its_tools():
     assert_rejected(1)
     assert tool("status", "--config", "1.json", status=None)["members"]
     assert run("--backup", "backup.snap", "1.json").returncode == 0 and run("--print-config", "1.json").returncode == 0
+    configure_without_secret(3, unlock_default_user=True)
+    assert run("--check", "1.json").returncode == 0
 
 
 def a_single_node_draws_a_secret_until_it_gets_one_and_grows():
@@ -179,6 +190,9 @@ def a_single_node_draws_a_secret_until_it_gets_one_and_grows():
     kill(1)
     edit_cluster(1, secret=None)
     assert_rejected(1)
+    assert run("--force-new-cluster", "--yes", "1.json").returncode == 0
+    start_node(1)
+    await_service(1)
 
 
 def v1_3_gets_a_secret_by_the_printed_steps_and_is_named_by_client_kill():

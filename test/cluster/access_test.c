@@ -9,6 +9,7 @@ TestSuite(access, .timeout = 300);
 SCRIPTED(raft_needs_its_counterpart_unless_a_rule_names_it)
 SCRIPTED(no_rule_pretends_to_remove_the_password_of_the_config)
 SCRIPTED(the_password_of_the_config_is_listed_but_never_stored)
+SCRIPTED(adding_the_password_of_the_config_ends_nopass)
 SCRIPTED(a_password_without_a_secret_stops_a_cluster_but_not_its_tools)
 SCRIPTED(a_single_node_draws_a_secret_until_it_gets_one_and_grows, IS_SLOW)
 SCRIPTED(v1_3_gets_a_secret_by_the_printed_steps_and_is_named_by_client_kill, NEEDS("the last release"))

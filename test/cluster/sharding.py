@@ -27,8 +27,9 @@ def start_node(cluster, id):
 def start_cluster(port):
     members = [{"id": id, "client": f"127.0.0.1:{port + id}", "peer": f"127.0.0.1:{port + 10 + id}",
                 "admin": f"127.0.0.1:{port + 20 + id}"} for id in IDS]
+    cluster = {"name": str(port), "members": members, "secret": "4f1c9a7be2d390b7c1e55a624f1c9a7b"}
     Path(f"{port}.json").write_text(json.dumps({"data_dir": f"data{port}-{{id}}", "requirepass": "PASSWORD",
-                                                "cluster": {"name": str(port), "members": members}}))
+                                                "cluster": cluster}))
     for id in IDS:
         start_node(port, id)
     balancer = (SOURCE / "conf/haproxy.cfg").read_text()

@@ -119,7 +119,7 @@ static bool put_absences(struct session *session, const struct roll_call *call)
     bool has_any = names.size > 0;
     if (has_any)
         reply_put_error(session_reply(session),
-                        "ERR %.*s, so clients there may have been missed (affected on the other nodes: %" PRId64
+                        "ERR %.*s, so clients there may have been missed (clients affected so far: %" PRId64
                         "); send the command there directly, or try again later",
                         (int)names.size, (const char *)names.bytes, sum_of(call));
     buffer_fini(&names);

@@ -92,7 +92,7 @@ struct text_list *requirepass_leave_out(const struct sessions *sessions, const s
         }
         /* An earlier version may have stored the password. Adding it first makes its removal succeed in any case. */
         bool is_stored = memmem(line.bytes, line.size, rule.hash, strlen(rule.hash)) != NULL;
-        for (const char *mark = is_stored || rule.mark == '!' ? "#!" : ""; *mark != '\0'; mark++, kept_count++) {
+        for (const char *mark = "#!"; *mark != '\0'; mark++, kept_count++) {
             made[kept_count][0] = *mark;
             strcpy(made[kept_count] + 1, is_stored ? rule.hash : NO_HASH);
             kept[kept_count] = text_from(made[kept_count]);
