@@ -122,7 +122,7 @@ static void miss_a_node(void (*silence)(struct sim *sim, raft_id id))
 {
     char error[100];
     start();
-    snprintf(error, sizeof error, "-ERR node %d did not respond, so clients there may have been missed (affected",
+    snprintf(error, sizeof error, "-ERR node %d did not respond, so clients there may have been missed (clients",
              other);
     silence(sim, other);
     sim_run_us(sim, INT64_C(2) * SECOND);

@@ -339,7 +339,9 @@ Test(stalls, are_no_reason_for_an_election_while_a_large_entry_is_slow_for_every
     for (int place = 1; place < 3; place++)
         sim_throttle(sim, scene.leader, node_at(place), CHANNEL_BULK, sizeof payload / 3);
     hang(1, true);
+    sim->life = sim_machine(sim, scene.leader)->life; /* so that the entry's memory is the leader's */
     entries_append(leader, ENTRY_NO_OP, payload, sizeof payload);
+    sim->life = NULL;
     read_for(3, 2 * STALL_US);
     sim_free(sim);
 }

@@ -36,7 +36,8 @@ struct parcel *parcel_new_body(const struct message *message, const uint8_t *bod
 
     parcel->channel = CHANNEL_CLIENTS;
     parcel->message = *message;
-    memcpy(parcel->bytes, body, size);
+    if (size > 0)
+        memcpy(parcel->bytes, body, size);
     return parcel;
 }
 
