@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -71,6 +72,27 @@ const char *line_escape_controls(const char *value, char *out, size_t size)
 {
     out[put_escaped(out, size - 1, value, strlen(value), false)] = '\0';
     return out;
+}
+
+char *line_make(const char *format, va_list arguments)
+{
+    char *text, *line = NULL;
+    int size = vasprintf(&text, format, arguments);
+    if (size < 0 || (line = malloc(ESCAPE_BYTES * (size_t)size + 1)) == NULL)
+        abort();
+    line[put_escaped(line, SIZE_MAX, text, (size_t)size, false)] = '\0';
+    free(text);
+    return line;
+}
+
+void line_print(FILE *out, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    char *line = line_make(format, arguments);
+    va_end(arguments);
+    fprintf(out, "%s\n", line);
+    free(line);
 }
 
 /* Formats an event into LINE_MAX_BYTES, with a zero byte for each quote of the format itself. Returns its length. The

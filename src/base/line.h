@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #define LINE_MAX_BYTES 2048 /* with the newline, without the final zero; the event of a longer line is cut */
 
@@ -41,5 +42,10 @@ const char *line_escape(const char *value, char *out, size_t size);
 
 /* Works like line_escape(), but leaves quotes and backslashes as they are. */
 const char *line_escape_controls(const char *value, char *out, size_t size);
+
+/* These two are for messages on a terminal, with those escapes. So a text from a file or a server can neither steer the
+ * terminal nor forge a further line. The first returns memory for free(), and the second adds the newline. */
+char *line_make(const char *format, va_list arguments) __attribute__((format(printf, 1, 0)));
+void line_print(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

@@ -20,6 +20,7 @@
 #include "admin/space.h"
 #include "admin/survey.h"
 #include "base/footprint.h"
+#include "base/line.h"
 #include "base/trash.h"
 #include "mailraftd/allocator.h"
 #include "mailraftd/crash.h"
@@ -61,16 +62,13 @@ static void complain(const char *line)
 /* Says on one line of stderr why the process ends. Returns its exit status. */
 __attribute__((format(printf, 2, 3))) static int die(enum exit_status status, const char *format, ...)
 {
-    char text[MAILRAFT_ERROR_MESSAGE_MAX + 100];
-    char line[sizeof text + 20];
+    char line[2 * MAILRAFT_ERROR_MESSAGE_MAX];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
+    char *text = line_make(format, arguments);
     va_end(arguments);
-    for (char *at = text; *at != '\0'; at++)
-        if ((unsigned char)*at < ' ')
-            *at = '?'; /* a path may contain a newline */
-    snprintf(line, sizeof line, "mailraftd: %s\n", text);
+    snprintf(line, sizeof line, "mailraftd: %.*s\n", (int)sizeof line - 20, text);
+    free(text);
     complain(line);
     return (int)status;
 }
@@ -282,9 +280,9 @@ static bool find_source(struct config *config, struct mailraft_error *err)
         return redis_dir_settle(dir, false, data_dir, config->source, err) ||
                error_prefix(err, "take_over (whose keys correspond to the redis-server flags named here)");
     if (!redis_dir_has_node(data_dir))
-        fprintf(stderr,
-                "mailraftd: warning: take_over is ignored in a cluster. Use mailraft-move to import the data in %s\n",
-                dir->path);
+        line_print(stderr,
+                   "mailraftd: warning: take_over is ignored in a cluster. Use mailraft-move to import the data in %s",
+                   dir->path);
     return true;
 }
 
@@ -350,9 +348,9 @@ static int check(const struct config *config, const char *path)
     credentials_print_warnings(config);
     if (redelivery_has_comma(text_from(config->service.sessions.first.patterns)))
         fputs("mailraftd: warning: " REDELIVERY_COMMA "\n", stderr);
-    printf("%s: good id=%d cluster=%s members=%d peer=%s client=%s data_dir=%s\n", path, config->node.id,
-           config->node.cluster_name, members->count, address_format(&self->peer, peer, sizeof peer), client,
-           config->node.data_dir);
+    line_print(stdout, "%s: good id=%d cluster=%s members=%d peer=%s client=%s data_dir=%s", path, config->node.id,
+               config->node.cluster_name, members->count, address_format(&self->peer, peer, sizeof peer), client,
+               config->node.data_dir);
     return end_of_answer();
 }
 
@@ -401,7 +399,7 @@ static int print_lone_config(const struct config *config, struct json_object *ob
     char source[DISK_PATH_MAX];
     struct mailraft_error err;
     if (!redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
-        fprintf(stderr, "mailraftd: warning: %s\n", err.message);
+        line_print(stderr, "mailraftd: warning: %s", err.message);
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
         json_object_object_del(object, "take_over");
     return print_config(object);
@@ -525,7 +523,7 @@ int main(int count, char **arguments)
     if (options.backup.target != NULL)
         return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);
     if (config.paths.warning[0] != '\0' && (options.check || options.restore != NULL || options.force_new_cluster))
-        fprintf(stderr, "mailraftd: warning: %s\n", config.paths.warning); /* there is no state log */
+        line_print(stderr, "mailraftd: warning: %s", config.paths.warning); /* there is no state log */
     if (options.check)
         return check_budgets(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
                                                                                 : die_of(&err);

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/line.h"
 #include "mailraftd/credentials.h"
 
 #define RUN_AS "MAILRAFT_RUN_AS"
@@ -58,15 +59,16 @@ static void warn_as_owner(const struct config *config, const struct stat *folder
     else
         snprintf(name, sizeof name, "%u", folder->st_uid);
     if (!become(folder, user, &err))
-        fprintf(stderr,
-                "mailraftd: warning: this config may work only when the node runs as root, and not as the user %s, who "
-                "owns data_dir: %s\n",
-                name, err.message);
+        line_print(
+            stderr,
+            "mailraftd: warning: this config may work only when the node runs as root, and not as the user %s, who "
+            "owns data_dir: %s",
+            name, err.message);
     else if (!reads_config(config, &err) || !uses_folder(config->node.data_dir, &err))
-        fprintf(stderr,
-                "mailraftd: warning: this config works only when the node runs as root. The user %s, who owns "
-                "data_dir, cannot run the node: %s\n",
-                name, err.message);
+        line_print(stderr,
+                   "mailraftd: warning: this config works only when the node runs as root. The user %s, who owns "
+                   "data_dir, cannot run the node: %s",
+                   name, err.message);
 }
 
 void owner_warn(const struct config *config)

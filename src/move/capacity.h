@@ -17,7 +17,7 @@ struct capacity {
     bool is_final;                        /* the server is asked no more */
 };
 
-/* Returns the size of the smallest request that can carry a part. A string can be cut, so it gets 0. */
+/* Returns the size of the smallest request that carries a part. A large string can be cut, but its name cannot. */
 size_t capacity_needed(const struct rdb_key *key, const struct rdb_part *part);
 
 /* Returns false if the server is a mailraft that refuses a request of this size. It asks over a connection of its own,

@@ -97,6 +97,17 @@ bool choice_find_wider(const struct plan *plan, uint64_t checksum, struct plan *
 
 /* ---- The sink ---- */
 
+/* Counts each key once, although a damaged one is met twice. */
+static bool takes(struct choice *choice, const struct rdb_key *key)
+{
+    if (!choice_takes(choice->plan, key->database, key->name))
+        return false;
+    bool is_foreign = key->database != RDB_LIBRARIES && slot_set_has_key(choice->foreign, key->name);
+    choice->skipped += is_foreign && !choice->is_skipped;
+    choice->is_skipped = is_foreign;
+    return !is_foreign;
+}
+
 static bool lack(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err)
 {
     struct choice *choice = context;
@@ -104,8 +115,9 @@ static bool lack(void *context, const struct rdb_key *key, const char *what, str
     const struct rdb_sink *next = &choice->next;
     if (choice->has_begun && next->lack != NULL && !next->lack(next->context, key, what, err))
         return false;
-    choice->has_begun = false;
-    if (key != NULL && (!choice_takes(choice->plan, key->database, key->name) || key->expiry_ms <= choice->now_ms))
+    bool matters = key == NULL || (takes(choice, key) && key->expiry_ms > choice->now_ms);
+    choice->has_begun = choice->is_skipped = choice->is_chosen = false;
+    if (!matters)
         return true;
     choice->lacks++;
     uint64_t there = key != NULL ? choice_target_database(choice->plan, key->database) : NOT_TAKEN;
@@ -120,7 +132,7 @@ static bool lack(void *context, const struct rdb_key *key, const char *what, str
 static bool begin(void *context, const struct rdb_key *key, struct mailraft_error *err)
 {
     struct choice *choice = context;
-    bool is_taken = choice_takes(choice->plan, key->database, key->name), lives = key->expiry_ms > choice->now_ms;
+    bool is_taken = takes(choice, key), lives = key->expiry_ms > choice->now_ms;
     uint64_t database = is_taken ? choice_target_database(choice->plan, key->database) : key->database;
     if (is_taken && choice->lacking != NULL && names_count(choice->lacking) > 0)
         names_remove(choice->lacking, database, key->name); /* only its metadata have lacked */
@@ -162,9 +174,9 @@ static bool lack_large_part(struct choice *choice, size_t bytes, struct mailraft
     char what[128];
     struct rdb_key key = choice->key;
     key.database = choice->database;
-    choice->is_chosen = false;
-    snprintf(what, sizeof what, "a %s with an element of about %zu bytes, because max_request_bytes is %zu",
-             rdb_type_name(key.type), bytes, choice->capacity->request_bytes);
+    snprintf(what, sizeof what, "a %s with %s of about %zu bytes, because max_request_bytes is %zu",
+             rdb_type_name(key.type), key.name.size > bytes / 2 ? "a name" : "an element", bytes,
+             choice->capacity->request_bytes);
     return lack(choice, &key, what, err);
 }
 
@@ -194,7 +206,8 @@ static bool end(void *context, struct mailraft_error *err)
     struct choice *choice = context;
     bool has_begun = choice->has_begun;
     choice->keys += has_begun;
-    choice->has_begun = false;
+    choice->expired += !has_begun && choice->is_chosen && choice->key.has_expiring_fields;
+    choice->has_begun = choice->is_skipped = false;
     return !has_begun || choice->next.end == NULL || choice->next.end(choice->next.context, err);
 }
 

@@ -4,11 +4,12 @@
 #define MOVE_CHOICE_H
 
 #include "move/capacity.h"
+#include "move/live/cluster_nodes.h"
 #include "move/names.h"
 #include "move/plan.h"
 #include "rdb/sink.h"
 
-/* The caller sets the first seven fields, and leaves the rest zero. */
+/* The caller sets the first eight fields, and leaves the rest zero. */
 struct choice {
     const struct plan *plan;
     struct rdb_sink
@@ -18,12 +19,13 @@ struct choice {
     bool renumbers;   /* keys are passed on with the target's database. A spool has the source's numbers */
     struct capacity *capacity; /* a key with a part that is too large for it counts as lacking; may be NULL */
     struct names *lacking;     /* for --follow, gets the keys that lack, with the target's databases; may be NULL */
+    const struct slot_set *foreign; /* keys in these slots are skipped; may be NULL */
 
-    uint64_t keys, expired, lacks; /* counts. An empty collection is no key */
+    uint64_t keys, expired, lacks, skipped; /* counts. An empty collection is no key */
 
     struct rdb_key key;
     uint64_t database; /* of that key, in the source */
-    bool is_chosen, has_begun;
+    bool is_chosen, is_skipped, has_begun;
 };
 
 struct rdb_sink choice_sink(struct choice *choice);

@@ -206,7 +206,7 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     bool has_arrived = pipeline_finish(&pipeline) && check_arrival(plan, spool, &sender, evictions);
     if (pipeline.evictable != NULL)
         has_arrived &= evictable_finish(&evictable, target, choice.keys);
-    sender_clean_up(&sender);
+    sender_clean_up(&sender, &plan->target.server);
     sender_fini(&sender);
     if (!has_arrived)
         return error_prefix(target->err, "The copy is incomplete");

@@ -21,7 +21,7 @@
 #include "store/exporter.h"
 
 #define MARK_BYTES    40 /* of the text that ends RDB whose size was not known */
-#define PAGE_NAMES    500
+#define PAGE_NAMES    "500"
 #define DATABASES_MAX 4096 /* that are tried, because a proxy may accept each SELECT */
 
 /* Keys on their way into a spool. */
@@ -64,6 +64,14 @@ static bool end_filling(struct filling *filling)
     rdb_writer_fini(&filling->writer);
     filling->spool->lacks = filling->choice.lacks;
     return !filling->failed;
+}
+
+static void report_skipped(struct choice *choice, const char *shard)
+{
+    if (choice->skipped > 0)
+        report_line("Skipped keys=%" PRIu64 " of %s, because they are in slots that other shards own", choice->skipped,
+                    shard);
+    choice->skipped = 0;
 }
 
 /* ---- Files ---- */
@@ -295,21 +303,28 @@ void fetch_names(struct remote *remote, void (*each)(void *context, const struct
                  void *context)
 {
     struct words names = {.count = 0};
-    char cursor[32] = "0";
+    struct mailraft_buffer cursor = {.bytes = NULL};
+    buffer_print(&cursor, "0");
     do {
-        remote_say(remote, "SCAN %s COUNT %d", cursor, PAGE_NAMES);
+        remote_put(
+            remote,
+            (struct text[]){text_from("SCAN"), text_from_buffer(&cursor), text_from("COUNT"), text_from(PAGE_NAMES)},
+            4);
         remote_expect(remote);
         struct text next = remote_expect(remote).text;
-        snprintf(cursor, sizeof cursor, "%.*s", (int)next.size, next.size > 0 ? (const char *)next.bytes : "");
+        buffer_clear(&cursor);
+        mailraft_buffer_put(&cursor, next.bytes, next.size);
         remote_take_words(remote, &names);
         each(context, names.list, names.count);
-    } while (strcmp(cursor, "0") != 0 && !remote->failed);
+    } while (!text_is(text_from_buffer(&cursor), "0") && !remote->failed);
+    buffer_fini(&cursor);
     words_fini(&names);
 }
 
 struct scan {
     struct filling filling;
     struct remote *remote;
+    const struct slot_view *slots;
     uint64_t database;
     bool has_dump, has_dates; /* the server knows DUMP; PEXPIRETIME */
     struct names seen;
@@ -344,17 +359,33 @@ static bool show_value(struct scan *scan, struct rdb_key key, struct text value)
     return error_prefix(err, "Couldn't read %s", report_name(key.database, key.name, name));
 }
 
+/* A shard shows a key in a slot that it is importing only after ASKING. */
+static void ask_about(struct scan *scan, const char *command, struct text name)
+{
+    if (slot_set_has_key(&scan->slots->importing, name))
+        remote_say(scan->remote, "ASKING");
+    remote_put(scan->remote, (struct text[]){text_from(command), name}, 2);
+}
+
+static struct answer take_about(struct scan *scan, struct text name)
+{
+    char about[REPORT_NAME_MAX];
+    if (slot_set_has_key(&scan->slots->importing, name))
+        remote_expect(scan->remote);
+    struct answer answer = remote_take(scan->remote);
+    if (answer.type == '-')
+        remote_refuse(scan->remote, report_name(scan->database, name, about), answer.text);
+    return answer;
+}
+
 static void take_key(struct scan *scan, struct text name)
 {
     struct remote *remote = scan->remote;
-    char about[REPORT_NAME_MAX];
-    int64_t time_ms = remote_expect(remote).number;
+    int64_t time_ms = take_about(scan, name).number;
     struct rdb_key key = {scan->database, name, RDB_STRING, .expiry_ms = time_ms < 0 ? RDB_STAYS : time_ms};
     if (time_ms >= 0 && !scan->has_dates && __builtin_add_overflow(time_ms, clock_wall_us() / 1000, &key.expiry_ms))
         key.expiry_ms = RDB_STAYS - 1;
-    struct answer value = remote_take(remote);
-    if (value.type == '-')
-        remote_refuse(remote, report_name(key.database, name, about), value.text);
+    struct answer value = take_about(scan, name);
     if (remote->failed || value.number < 0 || time_ms < -1) /* the key is gone */
         return;
     scan->filling.failed = !show_value(scan, key, value.text);
@@ -372,8 +403,12 @@ static void take_page(void *context, const struct text *names, size_t count)
         if (!choice_takes(scan->filling.choice.plan, scan->database, names[i]) ||
             !names_put(&scan->seen, scan->database, names[i], (struct text){NULL, 0}))
             continue;
-        remote_put(scan->remote, (struct text[]){text_from(scan->has_dates ? "PEXPIRETIME" : "PTTL"), names[i]}, 2);
-        remote_put(scan->remote, (struct text[]){text_from(scan->has_dump ? "DUMP" : "GET"), names[i]}, 2);
+        if (slot_set_has_key(&scan->slots->foreign, names[i])) {
+            scan->filling.choice.skipped++;
+            continue;
+        }
+        ask_about(scan, scan->has_dates ? "PEXPIRETIME" : "PTTL", names[i]);
+        ask_about(scan, scan->has_dump ? "DUMP" : "GET", names[i]);
         mailraft_buffer_put(&scan->asked, &names[i], sizeof *names);
     }
     const struct text *asked = (const void *)scan->asked.bytes;
@@ -432,8 +467,8 @@ static void scan_database(struct scan *scan, int64_t expiring)
                          remote->name, least, scan->database, scan->name_count);
 }
 
-/* Selects the scan's database. Returns false if it does not exist, or is closed to the user. */
-static bool enter_database(struct scan *scan)
+/* Selects the scan's database. Returns false if it does not exist, or is closed to the user. has_keys: INFO says so. */
+static bool enter_database(struct scan *scan, bool has_keys)
 {
     struct remote *remote = scan->remote;
     char about[128];
@@ -441,9 +476,15 @@ static bool enter_database(struct scan *scan)
         return true;
     remote_say(remote, "SELECT %" PRIu64, scan->database);
     struct answer answer = remote_take(remote);
-    if (answer.type != '-' || text_begins(answer.text, "ERR") ||
-        (text_begins(answer.text, "NOPERM") && scan->filling.choice.plan->takes_incomplete))
+    bool is_error = text_begins(answer.text, "ERR");
+    if (answer.type != '-' || (is_error && !has_keys))
         return answer.type == '+';
+    if ((is_error || text_begins(answer.text, "NOPERM")) && scan->filling.choice.plan->takes_incomplete) {
+        if (has_keys)
+            report_line("The keys of database %" PRIu64 " are not copied, because %s rejected SELECT: %.*s",
+                        scan->database, remote->name, (int)answer.text.size, (const char *)answer.text.bytes);
+        return false;
+    }
     snprintf(about, sizeof about,
              "access to database %" PRIu64 " (select other databases with --db, or use --incomplete)", scan->database);
     remote_refuse(remote, about, answer.text);
@@ -464,7 +505,7 @@ static void scan_databases(struct scan *scan)
         if (!choice_takes_database(plan, scan->database) ||
             (is_listed && scan->database > 0 && count_in(keyspace, scan->database, "keys") == 0))
             continue;
-        if (enter_database(scan))
+        if (enter_database(scan, is_listed))
             scan_database(scan, count_in(keyspace, scan->database, "expires"));
         else if (scan->database >= DATABASE_COUNT && !is_listed)
             break;
@@ -472,20 +513,22 @@ static void scan_databases(struct scan *scan)
     buffer_fini(&info);
 }
 
-static bool fetch_by_scan(const struct plan *plan, struct remote *remote, struct remotes streams, struct spool *spool,
-                          const char *name)
+static bool fetch_by_scan(const struct shards *shards, size_t shard, struct remote *remote, struct remotes streams,
+                          struct spool *spool)
 {
-    struct scan scan = {.filling = {.spool = spool, .err = remote->err}, .remote = remote};
+    const struct plan *plan = shards->plan;
+    struct scan scan = {{.spool = spool, .err = remote->err}, remote, .slots = &shards->list[shard].slots};
     report_line("Reading %s key by key. Do not write to it until this has finished.", remote->name);
     scan.has_dump = fetch_knows(remote, "DUMP");
     scan.has_dates = fetch_knows(remote, "PEXPIRETIME");
     if (remote->failed)
         return false;
-    begin_filling(&scan.filling, plan, name);
+    begin_filling(&scan.filling, plan, shards->side->name);
     spool->streams = streams;
     remote->failed = scan.filling.failed;
     libraries_fetch(remote, &scan.filling.sink, plan->takes_incomplete || !choice_takes_libraries(plan));
     scan_databases(&scan);
+    report_skipped(&scan.filling.choice, remote->name);
     names_fini(&scan.seen);
     buffer_fini(&scan.asked);
     scan.filling.failed |= remote->failed;
@@ -495,7 +538,7 @@ static bool fetch_by_scan(const struct plan *plan, struct remote *remote, struct
 /* ---- All shards ---- */
 
 struct fetching {
-    struct filling filling; /* has the spool and the error. The rest is used only for several shards */
+    struct filling filling; /* has the spool and the error. The rest is used only by gather_shards() */
     struct shards *shards;
     struct remotes streams; /* are kept alive */
     struct place *places;   /* NULL, unless the streams are to be those of these shards */
@@ -519,7 +562,7 @@ static bool fetch_with_stream(const struct fetching *fetching, size_t shard, str
     struct place *place = &fetching->places[shard];
     struct text refusal;
     *place = (struct place){.offset = 0};
-    remote_open(stream, &fetching->shards->list[shard].server, fetching->filling.err);
+    shard_open(stream, &fetching->shards->list[shard], 0, fetching->filling.err);
     if (ask_to_sync(stream, place, fetching->streams, &refusal) != SYNC_FULL)
         refuse_following(stream, refusal);
     if (stream->failed || !spool_rdb(fetching, stream, spool))
@@ -535,7 +578,7 @@ static bool fetch_shard(struct fetching *fetching, size_t shard, struct spool *s
     struct text refusal;
     if (fetching->places != NULL)
         return fetch_with_stream(fetching, shard, spool);
-    remote_open(&remote, &fetching->shards->list[shard].server, fetching->filling.err);
+    shard_open(&remote, &fetching->shards->list[shard], 0, fetching->filling.err);
     bool good = false;
     if (!plan->scans && (ask_to_sync(&remote, &(struct place){.offset = 0}, fetching->streams, &refusal) == SYNC_FULL ||
                          (text_begins(refusal, "ERR unknown command") && ask_for_rdb(&remote)))) {
@@ -543,7 +586,7 @@ static bool fetch_shard(struct fetching *fetching, size_t shard, struct spool *s
     } else if (!remote.failed) {
         fetching->has_scanned = true;
         remote_allow_idling(&remote);
-        good = fetch_by_scan(plan, &remote, fetching->streams, spool, fetching->shards->side->name);
+        good = fetch_by_scan(fetching->shards, shard, &remote, fetching->streams, spool);
     }
     remote_close(&remote);
     return good;
@@ -602,29 +645,33 @@ static bool gather_shards(struct fetching *fetching)
     begin_filling(filling, fetching->shards->plan, fetching->shards->side->name);
     filling->choice.next = (struct rdb_sink){fetching, begin_gathered, gather_part, end_gathered, forget_gathered};
     filling->spool->streams = fetching->streams;
-    filling->spool->has_shards = true;
+    filling->spool->has_shards = fetching->shards->count > 1;
     for (size_t i = 0; i < fetching->shards->count && !filling->failed; i++) {
         struct spool part = {.fd = -1};
-        report_line("Fetching shard %zu of %zu from %s", i + 1, fetching->shards->count,
-                    fetching->shards->list[i].name);
+        const struct shard *shard = &fetching->shards->list[i];
+        if (filling->spool->has_shards)
+            report_line("Fetching shard %zu of %zu from %s", i + 1, fetching->shards->count, shard->name);
+        filling->choice.foreign = &shard->slots.foreign;
         filling->failed =
             !fetch_shard(fetching, i, &part) || !spool_read(&part, "Gathering", &filling->choice, filling->err);
         filling->choice.lacks += part.lacks;
+        report_skipped(&filling->choice, shard->name);
         spool_close(&part);
     }
     names_fini(&fetching->libraries);
     return end_filling(filling);
 }
 
-/* One RDB shows one moment. Otherwise slots may have moved meanwhile, or a replica may have lost its data. */
+/* The RDB of a standalone server shows one moment. Otherwise slots may have moved meanwhile, or a replica may have lost
+ * its data. */
 static bool fetch_shards(struct fetching *fetching)
 {
     struct shards *shards = fetching->shards;
     *fetching->filling.spool = (struct spool){.fd = -1};
-    if (!(shards->count == 1 ? fetch_shard(fetching, 0, fetching->filling.spool) : gather_shards(fetching)))
+    bool is_plain = shards->count == 1 && shards->list[0].slots.foreign.count == 0;
+    if (!(is_plain ? fetch_shard(fetching, 0, fetching->filling.spool) : gather_shards(fetching)))
         return false;
-    return (shards->topology != TOPOLOGY_CLUSTER && !fetching->has_scanned) ||
-           shards_confirm(shards, fetching->filling.err);
+    return (shards->layout == 0 && !fetching->has_scanned) || shards_confirm(shards, fetching->filling.err);
 }
 
 bool fetch_streams(struct shards *shards, struct remotes streams, struct place *places, struct spool *spool,

@@ -6,7 +6,8 @@
  *     an AOF           is replayed in memory (aof/aof.h), and written as RDB
  *     a server         sends RDB, as to a new replica (PSYNC). If it refuses, each key is read by SCAN, PTTL and DUMP.
  *                      A server without DUMP is asked with GET
- *     a Cluster        each shard is fetched as a server, and all go into one spool */
+ *     a Cluster        each shard is fetched as a server, and all go into one spool. Keys in slots that another
+ *                      shard owns are skipped: an interrupted resharding leaves them behind */
 #ifndef MOVE_FETCH_H
 #define MOVE_FETCH_H
 

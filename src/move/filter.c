@@ -14,6 +14,19 @@ enum { CHOSEN = 1, OTHERS = 2, BOTH = CHOSEN | OTHERS };
 
 /* ---- Databases ---- */
 
+/* Returns false for a command that reaches other databases, and has arguments whose effect we do not know. */
+static bool has_known_form(const struct text *words, size_t count)
+{
+    if (text_is(words[0], "flushall"))
+        return count == 1 || (count == 2 && (text_is(words[1], "sync") || text_is(words[1], "async")));
+    if (text_is(words[0], "move"))
+        return sieve_knows_move(words, count);
+    for (size_t i = 3; i < count && text_is(words[0], "copy"); i++)
+        if (!text_is(words[i], "replace") && !(text_is(words[i], "db") && ++i < count))
+            return false;
+    return count == 3 || !text_is(words[0], "swapdb");
+}
+
 static unsigned reach_of_database(const struct plan *plan, int64_t database)
 {
     bool is_left_out = plan->leaves_out && plan->databases == 0 && database >= DATABASE_COUNT;
@@ -29,11 +42,11 @@ static unsigned reach_of_number(const struct plan *plan, struct text word)
 static unsigned databases_of(const struct plan *plan, int64_t database, const struct text *words, size_t count)
 {
     unsigned reach = reach_of_database(plan, database);
-    if (plan->databases != 0 && (text_is(words[0], "eval") || text_is(words[0], "evalsha")))
+    if ((plan->databases != 0 || reach == OTHERS) && (text_is(words[0], "eval") || text_is(words[0], "evalsha")))
         return BOTH; /* Redis 6 can send a script in place of its effects */
-    if (count == 3 && text_is(words[0], "swapdb"))
+    if (text_is(words[0], "swapdb"))
         return reach_of_number(plan, words[1]) | reach_of_number(plan, words[2]);
-    if (count == 3 && text_is(words[0], "move"))
+    if (text_is(words[0], "move"))
         return reach | reach_of_number(plan, words[2]);
     for (size_t i = 3; i + 1 < count && text_is(words[0], "copy"); i++)
         reach |= text_is(words[i], "db") ? reach_of_number(plan, words[i + 1]) : 0;
@@ -50,9 +63,9 @@ static void renumber_word(const struct plan *plan, struct text *word, char digit
 /* Gives the databases that a command names their numbers in the target. digits: memory for the new words. */
 static void renumber(const struct plan *plan, struct text *words, size_t count, char digits[2][RDB_DIGITS_MAX])
 {
-    if (count == 3 && text_is(words[0], "swapdb"))
+    if (text_is(words[0], "swapdb"))
         renumber_word(plan, &words[1], digits[1]);
-    if (count == 3 && (text_is(words[0], "swapdb") || text_is(words[0], "move")))
+    if (text_is(words[0], "swapdb") || text_is(words[0], "move"))
         renumber_word(plan, &words[2], digits[0]);
     for (size_t i = count - 1; i > 3 && text_is(words[0], "copy"); i--)
         if (text_is(words[i - 1], "db")) { /* the last one counts */
@@ -108,6 +121,9 @@ bool filter_command(const struct plan *plan, struct portion *portion, int64_t da
     const struct text name = words[0];
     if (portion_ignores(name))
         return true;
+    if (!has_known_form(words, count))
+        return error_raise(err, &SERVER_ERROR, "Couldn't replicate the source's %.*s, because its form is unknown",
+                           (int)name.size, (const char *)name.bytes);
     if (text_is(name, "flushall")) {
         portion_add_flush(portion, plan->databases);
         return true;

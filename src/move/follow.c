@@ -198,16 +198,18 @@ static bool step_back(struct feed *feed, struct place *place)
 static bool join(struct following *following)
 {
     struct bookmark *bookmark = &following->bookmark;
-    bool fits = bookmark->count == following->shards.count && bookmark->layout == following->shards.layout;
+    bool fits = bookmark_fits(bookmark, following->shards.count, following->shards.layout);
     if (bookmark->count > 0 && !fits && !may_empty(following))
         return following_refuse_layout(following);
+    if (fits && bookmark->layout == 0) /* it was written without knowledge of the slots */
+        bookmark->layout = following->shards.layout;
     fits &= !following->begins_again;
     following->begins_again = false;
     for (size_t i = 0; i < following->streams.count && fits; i++) {
         struct remote *stream = &following->streams.list[i];
         if (!step_back(&following->feeds[i], &bookmark->places[i]))
             return false;
-        remote_open(stream, &following->shards.list[i].server, following->err);
+        shard_open(stream, &following->shards.list[i], 0, following->err);
         fits = fetch_continue(stream, &bookmark->places[i]);
         if (stream->failed)
             return false;
@@ -248,10 +250,8 @@ static bool open_sources(struct following *following)
     if (shards->count != following->streams.count)
         make_feeds(following, shards->count);
     for (size_t i = 0; i < shards->count; i++) {
-        struct client_settings settings = shards->list[i].server;
-        if (shards->topology != TOPOLOGY_LONE)
-            settings.timeout_s = FAILOVER_S;
-        remote_open(&following->feeds[i].source, &settings, following->err);
+        shard_open(&following->feeds[i].source, &shards->list[i], shards->topology != TOPOLOGY_LONE ? FAILOVER_S : 0,
+                   following->err);
         if (following->feeds[i].source.failed)
             return false;
     }
@@ -311,6 +311,7 @@ static bool attempt(struct following *following)
 
 static void end_attempt(struct following *following)
 {
+    following_report_skipped(following);
     remotes_close(following->streams);
     for (size_t i = 0; i < following->streams.count; i++)
         remote_close(&following->feeds[i].source);

@@ -124,6 +124,11 @@ static size_t change_restore(struct text *words, size_t count, int64_t now_ms, c
     return count + 1;
 }
 
+static bool is_expiry_condition(struct text word)
+{
+    return text_is(word, "nx") || text_is(word, "xx") || text_is(word, "gt") || text_is(word, "lt");
+}
+
 size_t holding_change(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
     const struct unit *setter = find(SETTERS, COUNT_OF(SETTERS), words[0]),
@@ -138,7 +143,9 @@ size_t holding_change(struct text *words, size_t count, int64_t now_ms, char dat
     if (expirer != NULL && count >= 3) {
         words[0] = text_from("PEXPIREAT");
         words[2] = hold(words[2], expirer, now_ms, date);
-        return 3; /* without its conditions, which were met in the source */
+        while (count > 3 && is_expiry_condition(words[count - 1])) /* the source has met them */
+            count--;
+        return count;
     }
     if (is_restore(words, count))
         return change_restore(words, count, now_ms, date);

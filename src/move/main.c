@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 
+#include "base/line.h"
 #include "move/compare.h"
 #include "move/copy.h"
 #include "move/follow.h"
@@ -33,13 +34,13 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     if (!plan_read(&plan, argc, argv, &err)) {
         url_hide_password(err.message);
-        fprintf(stderr, "mailraft-move: %s; see mailraft-move --help\n", err.message);
+        line_print(stderr, "mailraft-move: %s; see mailraft-move --help", err.message);
         return STATUS_USAGE;
     }
     bool good = run(&plan, &err);
     report_end_progress();
     url_hide_password(err.message);
     if (!good)
-        fprintf(stderr, "mailraft-move: %s\n", err.message);
+        line_print(stderr, "mailraft-move: %s", err.message);
     return good ? STATUS_DONE : STATUS_FAILED;
 }

@@ -64,6 +64,7 @@ static void flush(struct pipeline *pipeline)
                               {sent.bytes + at + sizeof question, question.name_size},
                               .expiry_ms = question.expiry_ms};
         take_answer(pipeline, &key, question.meaning);
+        pipeline->accepted_count += !pipeline->remote->failed;
         at += sizeof question + question.name_size;
     }
     pipeline->sent = pipeline->gathered;
@@ -143,10 +144,15 @@ void pipeline_extend(struct pipeline *pipeline, const struct rdb_key *key, const
         end_extended(pipeline);
 }
 
-bool pipeline_finish(struct pipeline *pipeline)
+void pipeline_advance(struct pipeline *pipeline)
 {
     end_extended(pipeline);
     flush(pipeline);
+}
+
+bool pipeline_finish(struct pipeline *pipeline)
+{
+    pipeline_advance(pipeline);
     flush(pipeline);
     buffer_fini(&pipeline->gathered);
     buffer_fini(&pipeline->sent);

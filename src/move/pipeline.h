@@ -25,8 +25,9 @@ struct pipeline {
     struct evictable *evictable; /* excuses some errors; may be NULL */
 
     uint64_t existing_count;
-    uint64_t command_count; /* without the one that pipeline_extend() builds */
-    uint32_t databases;     /* a bit for each that has got a command */
+    uint64_t command_count;  /* without the one that pipeline_extend() builds */
+    uint64_t accepted_count; /* of the first commands, whose answers have come and have not failed the remote */
+    uint32_t databases;      /* a bit for each that has got a command */
 
     bool has_selected;
     uint64_t database;
@@ -54,7 +55,10 @@ static inline uint64_t pipeline_commands(const struct pipeline *pipeline)
     return pipeline->command_count + (pipeline->command != NULL);
 }
 
-bool pipeline_finish(
-    struct pipeline *pipeline); /* waits for all answers, and frees the memory. Returns false after an error */
+/* Sends the commands so far, and waits for the answers to those that were sent before. */
+void pipeline_advance(struct pipeline *pipeline);
+
+/* Waits for all answers, and frees the memory. Returns false after an error. */
+bool pipeline_finish(struct pipeline *pipeline);
 
 #endif

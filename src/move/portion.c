@@ -182,17 +182,33 @@ static void put_appends(struct portion *portion, struct text key, struct text re
         put_command(portion, (struct text[]){text_from("APPEND"), key, take_piece(&rest)}, 3, NULL, 0);
 }
 
-/* Keeps only the options about the expiry, because the source has met all conditions. */
+/* Returns how many words an option of SET has, or 0 if it is not known. Relative times have become PXAT by now. */
+static size_t set_option_words(struct text name)
+{
+    if (text_is(name, "nx") || text_is(name, "xx") || text_is(name, "get") || text_is(name, "keepttl"))
+        return 1;
+    bool compares = text_is(name, "ifeq") || text_is(name, "ifne") || text_is(name, "ifdeq") || text_is(name, "ifdne");
+    return compares || text_is(name, "pxat") ? 2 : 0;
+}
+
+static bool knows_set_options(const struct text *options, size_t count)
+{
+    size_t at = 0;
+    while (at < count && set_option_words(options[at]) > 0)
+        at += set_option_words(options[at]);
+    return at == count;
+}
+
+/* Keeps only the options about the expiry, because the source has met all conditions. All must be known. */
 static void put_string(struct portion *portion, struct text key, struct text value, const struct text *options,
                        size_t count)
 {
     struct text words[5] = {text_from("SET"), key, take_piece(&value)};
     size_t length = 3;
-    for (size_t i = 0; i < count && length == 3;
-         i += text_begins(options[i], "IF") || text_begins(options[i], "if") ? 2 : 1) {
+    for (size_t i = 0; i < count && length == 3; i += set_option_words(options[i])) {
         if (text_is(options[i], "keepttl") || text_is(options[i], "pxat"))
             words[length++] = options[i];
-        if (text_is(options[i], "pxat") && i + 1 < count)
+        if (text_is(options[i], "pxat"))
             words[length++] = options[i + 1];
     }
     put_command(portion, words, length, NULL, 0);
@@ -207,12 +223,14 @@ static void put_ranges(struct portion *portion, struct text key, int64_t offset,
                     4, NULL, 0);
 }
 
-/* Cuts a large command that writes strings. Returns false if it is no such command. */
+/* Cuts a large command that writes strings. Returns false if it is no such command, or has an unknown option. */
 static bool put_strings(struct portion *portion, const struct text *words, size_t count)
 {
     int64_t number = 0;
     bool is_counted = text_is(words[0], "msetex");
     if (count >= 3 && (text_is(words[0], "set") || text_is(words[0], "setnx") || text_is(words[0], "getset"))) {
+        if (!knows_set_options(words + 3, count - 3))
+            return false;
         put_string(portion, words[1], words[2], words + 3, count - 3);
     } else if (count == 3 && text_is(words[0], "append") && words[2].size > 0) {
         put_appends(portion, words[1], words[2]);
@@ -221,6 +239,8 @@ static bool put_strings(struct portion *portion, const struct text *words, size_
     } else if (text_is(words[0], "mset") || text_is(words[0], "msetnx") ||
                (is_counted && count > 2 && number_read(words[1], &number) && (uint64_t)number <= (count - 2) / 2)) {
         size_t end = is_counted ? 2 + 2 * (size_t)number : count;
+        if (is_counted ? !knows_set_options(words + end, count - end) : count % 2 == 0)
+            return false;
         for (size_t at = is_counted ? 2 : 1; at + 1 < end; at += 2)
             put_string(portion, words[at], words[at + 1], words + end, count - end);
     } else {
@@ -348,10 +368,15 @@ static void add_expiry(struct portion *portion, int64_t database, const struct t
                     (struct text[5]){text_from(is_date ? "PEXPIREAT" : "PEXPIRE"), restore[1], restore[2]}, 3);
 }
 
-/* Adds nothing if the payload cannot be read. */
+/* Adds nothing if the payload cannot be read, or an option is not known. */
 static bool add_unpacked(struct portion *portion, int64_t database, const struct text *words, size_t count,
                          struct mailraft_error *err)
 {
+    for (size_t i = 4; i < count; i++)
+        if (text_is(words[i], "idletime") || text_is(words[i], "freq"))
+            i++;
+        else if (!text_is(words[i], "replace") && !text_is(words[i], "absttl"))
+            return error_raise(err, &SERVER_ERROR, "it has an unknown option");
     if (!rdb_is_payload(words[3]))
         return error_raise(err, &SERVER_ERROR, "its payload has a wrong checksum");
     struct remote recorder = {.err = err};

@@ -2,10 +2,12 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/line.h"
 
 #define EVERY_US     1000000
 #define TAIL_BYTES   16   /* of a name's text: for the last character, and the end */
@@ -44,10 +46,11 @@ void report_line(const char *format, ...)
     report_end_progress();
     va_list values;
     va_start(values, format);
-    vprintf(format, values);
+    char *line = line_make(format, values);
     va_end(values);
-    putchar('\n');
+    puts(line);
     fflush(stdout);
+    free(line);
 }
 
 void report_key(const char *event, const struct rdb_key *key)
@@ -61,11 +64,11 @@ void report_progress(const char *format, ...)
     report_end_progress();
     va_list values;
     va_start(values, format);
-    vfprintf(stderr, format, values);
+    char *line = line_make(format, values);
     va_end(values);
     has_progress = isatty(STDERR_FILENO);
-    if (!has_progress)
-        fputc('\n', stderr);
+    fprintf(stderr, "%s%s", line, has_progress ? "" : "\n");
+    free(line);
 }
 
 struct meter meter_begin(const char *deed, uint64_t total)

@@ -1,4 +1,5 @@
-/* report.h - what mailraft-move tells its user. Results go to standard output, and the progress to standard error. */
+/* report.h - what mailraft-move tells its user. Results go to standard output, and the progress to standard error.
+ * Control characters are escaped (base/line.h). */
 #ifndef MOVE_REPORT_H
 #define MOVE_REPORT_H
 

@@ -1,5 +1,6 @@
 #include "move/sender.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,14 +10,76 @@
 #include "move/stream_sender.h"
 #include "rdb/format.h"
 
-#define SMALL_BYTES (128 * 1024)
-#define UNNAMED_MAX 64 /* keys that await a rename. They cannot be evicted, and an interruption leaves them behind */
+#define SMALL_BYTES SENDER_SMALL_BYTES
+#define BATCH_KEYS  256 /* limits the keys that await a rename, because they cannot be evicted */
 #define PART_PREFIX "mailraft-move:part:"
 #define WORD        text_from
 
 static void put(struct sender *sender, enum meaning meaning, const struct text *words, size_t count)
 {
     pipeline_put(sender->pipeline, &sender->key, meaning, words, count);
+}
+
+/* ---- Temporary names ---- */
+
+/* The header of an entry in sender->unnamed. The key's name and its temporary name follow. */
+struct unnamed_key {
+    uint64_t database;
+    int64_t expiry_ms;
+    size_t name_size, temporary_size;
+    uint64_t commands; /* the entry's next step is due when the server has accepted this many */
+    bool keeps, is_renamed;
+};
+
+/* Takes the first entry from a view of sender->unnamed, and returns its temporary name. */
+static struct text take_unnamed(struct text *rest, struct unnamed_key *head)
+{
+    memcpy(head, rest->bytes, sizeof *head);
+    struct text temporary = {rest->bytes + sizeof *head + head->name_size, head->temporary_size};
+    *rest = text_behind(*rest, sizeof *head + head->name_size + head->temporary_size);
+    return temporary;
+}
+
+static void put_rename(struct sender *sender, struct unnamed_key *head, struct text temporary)
+{
+    struct text name = {temporary.bytes - head->name_size, head->name_size};
+    const struct rdb_key key = {head->database, name, .expiry_ms = head->expiry_ms};
+    pipeline_put(sender->pipeline, &key, MEANS_STORED,
+                 (struct text[]){WORD(head->keeps ? "RENAMENX" : "RENAME"), temporary, name}, 3);
+    pipeline_put(sender->pipeline, &key, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
+    head->commands = pipeline_commands(sender->pipeline);
+    head->is_renamed = true;
+    names_remove(&sender->awaiting, head->database, temporary);
+}
+
+/* Renames the keys whose parts were accepted, and forgets those whose rename was. */
+static void rename_accepted(struct sender *sender)
+{
+    struct mailraft_buffer *unnamed = &sender->unnamed;
+    size_t kept = 0;
+    if (sender->accepted_count == sender->pipeline->accepted_count || sender->pipeline->remote->failed)
+        return;
+    sender->accepted_count = sender->pipeline->accepted_count;
+    sender->unsent_count = 0;
+    for (struct text rest = text_from_buffer(unnamed); rest.size > 0;) {
+        struct unnamed_key head;
+        struct text temporary = take_unnamed(&rest, &head);
+        bool is_due = head.commands <= sender->accepted_count;
+        if (is_due && head.is_renamed)
+            continue;
+        if (is_due)
+            put_rename(sender, &head, temporary);
+        memcpy(unnamed->bytes + kept, &head, sizeof head);
+        memmove(unnamed->bytes + kept + sizeof head, temporary.bytes - head.name_size, head.name_size + temporary.size);
+        kept += sizeof head + head.name_size + temporary.size;
+    }
+    unnamed->size = kept;
+}
+
+void sender_flush(struct sender *sender)
+{
+    if (sender->unnamed.size > 0 && pipeline_finish(sender->pipeline))
+        rename_accepted(sender);
 }
 
 /* The name depends on the key alone. So a second run replaces what an interrupted one has left. For a user who
@@ -29,77 +92,31 @@ static struct text begin_large(struct sender *sender)
         mailraft_buffer_put(&sender->temporary, name.bytes, name.size);
     if (!sender->builds_in_place)
         buffer_print(&sender->temporary, PART_PREFIX "%016" PRIx64, bytes_checksum(name.bytes, name.size));
+    if (names_have(&sender->awaiting, sender->key.database, text_from_buffer(&sender->temporary)))
+        sender_flush(sender); /* a source can have a name twice, for example in two shards while a slot moves */
     sender->is_large = sender->has_built = true;
     put(sender, MEANS_NOTHING, (struct text[]){WORD("DEL"), text_from_buffer(&sender->temporary)}, 2);
-    sender->commands_before = pipeline_commands(sender->pipeline);
     return text_from_buffer(&sender->temporary);
-}
-
-static void put_rename(struct sender *sender, const struct rdb_key *key, struct text temporary, bool keeps)
-{
-    pipeline_put(sender->pipeline, key, MEANS_STORED,
-                 (struct text[]){WORD(keeps ? "RENAMENX" : "RENAME"), temporary, key->name}, 3);
-    pipeline_put(sender->pipeline, key, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
-}
-
-/* The header of an entry in sender->unnamed. The key's name and its temporary name follow. */
-struct unnamed_key {
-    uint64_t database;
-    int64_t expiry_ms;
-    size_t name_size, temporary_size;
-};
-
-/* Takes the first entry from a view of sender->unnamed, and returns its temporary name. */
-static struct text take_unnamed(struct text *rest, struct rdb_key *key)
-{
-    struct unnamed_key head;
-    memcpy(&head, rest->bytes, sizeof head);
-    *key = (struct rdb_key){head.database, {rest->bytes + sizeof head, head.name_size}, .expiry_ms = head.expiry_ms};
-    *rest = text_behind(*rest, sizeof head + head.name_size + head.temporary_size);
-    return (struct text){key->name.bytes + head.name_size, head.temporary_size};
-}
-
-void sender_flush(struct sender *sender)
-{
-    if (sender->unnamed.size == 0 || !pipeline_finish(sender->pipeline))
-        return;
-    for (struct text rest = text_from_buffer(&sender->unnamed); rest.size > 0;) {
-        struct rdb_key key;
-        struct text temporary = take_unnamed(&rest, &key);
-        put_rename(sender, &key, temporary, true);
-    }
-    if (!sender->pipeline->remote->failed)
-        buffer_clear(&sender->unnamed);
-    sender->unnamed_count = sender->unnamed_bytes = 0;
-}
-
-/* Delays a key's rename until the server has accepted its parts. A full server rejects parts but accepts the rename,
- * and a second run that keeps existing keys would then keep the truncated one. Small keys share one wait. */
-static void delay_rename(struct sender *sender)
-{
-    const struct rdb_key *key = &sender->key;
-    const struct unnamed_key head = {key->database, key->expiry_ms, key->name.size, sender->temporary.size};
-    mailraft_buffer_put(&sender->unnamed, &head, sizeof head);
-    mailraft_buffer_put(&sender->unnamed, key->name.bytes, key->name.size);
-    mailraft_buffer_put(&sender->unnamed, sender->temporary.bytes, sender->temporary.size);
-    sender->unnamed_bytes += sender->key_bytes;
-    if (++sender->unnamed_count == UNNAMED_MAX || sender->unnamed_bytes > SMALL_BYTES)
-        sender_flush(sender);
 }
 
 static void end_large(struct sender *sender)
 {
     char digits[RDB_DIGITS_MAX];
-    struct text temporary = text_from_buffer(&sender->temporary), date = rdb_digits(digits, sender->key.expiry_ms);
-    bool has_parts = pipeline_commands(sender->pipeline) > sender->commands_before + 1;
-    if (sender->key.expiry_ms != RDB_STAYS)
+    const struct rdb_key *key = &sender->key;
+    struct text temporary = text_from_buffer(&sender->temporary), date = rdb_digits(digits, key->expiry_ms);
+    if (key->expiry_ms != RDB_STAYS)
         put(sender, MEANS_NOTHING, (struct text[]){WORD("PEXPIREAT"), temporary, date}, 3);
     if (sender->builds_in_place)
         return;
-    if (sender->keeps && has_parts && !sender->pipeline->only_records)
-        delay_rename(sender);
-    else
-        put_rename(sender, &sender->key, temporary, sender->keeps);
+    const struct unnamed_key head = {
+        key->database,         key->expiry_ms, key->name.size, temporary.size, pipeline_commands(sender->pipeline),
+        .keeps = sender->keeps};
+    mailraft_buffer_put(&sender->unnamed, &head, sizeof head);
+    mailraft_buffer_put(&sender->unnamed, key->name.bytes, key->name.size);
+    mailraft_buffer_put(&sender->unnamed, temporary.bytes, temporary.size);
+    names_add(&sender->awaiting, key->database, temporary);
+    if (++sender->unsent_count >= BATCH_KEYS)
+        pipeline_advance(sender->pipeline);
 }
 
 /* ---- Strings ---- */
@@ -128,6 +145,7 @@ static void send_large_string(struct sender *sender, struct text value)
     for (size_t at = 0; at < value.size; at += SMALL_BYTES) {
         struct text piece = {value.bytes + at, value.size - at < SMALL_BYTES ? value.size - at : SMALL_BYTES};
         put(sender, MEANS_NOTHING, (struct text[]){WORD("APPEND"), temporary, piece}, 3);
+        rename_accepted(sender);
     }
 }
 
@@ -215,7 +233,6 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     if (sender->date_of != NULL && key->expiry_ms != RDB_STAYS)
         sender->key.expiry_ms = sender->date_of(key->expiry_ms);
     sender->is_large = sender->is_disputed = sender->has_payload = false;
-    sender->key_bytes = 0;
     if (key->has_expiring_fields || (sender->lacks_restore && key->type != RDB_STRING && key->type != RDB_STREAM))
         begin_large(sender);
     buffer_clear(&sender->writer.out);
@@ -226,7 +243,7 @@ static bool take_part(void *context, const struct rdb_part *part, struct mailraf
 {
     struct sender *sender = context;
     (void)err; /* the remote has it */
-    sender->key_bytes += part->name.size + part->value.size + 1;
+    rename_accepted(sender);
     if (sender->key.database == RDB_LIBRARIES)
         send_library(sender, part->name);
     else if (sender->key.type == RDB_STRING)
@@ -241,7 +258,6 @@ static bool end(void *context, struct mailraft_error *err)
     struct sender *sender = context;
     if (sender->key.type != RDB_STRING && !sender->is_large) {
         struct text payload = end_payload(sender);
-        sender->key_bytes = payload.size;
         bool needs_commands = payload.size > SMALL_BYTES || sender->is_disputed || sender->lacks_restore;
         if (sender->key.type != RDB_STREAM || !needs_commands)
             send_small_collection(sender, payload);
@@ -284,26 +300,39 @@ static void put_deletion(struct remote *remote, uint64_t database, struct text n
     remote_put(remote, (struct text[]){WORD("DEL"), name}, 2);
 }
 
-/* Uses the same connection, so that the deletion comes behind all commands that are under way. */
-void sender_clean_up(struct sender *sender)
+/* Returns whether the server has replied at all. */
+static bool delete_temporaries(struct sender *sender)
 {
     struct remote *remote = sender->pipeline->remote;
-    struct mailraft_error refusal = *remote->err;
-    if (!remote->failed || !error_is(&refusal, &SERVER_ERROR) || (!sender->is_large && sender->unnamed.size == 0))
-        return;
-    remote->failed = false;
-    buffer_clear(&remote->out);
+    struct unnamed_key head;
+    bool has_replied = false;
     if (sender->is_large)
         put_deletion(remote, sender->key.database, text_from_buffer(&sender->temporary));
     for (struct text rest = text_from_buffer(&sender->unnamed); rest.size > 0;) {
-        struct rdb_key key;
-        struct text temporary = take_unnamed(&rest, &key);
-        put_deletion(remote, key.database, temporary);
+        struct text temporary = take_unnamed(&rest, &head);
+        put_deletion(remote, head.database, temporary);
     }
     remote_say(remote, "QUIT");
-    while (!remote->failed)
-        remote_take(remote);
-    *remote->err = refusal;
+    while (remote_take(remote).type != 0)
+        has_replied = true;
+    return has_replied;
+}
+
+/* Tries the same connection first, so that the deletion comes behind all commands that are under way. */
+void sender_clean_up(struct sender *sender, const struct client_settings *server)
+{
+    struct remote *remote = sender->pipeline->remote;
+    const struct mailraft_error cause = *remote->err;
+    if (!remote->failed || cause.os_errno == EAGAIN || (!sender->is_large && sender->unnamed.size == 0))
+        return;
+    remote->failed = false;
+    buffer_clear(&remote->out);
+    if (!delete_temporaries(sender) && server != NULL) {
+        remote_disconnect(remote);
+        remote_connect(remote, server);
+        delete_temporaries(sender);
+    }
+    *remote->err = cause;
 }
 
 void sender_fini(struct sender *sender)
@@ -311,4 +340,5 @@ void sender_fini(struct sender *sender)
     rdb_writer_fini(&sender->writer);
     buffer_fini(&sender->temporary);
     buffer_fini(&sender->unnamed);
+    names_fini(&sender->awaiting);
 }

@@ -3,12 +3,18 @@
  * Each key appears at once, with its expiry. A small one is a single SET or RESTORE. A large one may not fit into a
  * request, so it is built under a temporary name, and then renamed. So is a hash with fields that expire,
  * and a stream with a disputed size (rdb/packed.h), because servers differ in their payloads. So is every collection if
- * the user may not run RESTORE. Only a stream is kept in memory as a whole. */
+ * the user may not run RESTORE. Only a stream is kept in memory as a whole.
+ *
+ * The rename waits until the server has accepted all parts, because a full server rejects parts but accepts a rename.
+ * The next keys are sent meanwhile. */
 #ifndef MOVE_SENDER_H
 #define MOVE_SENDER_H
 
+#include "move/names.h"
 #include "move/pipeline.h"
 #include "rdb/rdb_writer.h"
+
+#define SENDER_SMALL_BYTES (128 * 1024) /* a larger key is sent in parts */
 
 /* The caller sets the first four fields, and leaves the rest zero. */
 struct sender {
@@ -23,10 +29,10 @@ struct sender {
     bool is_large, is_disputed, has_payload;
     bool has_built;                   /* any key was large */
     struct mailraft_buffer temporary; /* the name */
-    uint64_t commands_before;         /* pipeline_commands() before the first part of the key */
-    size_t key_bytes;                 /* in the key's parts so far */
-    struct mailraft_buffer unnamed;   /* the keys that are complete under their temporary names, and await a rename */
-    size_t unnamed_count, unnamed_bytes; /* of those keys, and of their parts */
+    struct mailraft_buffer unnamed;   /* the complete keys whose rename the server has not accepted yet */
+    struct names awaiting;            /* the temporary names of those whose rename has not been sent yet */
+    uint64_t accepted_count;          /* the pipeline's, when those keys were last looked at */
+    size_t unsent_count;              /* keys that have become complete since then */
 };
 
 void sender_learn_rights(struct sender *sender);    /* call it first; it changes no key */
@@ -35,13 +41,12 @@ struct rdb_sink sender_sink(struct sender *sender); /* has no `lack`, so that no
 /* Serves as that `lack` for a caller that names the key itself. context: the sender. */
 bool sender_forget_key(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
 
-/* Renames the keys that are waiting for the replies to their parts. A caller that sets `keeps` must call this before
- * pipeline_finish(). */
+/* Renames the keys that are waiting for the replies to their parts. Call it before pipeline_finish(). */
 void sender_flush(struct sender *sender);
 
-/* Deletes the keys that were being built when the server refused a command, because mailraft never evicts those. The
- * connection ends, and its error stays. */
-void sender_clean_up(struct sender *sender);
+/* Deletes the temporary keys after a failure, because mailraft never evicts those. The connection ends, and its error
+ * stays. server: is connected to again if the connection has broken; may be NULL. */
+void sender_clean_up(struct sender *sender, const struct client_settings *server);
 
 void sender_fini(struct sender *sender);
 

@@ -41,6 +41,11 @@ static bool visit_foreign(const struct source_command *command, used_key_visitor
     return true;
 }
 
+bool sieve_knows_move(const struct text *words, size_t count)
+{
+    return text_is(words[0], "move") && (count == 3 || (count == 4 && text_is(words[3], "replace")));
+}
+
 /* Visits the keys of MOVE or COPY, which may lie in two databases. */
 static void visit_crossing(const struct source_command *command, used_key_visitor *visit, void *context)
 {
@@ -73,7 +78,8 @@ bool sieve_visit_keys(const struct source_command *command, used_key_visitor *vi
     const struct command *row = command_named(words, command->count);
     if (row == NULL)
         return visit_foreign(command, visit, context);
-    if (!command_takes(row, command->count) || text_is(words[0], "eval") || text_is(words[0], "evalsha"))
+    bool is_known = command_takes(row, command->count) || sieve_knows_move(words, command->count);
+    if (!is_known || text_is(words[0], "eval") || text_is(words[0], "evalsha"))
         return false; /* Redis 6 can send a script in place of its effects */
     if (!text_is(words[0], "move") && !text_is(words[0], "copy"))
         return key_specs_visit(row, words, command->count, visit_specified,

@@ -25,6 +25,8 @@ struct used_key {
     bool is_read; /* its data may go into the command's other keys */
 };
 
+bool sieve_knows_move(const struct text *words, size_t count); /* a MOVE, which may have Valkey's option REPLACE */
+
 typedef void used_key_visitor(void *context, struct used_key key);
 
 /* Calls `visit` for each key that a command names. Returns false, and visits nothing, if its keys are not known. */

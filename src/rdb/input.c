@@ -1,5 +1,6 @@
 #include "rdb/input.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/bytes.h"
@@ -7,7 +8,8 @@
 #include "rdb/format.h"
 
 #define STRING_BYTES_MAX UINT32_MAX
-#define LZF_RATIO_MAX    88 /* 3 bytes stand for at most 264 */
+#define UNPACKED_MAX_MIB 512 /* no server takes a larger element */
+#define LZF_RATIO_MAX    88  /* 3 bytes stand for at most 264 */
 
 void rdb_input_refuse(struct rdb_input *input, const char *format, ...)
 {
@@ -153,9 +155,30 @@ static bool lzf_unpack(const uint8_t *packed, size_t packed_size, uint8_t *out, 
     return done == size;
 }
 
+static void skip(struct rdb_input *input, uint64_t size)
+{
+    while (size > 0 && !input->failed)
+        size -= take_some(input, size).size;
+}
+
+static void skip_oversized(struct rdb_input *input, uint64_t packed_size, uint64_t size)
+{
+    struct rdb_input *flaws = rdb_flaws(input);
+    skip(input, packed_size);
+    if (!input->failed && !flaws->failed)
+        flaws->failed = !error_raise(flaws->err, input->flaws != NULL ? &FULL_ERROR : &DAMAGED_ERROR,
+                                     "a compressed string claims %" PRIu64 " bytes, which is more than %d MiB", size,
+                                     UNPACKED_MAX_MIB);
+}
+
 static void unpack(struct rdb_input *input, struct mailraft_buffer *buffer)
 {
     uint64_t packed_size = rdb_take_length(input), size = rdb_take_length(input);
+    bool is_unlimited = input->unpacked_left > STRING_BYTES_MAX; /* the errors of RESTORE's own limit must not change */
+    if (is_unlimited && size > (uint64_t)UNPACKED_MAX_MIB << 20 && size / LZF_RATIO_MAX <= packed_size) {
+        skip_oversized(input, packed_size, size);
+        return;
+    }
     append(input, packed_size, buffer);
     if (size == 0 || size > STRING_BYTES_MAX || size / LZF_RATIO_MAX > packed_size || packed_size == 0)
         rdb_input_refuse(input, "a packed string claims a size that it cannot have");
@@ -184,4 +207,16 @@ struct text rdb_take_string(struct rdb_input *input, struct mailraft_buffer *buf
     else
         append(input, finish_length(input, first), buffer);
     return (struct text){buffer->bytes, input->failed ? 0 : buffer->size};
+}
+
+uint64_t rdb_skip_string(struct rdb_input *input)
+{
+    uint64_t first = rdb_take_number(input, 1);
+    uint64_t size = first == RDB_LZF                          ? rdb_take_length(input)
+                    : first >= RDB_INT8 && first <= RDB_INT32 ? UINT64_C(1) << (first - RDB_INT8)
+                                                              : finish_length(input, first);
+    if (first == RDB_LZF)
+        rdb_take_length(input);
+    skip(input, size);
+    return size;
 }

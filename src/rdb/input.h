@@ -6,7 +6,8 @@
  *            a caller checks `failed` only in its loops, and before it uses what it has read. Bytes that are not valid
  *            are a DAMAGED_ERROR.
  * Flaws:     a *flaw* is damage within a value whose end can still be found, such as a broken listpack. It is raised on
- *            rdb_flaws(), so that a reader can pass over the one key. */
+ *            rdb_flaws(), so that a reader can pass over the one key. A string that would unpack to more than 512 MiB
+ *            is a flaw of the class FULL_ERROR. */
 #ifndef RDB_INPUT_H
 #define RDB_INPUT_H
 
@@ -47,6 +48,7 @@ uint64_t rdb_take_length(struct rdb_input *input);
 
 /* Replaces the contents of a buffer by the next string, and returns them. */
 struct text rdb_take_string(struct rdb_input *input, struct mailraft_buffer *buffer);
+uint64_t rdb_skip_string(struct rdb_input *input); /* unpacks nothing, and returns the string's size as it is stored */
 
 /* Reads a signed little-endian number of 1 to 8 bytes. */
 int64_t rdb_signed_at(const uint8_t *bytes, size_t size);

@@ -169,7 +169,7 @@ static bool skip_module_fields(struct rdb_reading *reading)
         else if (kind == FLOAT || kind == DOUBLE)
             content |= rdb_take_number(input, kind == FLOAT ? 4 : 8);
         else if (kind == STRING)
-            content |= rdb_take_string(input, &reading->value).size;
+            content |= rdb_skip_string(input);
         else
             rdb_input_refuse(input, "the data of a module have an unknown form");
     return content != 0;
@@ -226,7 +226,7 @@ static void skip_array(struct rdb_reading *reading)
         rdb_take_length(input);
         uint64_t kind = rdb_take_length(input);
         if (kind == LONG_TEXT || kind == SHORT_TEXT)
-            rdb_take_string(input, &reading->value);
+            rdb_skip_string(input);
         else if (kind == INTEGER || kind == DOUBLE)
             rdb_take_number(input, 8);
         else
@@ -240,8 +240,9 @@ static void report_damage(struct rdb_reading *reading)
     struct rdb_input *input = reading->input;
     struct mailraft_error ignored;
     char text[sizeof ignored.message + 32];
-    snprintf(text, sizeof text, "a damaged %s (%s)", rdb_type_name(reading->key.type),
-             (input->failed ? input : reading->flaws)->err->message);
+    const struct mailraft_error *cause = (input->failed ? input : reading->flaws)->err;
+    snprintf(text, sizeof text, "%s %s (%s)", error_is(cause, &FULL_ERROR) ? "an oversized" : "a damaged",
+             rdb_type_name(reading->key.type), cause->message);
     input->failed |=
         !reading->sink->lack(reading->sink->context, &reading->key, text, input->failed ? &ignored : input->err);
     reading->flaws->failed = false;
@@ -397,8 +398,8 @@ static void read_record(struct rdb_reading *reading, uint64_t first)
         rdb_take_number(input, 1);
         break;
     case RDB_AUX:
-        rdb_take_string(input, &reading->name);
-        rdb_take_string(input, &reading->value);
+        rdb_skip_string(input);
+        rdb_skip_string(input);
         break;
     case RDB_FUNCTION:
         read_library(reading);

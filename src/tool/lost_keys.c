@@ -434,7 +434,7 @@ bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, cons
             delivery->remote->failed = true;
         sender_flush(&returning.sender);
     }
-    sender_clean_up(&returning.sender);
+    sender_clean_up(&returning.sender, NULL);
     names_fini(&returning.overtaken);
     merger_fini(&returning.merger);
     sender_fini(&returning.sender);

@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/line.h"
 #include "client/url.h"
 #include "config/config_path.h"
 #include "resp/number.h"
@@ -43,29 +44,6 @@ bool tool_option_number(struct tool *tool, const char *name, int64_t least, int6
 
 /* ---- Output ---- */
 
-/* Returns a line for free(). The text may come from a server or from a key's name, so it must not be able to steer the
- * terminal, or to forge a further line. */
-__attribute__((format(printf, 1, 0))) static char *make_line(const char *format, va_list values)
-{
-    char *text, *line = NULL;
-    int size = vasprintf(&text, format, values);
-    if (size < 0 || (line = malloc(4 * (size_t)size + 1)) == NULL)
-        abort();
-    char *end = line;
-    for (size_t at = 0, length; at < (size_t)size; at += length) {
-        int32_t code = bytes_get_utf8((const uint8_t *)text + at, (size_t)size - at, &length);
-        if (code >= 0xa0 || (code >= ' ' && code <= '~')) {
-            end = mempcpy(end, text + at, length);
-        } else {
-            end += sprintf(end, "\\x%02x", (uint8_t)text[at]);
-            length = 1;
-        }
-    }
-    *end = '\0';
-    free(text);
-    return line;
-}
-
 static void add_to_list(struct tool *tool, const char *name, const char *text)
 {
     struct json_object *list = field_at(tool->result, name);
@@ -77,7 +55,7 @@ void tool_say(struct tool *tool, const char *format, ...)
     bool has_gap = format[0] == '\n';
     va_list values;
     va_start(values, format);
-    char *line = make_line(format + has_gap, values);
+    char *line = line_make(format + has_gap, values);
     va_end(values);
     if (tool->json)
         add_to_list(tool, "text", line);
@@ -91,7 +69,7 @@ void tool_progress(const char *format, ...)
 {
     va_list values;
     va_start(values, format);
-    char *line = make_line(format, values);
+    char *line = line_make(format, values);
     va_end(values);
     fprintf(stderr, "%s\n", line);
     free(line);
@@ -101,7 +79,7 @@ void tool_warn(struct tool *tool, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
-    char *line = make_line(format, values);
+    char *line = line_make(format, values);
     va_end(values);
     url_hide_password(line);
     add_to_list(tool, "warnings", line);
@@ -137,12 +115,12 @@ void tool_print_result(const struct tool *tool)
     const char *text = json_object_to_json_string_length(tool->result, JSON_C_TO_STRING_NOSLASHESCAPE, &size);
     struct mailraft_buffer out = {.bytes = NULL};
     for (size_t at = 0, length; at < size; at += length) {
-        if (bytes_get_utf8((const uint8_t *)text + at, size - at, &length) >= 0) {
+        int32_t code = bytes_get_utf8((const uint8_t *)text + at, size - at, &length);
+        length = code >= 0 ? length : 1;
+        if (code < 0 || (code >= 0x7f && code <= 0x9f)) /* json-c does not escape these control characters */
+            buffer_print(&out, "\\u%04x", code < 0 ? 0xfffd : code);
+        else
             mailraft_buffer_put(&out, text + at, length);
-        } else {
-            buffer_print(&out, "\\ufffd");
-            length = 1;
-        }
     }
     mailraft_buffer_put(&out, "\n", 1);
     fwrite(out.bytes, 1, out.size, tool->out);

@@ -6,8 +6,8 @@ import subprocess
 from pathlib import Path
 
 from lib.manual import command
-from lib.mover import (FAR_MS, FOLDER, NODE, SPARE, WAIT_S, Server, assert_holds, await_end, draw, fill, library, main,
-                       move, node, picture, start_following, start_mover, start_server, wait_for)
+from lib.mover import (FAR_MS, FOLDER, NODE, SPARE, WAIT_S, Server, assert_holds, await_end, commands, draw, fill,
+                       library, main, move, node, picture, start_following, start_mover, start_server, wait_for)
 from processes import MORTAL
 
 KINDS = ("redis7", "redis8", "valkey9")
@@ -38,10 +38,6 @@ def checksum(data: bytes) -> bytes:
     for byte in data:
         rest = rest >> 8 ^ table[(rest ^ byte) & 0xff]
     return rest.to_bytes(8, "little")
-
-
-def commands(*lines: str) -> bytes:
-    return b"".join(b"".join(node.connection.pack_command(*line.split())) for line in lines)
 
 
 # ---- Choices and users ----

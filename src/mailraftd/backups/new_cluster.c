@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/line.h"
 #include "base/memory.h"
 #include "mailraftd/backups/verify.h"
 #include "store/request.h"
@@ -48,8 +49,8 @@ static void print_old_members(const struct members *members, raft_id own_id)
     char address[ADDRESS_TEXT_MAX];
     for (int i = 0; i < members->count; i++)
         if (members->list[i].id != own_id)
-            printf("Node %d at %s must be stopped, and its data directory must never be used again.\n",
-                   members->list[i].id, address_format(&members->list[i].peer, address, sizeof address));
+            line_print(stdout, "Node %d at %s must be stopped, and its data directory must never be used again.",
+                       members->list[i].id, address_format(&members->list[i].peer, address, sizeof address));
 }
 
 static void print_report(const struct node_settings *node, const char *backup, bool only_plans,

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/bytes.h"
+#include "base/line.h"
 #include "base/memory.h"
 #include "mailraftd/config.h"
 #include "config/config_path.h"
@@ -149,7 +150,7 @@ static bool load_state(struct rewinding *work, struct archive_file snapshot)
     if (work->has_failed)
         *work->err = err;
     else if (file != NULL || err.os_errno != ENOENT) /* a busy node trims its history meanwhile */
-        fprintf(stderr, "%s: warning: %s\n", program_invocation_short_name, err.message);
+        line_print(stderr, "%s: warning: %s", program_invocation_short_name, err.message);
     begin_state(work);
     return false;
 }

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/bytes.h"
+#include "base/line.h"
 #include "base/memory.h"
 #include "data/keyspace.h"
 #include "mailraftd/config.h"
@@ -105,10 +106,11 @@ static bool verify_log(const char *path, const struct identity *identity, struct
     if (good && opened->damage.class != NULL)
         printf("%s: the log has corruption, but no entry was lost\n", path);
     if (good)
-        printf("%s: good data_dir id=%" PRId32 " cluster=%s log_begins_after=%" PRIu64 " last_log=%" PRIu64 "@%" PRIu64
-               " files=%" PRIu64 "\n",
-               path, identity->node_id, identity->cluster_name, opened->terms.base_index, opened->terms.last_index,
-               terms_last(&opened->terms), opened->files);
+        line_print(stdout,
+                   "%s: good data_dir id=%" PRId32 " cluster=%s log_begins_after=%" PRIu64 " last_log=%" PRIu64
+                   "@%" PRIu64 " files=%" PRIu64,
+                   path, identity->node_id, identity->cluster_name, opened->terms.base_index, opened->terms.last_index,
+                   terms_last(&opened->terms), opened->files);
     storage_opened_free(opened);
     return good;
 }

@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/line.h"
+
 static struct {
     struct daemon_settings *settings; /* NULL: this is no lone node */
     const char *data_dir;
@@ -98,7 +100,7 @@ static bool choose_log(struct daemon_settings *settings, struct mailraft_error *
     if (path[0] != '\0' && open_log())
         return true;
     if (path[0] != '\0')
-        fprintf(stderr, "mailraftd: warning: logfile is ignored: Couldn't open %s: %s\n", path, strerror(errno));
+        line_print(stderr, "mailraftd: warning: logfile is ignored: Couldn't open %s: %s", path, strerror(errno));
     path[0] = '\0';
     if (!settings->detaches)
         return true;
@@ -166,8 +168,8 @@ static void write_pid_file(void)
     int fd = open(self.settings->pid_file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     self.has_pid_file = fd >= 0 && dprintf(fd, "%d\n", getpid()) > 0;
     if (!self.has_pid_file)
-        fprintf(stderr, "mailraftd: warning: pidfile is ignored: Couldn't write %s: %s\n", self.settings->pid_file,
-                strerror(errno));
+        line_print(stderr, "mailraftd: warning: pidfile is ignored: Couldn't write %s: %s", self.settings->pid_file,
+                   strerror(errno));
     if (fd >= 0)
         close(fd);
 }
@@ -186,8 +188,8 @@ static void announce(struct log *log)
     /* Scripts wait for these words of Redis. */
     log_info(log, "Ready to accept connections data_dir=\"%s\"", line_escape(self.data_dir, shown, sizeof shown));
     if (self.settings->log_file[0] != '\0')
-        fprintf(stderr, "mailraftd: process %d is ready. Its data is in %s, and it logs to %s\n", getpid(),
-                self.data_dir, self.settings->log_file);
+        line_print(stderr, "mailraftd: process %d is ready. Its data is in %s, and it logs to %s", getpid(),
+                   self.data_dir, self.settings->log_file);
     if (self.settings->detaches) /* a caller that reads our standard error waits for its end */
         dup2(STDOUT_FILENO, STDERR_FILENO);
 }

@@ -13,6 +13,7 @@
 #include <sodium.h>
 
 #include "base/buffer.h"
+#include "base/line.h"
 #include "base/memory.h"
 #include "config/address.h"
 #include "data/keyspace.h"
@@ -61,7 +62,7 @@ static bool is(const struct translation *work, const char *name, const char *val
 static void warn(const struct translation *work, const char *name, const char *difference)
 {
     const struct given_directive *given = redis_conf_find(work->conf, name);
-    fprintf(stderr, "mailraftd: warning: %s \"%.200s\": %s\n", given->place, given->value, difference);
+    line_print(stderr, "mailraftd: warning: %s \"%.200s\": %s", given->place, given->value, difference);
 }
 
 /* Returns the position of a directive's value among some words, which end with NULL. Raises an error and returns -1 if
@@ -160,7 +161,7 @@ static void print_warnings(const struct redis_conf *conf)
 {
     for (const struct given_directive *given = conf->first; given != NULL; given = given->next)
         if (given->directive->treatment == DIRECTIVE_WARNED && !is_usual(given))
-            fprintf(stderr, "mailraftd: warning: %s is ignored: %s\n", given->place, given->directive->reason);
+            line_print(stderr, "mailraftd: warning: %s is ignored: %s", given->place, given->directive->reason);
 }
 
 /* ---- Files and the process ---- */
@@ -325,10 +326,10 @@ static bool add_host(struct translation *work, const char *word, struct hosts *h
             return true;
     if (word[0] == '-' && !ports_is_here(&address)) {
         if (strcmp(host, "::") != 0 && strcmp(host, "::1") != 0) /* a machine without IPv6 is no surprise */
-            fprintf(stderr,
-                    "mailraftd: warning: %s: an optional address (one that begins with -) does not exist on this "
-                    "machine, and is skipped\n",
-                    redis_conf_find(work->conf, "bind")->place);
+            line_print(stderr,
+                       "mailraftd: warning: %s: an optional address (one that begins with -) does not exist on this "
+                       "machine, and is skipped",
+                       redis_conf_find(work->conf, "bind")->place);
         return true;
     }
     if (hosts->count == HOSTS_MAX)

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/buffer.h"
+#include "base/line.h"
 #include "base/memory.h"
 #include "config/config_keys.h"
 #include "resp/number.h"
@@ -141,9 +142,9 @@ static bool check_form(const struct given_directive *given, const struct text *w
     bool is_ignored =
         given->directive->treatment == DIRECTIVE_HARMLESS || given->directive->treatment == DIRECTIVE_WARNED;
     if (form == VALUE_WORDS && is_ignored && has_swallowed(given->value))
-        fprintf(stderr,
-                "mailraftd: warning: %s is ignored, including the flag or file name that appears among its values\n",
-                given->place);
+        line_print(stderr,
+                   "mailraftd: warning: %s is ignored, including the flag or file name that appears among its values",
+                   given->place);
     if (form == VALUE_WORDS)
         return true;
     if (form == VALUE_NUMBERS) /* anything else may be a flag with a password, or a config, that would be lost */
@@ -225,10 +226,11 @@ static void warn_of_lost_budgets(const struct given_directive *earlier, const st
     for (size_t i = 0; i < DATABASE_COUNT; i++)
         loses |= old[i] != 0 && new[i] == 0;
     if (loses)
-        fprintf(stderr,
-                "mailraftd: warning: %s \"%.200s\" is ignored, because a later cache-databases overrides it. Put all "
-                "caches in one list, such as \"1=512mb 2=64mb\"\n",
-                earlier->place, earlier->value);
+        line_print(
+            stderr,
+            "mailraftd: warning: %s \"%.200s\" is ignored, because a later cache-databases overrides it. Put all "
+            "caches in one list, such as \"1=512mb 2=64mb\"",
+            earlier->place, earlier->value);
 }
 
 static bool has_word(const char *words, struct text word)
@@ -246,10 +248,10 @@ static void warn_of_lost_patterns(const struct given_directive *earlier, const s
     for (struct text rest = text_from(earlier != NULL ? earlier->value : ""); rest.size > 0;)
         loses |= !has_word(later->value, text_take_until(&rest, ' '));
     if (loses)
-        fprintf(stderr,
-                "mailraftd: warning: %s \"%.200s\" is ignored, because a later redeliver-pops overrides it. Put all "
-                "patterns in one list, such as \"queue:* celery\"\n",
-                earlier->place, earlier->value);
+        line_print(stderr,
+                   "mailraftd: warning: %s \"%.200s\" is ignored, because a later redeliver-pops overrides it. Put all "
+                   "patterns in one list, such as \"queue:* celery\"",
+                   earlier->place, earlier->value);
 }
 
 /* words: the directive's values. */
@@ -393,7 +395,7 @@ static bool open_file(struct redis_conf *conf, struct conf_file *file, struct ma
                                         : read_path(file->path, file->text, &size, err)))
         return false;
     if (size == 0 && (is_standard_input(file->path) || is_pipe(file->path)))
-        fprintf(stderr, "mailraftd: warning: no config was received from %s\n", name_of(file));
+        line_print(stderr, "mailraftd: warning: no config was received from %s", name_of(file));
     return begin_text(file, size, err);
 }
 

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/line.h"
 #include "mailraftd/lone/directives.h"
 #include "mailraftd/lone/dump_file.h"
 
@@ -335,10 +336,11 @@ void redis_dir_choose(const struct redis_dir *dir, char data_dir[DISK_PATH_MAX])
 static void warn_if_newer(const char *source, const char *data_dir)
 {
     if (redis_dir_is_newer(source, data_dir))
-        fprintf(stderr,
-                "mailraftd: warning: %s has changed since %s was created, but it is not imported again. To replace the "
-                "node's data with it, stop the node and move that data directory elsewhere\n",
-                source, data_dir);
+        line_print(
+            stderr,
+            "mailraftd: warning: %s has changed since %s was created, but it is not imported again. To replace the "
+            "node's data with it, stop the node and move that data directory elsewhere",
+            source, data_dir);
 }
 
 /* append_data: NULL if there is none. */
@@ -387,10 +389,10 @@ void redis_dir_warn_of_outdated(const struct outdated_files *files)
 {
     for (int i = 0; i < OUTDATED_COUNT; i++)
         if (files->paths[i][0] != '\0')
-            fprintf(stderr,
-                    "mailraftd: warning: mailraft does not update %s, so a backup or a Redis server that reads it "
-                    "would get stale data. See \"Backups\" and \"Back to Redis\" in redis-server.md in the manual\n",
-                    files->paths[i]);
+            line_print(stderr,
+                       "mailraftd: warning: mailraft does not update %s, so a backup or a Redis server that reads it "
+                       "would get stale data. See \"Backups\" and \"Back to Redis\" in redis-server.md in the manual",
+                       files->paths[i]);
 }
 
 /* ---- A node without data ---- */
@@ -415,10 +417,11 @@ static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mail
     if (!is_certain && (has_dump || !find_in(dir->path, is_dump_by_content, NULL, path)))
         return true;
     if (!is_certain || dir->has_given_names || find_in(dir->path, is_other_owner, dir, owner)) {
-        fprintf(stderr,
-                "mailraftd: warning: the node starts %s. It does not import %s, because that file name is not in its "
-                "config\n",
-                has_dump ? "with the data from its dump file" : "empty", path);
+        line_print(
+            stderr,
+            "mailraftd: warning: the node starts %s. It does not import %s, because that file name is not in its "
+            "config",
+            has_dump ? "with the data from its dump file" : "empty", path);
         return true;
     }
     if (is_append)
@@ -478,8 +481,8 @@ bool redis_dir_check_config(const char *data_dir, struct mailraft_error *err)
         return true;
     dir.has_given_names = true; /* strays get only a warning */
     if (read_owner(data_dir, owner)[0] != '\0' && !names_our_dump(owner, &dir))
-        fprintf(stderr, "mailraftd: warning: %s belongs to the server with dbfilename %.*s\n", data_dir,
-                (int)strcspn(owner, "\n"), owner);
+        line_print(stderr, "mailraftd: warning: %s belongs to the server with dbfilename %.*s", data_dir,
+                   (int)strcspn(owner, "\n"), owner);
     if (redis_dir_has_node(data_dir))
         return true;
     return redis_dir_find_source(&dir, data_dir, source, err) &&
@@ -520,12 +523,12 @@ static void adopt(const struct redis_dir *dir, const char *data_dir)
     write_owner(dir, data_dir, &ignored);
     if (find_in(dir->path, is_other_dump, dir, path) ||
         (!has_usual_dump(dir) && !may_exist(path_in(path, dir->path, "%s", dir->dump))))
-        fprintf(
+        line_print(
             stderr,
             "mailraftd: warning: %s does not record its server, so it is assumed to belong to this one (dbfilename "
             "%s). That is correct unless several servers share this --dir. If the data is another server's, stop this "
             "node, delete the file %s" OWNER
-            ", move aside any data directory that the other server has created since, and start that server first\n",
+            ", move aside any data directory that the other server has created since, and start that server first",
             data_dir, dir->dump, data_dir);
 }
 
@@ -542,10 +545,11 @@ static bool claim(const struct redis_dir *dir, const char *data_dir, struct mail
                            data_dir, (int)strcspn(owner, "\n"), owner, data_dir);
     /* The warning stays for as long as a forgotten --dbfilename may be the cause. */
     if (strcmp(data_dir, first) != 0 && redis_dir_has_node(first) && (!has_node || !dir->has_given_names))
-        fprintf(stderr,
-                "mailraftd: warning: %s contains the data of a server with a different dbfilename, so this server uses "
-                "%s\n",
-                first, data_dir);
+        line_print(
+            stderr,
+            "mailraftd: warning: %s contains the data of a server with a different dbfilename, so this server uses "
+            "%s",
+            first, data_dir);
     if (has_node && !has_owner)
         adopt(dir, data_dir);
     if (has_node || has_owner || write_owner(dir, data_dir, err) ||

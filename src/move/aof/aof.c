@@ -54,7 +54,7 @@ static struct text take_line(struct text *left)
 
 /* ---- Commands ---- */
 
-enum parsed { PARSED_WHOLE, PARSED_CUT, PARSED_INVALID };
+enum parsed { PARSED_WHOLE, PARSED_CUT, PARSED_NESTED, PARSED_INVALID };
 
 struct parser {
     struct text left;
@@ -117,7 +117,8 @@ static enum parsed take_finished_command(struct parser *parser)
         return parsed;
     struct text behind = parser->left;
     while (parsed == PARSED_WHOLE && !is_command(parser, "exec"))
-        parsed = take_command(parser);
+        if ((parsed = take_command(parser)) == PARSED_WHOLE && is_command(parser, "multi"))
+            parsed = PARSED_NESTED;
     parser->left = behind;
     parser->count = 0;
     return parsed;
@@ -186,9 +187,9 @@ static bool run_all(const struct spool *file, struct parser *parser, bool is_las
             break;
         }
         if (parsed != PARSED_WHOLE)
-            return error_raise(err, &DAMAGED_ERROR,
-                               "%s has an invalid command at byte %" PRIu64 ". Check the file with redis-check-aof",
-                               file->name, offset);
+            return error_raise(
+                err, &DAMAGED_ERROR, "%s has %s at byte %" PRIu64 ". Check the file with redis-check-aof", file->name,
+                parsed == PARSED_NESTED ? "a MULTI inside the transaction" : "an invalid command", offset);
         if (!run(parser, &database, replay, err))
             return error_prefix(err, "Couldn't replay the command at byte %" PRIu64 " of %s", offset, file->name);
         if (done % METER_EVERY == 0)

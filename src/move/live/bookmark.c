@@ -65,7 +65,10 @@ void bookmark_parse(struct bookmark *bookmark, struct text text)
         if (!take_place(&rest, &bookmark->places[i]))
             bookmark->count = 0;
     char *sums = bookmark->text + strlen(bookmark->text) - rest.size;
-    bookmark->layout = bookmark->count > 1 ? strtoull(sums, &sums, 16) : 0;
+    const char *layout = strchr(sums, '@');
+    bookmark->layout = bookmark->count > 1 ? strtoull(sums, &sums, 16)
+                       : layout != NULL    ? strtoull(layout + 1, NULL, 16)
+                                           : 0;
     bookmark->choice = strtoull(sums, &sums, 16);
     bookmark->evictions = *sums == '/' ? read_evictions(sums + 1) : (struct evictions){.count = -1};
 }
@@ -92,6 +95,8 @@ const char *bookmark_format(const struct bookmark *bookmark, struct mailraft_buf
     buffer_print(out, "%" PRIx64, bookmark->choice);
     if (bookmark->evictions.count >= 0)
         put_evictions(&bookmark->evictions, out);
+    if (bookmark->count == 1 && bookmark->layout != 0)
+        buffer_print(out, "@%" PRIx64, bookmark->layout);
     mailraft_buffer_put(out, "", 1);
     return (const char *)out->bytes;
 }
@@ -102,6 +107,11 @@ const char *bookmark_sign(const struct bookmark *bookmark, int64_t signature, st
     buffer_print(out, "~%" PRId64, signature);
     mailraft_buffer_put(out, "", 1);
     return (const char *)out->bytes;
+}
+
+bool bookmark_fits(const struct bookmark *bookmark, size_t count, uint64_t layout)
+{
+    return bookmark->count == count && (bookmark->layout == layout || bookmark->layout == 0 || layout == 0);
 }
 
 bool bookmark_is(const struct bookmark *bookmark, const char *text)

@@ -7,8 +7,8 @@
  *     "switching"               all commands are applied, and the expiries are being released (holding.h)
  *
  * A PLACE is "HISTORY OFFSET DATABASE", or "HISTORY OFFSET DATABASE+DONE". Checksums are hexadecimal. Behind CHOICE may
- * follow "/EVICTIONS", and then "~SIGNATURE", which only makes the text differ. If the target has caches, EVICTIONS
- * is "COUNT,MOVED,DATABASE=COUNT,...", as in struct evictions. */
+ * follow "/EVICTIONS", then "@LAYOUT" for a single shard of a Cluster, and then "~SIGNATURE", which only makes the text
+ * differ. If the target has caches, EVICTIONS is "COUNT,MOVED,DATABASE=COUNT,...", as in struct evictions. */
 #ifndef MOVE_LIVE_BOOKMARK_H
 #define MOVE_LIVE_BOOKMARK_H
 
@@ -42,6 +42,9 @@ void bookmark_set_text(struct bookmark *bookmark, struct text text); /* leaves t
 /* These two write the text for the other fields, and return it. It is valid until `out` changes. */
 const char *bookmark_format(const struct bookmark *bookmark, struct mailraft_buffer *out);
 const char *bookmark_sign(const struct bookmark *bookmark, int64_t signature, struct mailraft_buffer *out);
+
+/* Returns whether the places belong to this many shards, with this layout. */
+bool bookmark_fits(const struct bookmark *bookmark, size_t count, uint64_t layout);
 
 bool bookmark_is(const struct bookmark *bookmark, const char *text);
 bool bookmark_is_within_command(const struct bookmark *bookmark); /* `done` is not 0 in some place */

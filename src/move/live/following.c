@@ -135,10 +135,16 @@ bool following_stop(struct following *following, const char *advice)
 
 /* Stops at a command whose effect depends on the other shards. No mover can pass it, and the target may have deleted a
  * key that has only moved. So the bookmark is to say "failed", and --replace begins again. */
-static bool check_for_cluster(struct following *following, const struct remote *stream, struct text command)
+static bool check_for_cluster(struct following *following, size_t shard, struct text command)
 {
-    bool moves = text_is(command, "restore-asking") || text_is(command, "cluster") || text_is(command, "trimslots");
-    if (!moves && !text_is(command, "flushall") && !text_is(command, "flushdb") && !text_is(command, "sflush"))
+    const struct remote *stream = &following->streams.list[shard];
+    const struct slot_view *slots = &following->shards.list[shard].slots;
+    bool has_others = following->streams.count > 1;
+    bool moves = (has_others || slots->foreign.count + slots->importing.count > 0) &&
+                 (text_is(command, "restore-asking") || text_is(command, "cluster") || text_is(command, "trimslots"));
+    bool flushes =
+        has_others && (text_is(command, "flushall") || text_is(command, "flushdb") || text_is(command, "sflush"));
+    if (!moves && !flushes)
         return true;
     following->spoils_target = true;
     return error_raise(
@@ -146,15 +152,19 @@ static bool check_for_cluster(struct following *following, const struct remote *
         stream->name, moves ? "is migrating slots" : "was flushed, but the target also holds the keys of other shards");
 }
 
-static void take_select(struct following *following, struct text number)
+static bool take_select(struct following *following, const struct text *words, size_t count)
 {
     const struct plan *plan = following->plan;
-    number_read(number, &following->database);
+    if (count != 2 || !number_read(words[1], &following->database) || following->database < 0) {
+        error_raise(following->err, &SERVER_ERROR,
+                    "Couldn't replicate the source's SELECT, because its form is unknown");
+        return following_stop(following, NULL);
+    }
     if (following->database < DATABASE_COUNT || !plan->leaves_out || plan->databases != 0 ||
         following->has_warned_of_databases)
-        return;
+        return true;
     report_line("Left out: all writes to the databases above 15, such as db=%" PRId64, following->database);
-    following->has_warned_of_databases = true;
+    return following->has_warned_of_databases = true;
 }
 
 static void take_function(struct following *following, const struct text *words, size_t count)
@@ -167,10 +177,42 @@ static void take_function(struct following *following, const struct text *words,
     following->function_count++;
 }
 
-static bool take_write(struct following *following, const struct remote *stream, struct text *words, size_t count)
+struct slot_census {
+    const struct slot_set *foreign;
+    bool has_own, has_foreign;
+};
+
+static void count_slot(void *context, struct used_key key)
 {
-    if (following->streams.count > 1 && !check_for_cluster(following, stream, words[0]))
+    struct slot_census *census = context;
+    *(slot_set_has_key(census->foreign, key.name) ? &census->has_foreign : &census->has_own) = true;
+}
+
+void following_report_skipped(struct following *following)
+{
+    if (following->skipped > 0)
+        report_line("Skipped commands=%" PRIu64 ", because their keys are in slots that other shards own",
+                    following->skipped);
+    following->skipped = 0;
+}
+
+/* A shard still lets its keys in foreign slots expire, which must not delete the owner's keys of the same names. */
+static bool take_write(struct following *following, size_t shard, struct text *words, size_t count)
+{
+    if (!check_for_cluster(following, shard, words[0]))
         return false;
+    struct slot_census census = {.foreign = &following->shards.list[shard].slots.foreign};
+    if (census.foreign->count > 0)
+        sieve_visit_keys(&(struct source_command){0, words, count}, count_slot, &census);
+    if (census.has_foreign && census.has_own) {
+        error_raise(following->err, &SERVER_ERROR,
+                    "Couldn't replicate the source's %.*s, because its keys belong to several shards",
+                    (int)words[0].size, (const char *)words[0].bytes);
+        return following_stop(following, NULL);
+    }
+    following->skipped += census.has_foreign;
+    if (census.has_foreign)
+        return true;
     const struct plan *plan = following->former != NULL ? following->former : following->plan;
     if (filter_command(plan, &following->portion, following->database, words, count, following->err)) {
         following->bookmark.evictions.moved |= following->portion.filled;
@@ -181,8 +223,9 @@ static bool take_write(struct following *following, const struct remote *stream,
 }
 
 /* Takes a command, or a whole transaction. */
-static bool take_unit(struct following *following, struct remote *stream)
+static bool take_unit(struct following *following, size_t shard)
 {
+    struct remote *stream = &following->streams.list[shard];
     bool is_in_transaction = false;
     do {
         remote_take_words(stream, &following->words);
@@ -190,13 +233,12 @@ static bool take_unit(struct following *following, struct remote *stream)
         size_t count = following->words.count;
         if (count == 0)
             continue;
-        if (count == 2 && text_is(words[0], "select"))
-            take_select(following, words[1]);
-        else if (text_is(words[0], "multi") || text_is(words[0], "exec"))
+        if (count == 1 && (text_is(words[0], "multi") || text_is(words[0], "exec")))
             is_in_transaction = text_is(words[0], "multi");
         else if (text_is(words[0], "function"))
             take_function(following, words, count);
-        else if (!take_write(following, stream, words, count))
+        else if (text_is(words[0], "select") ? !take_select(following, words, count)
+                                             : !take_write(following, shard, words, count))
             return false;
     } while (is_in_transaction && !stream->failed);
     return !stream->failed;
@@ -245,7 +287,7 @@ static bool take_units(struct following *following, size_t shard)
         mailraft_buffer_put(&following->points, &point, sizeof point);
         if (size >= PORTION_BYTES || (size > 0 && (following->former != NULL || !has_whole_unit(stream))))
             return true;
-        if (!take_unit(following, stream))
+        if (!take_unit(following, shard))
             return false;
     }
 }
@@ -336,12 +378,12 @@ static bool salvage(struct following *following)
 bool following_refuse_layout(struct following *following)
 {
     const char *source = following->plan->source.name, *target = following->target.name;
-    if (following->bookmark.count == 1)
+    if (following->bookmark.count == 1 && following->shards.count > 1)
         return error_raise(following->err, &SERVER_ERROR,
                            "%s was replicating a single server, but %s has several shards. Continue with --one-shard, "
                            "or start again with --follow --replace",
                            target, source);
-    if (following->shards.topology != TOPOLOGY_CLUSTER)
+    if (following->bookmark.count > 1 && following->shards.topology != TOPOLOGY_CLUSTER)
         return error_raise(
             following->err, &SERVER_ERROR,
             "%s was replicating all shards of a Redis Cluster. Pass one of the cluster's nodes, without --one-shard",
@@ -354,11 +396,11 @@ bool following_refuse_layout(struct following *following)
 bool following_check_shards(struct following *following, bool must_know)
 {
     struct shards *shards = &following->shards;
-    if (shards->topology == TOPOLOGY_LONE)
+    if (shards->topology == TOPOLOGY_LONE && following->bookmark.layout == 0)
         return true;
     if (!shards_find(shards, following->err))
         return !must_know && error_is(following->err, &NETWORK_ERROR);
-    if (shards->layout != following->bookmark.layout)
+    if (!bookmark_fits(&following->bookmark, shards->count, shards->layout))
         return following_refuse_layout(following);
     for (size_t i = 0; i < shards->count; i++)
         if (strcmp(shards->list[i].name, following->streams.list[i].name) != 0)
@@ -431,6 +473,7 @@ static bool look_around(struct following *following)
             return false;
         offset += following->bookmark.places[i].offset;
     }
+    following_report_skipped(following);
     report_progress("Following offset=%" PRId64 " lag_bytes=%" PRId64, offset, lag);
     following->kept_alive_us = clock_now_us();
     /* The turn is checked, so that a switch is noticed while the source is quiet. */

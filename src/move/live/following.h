@@ -37,6 +37,7 @@ struct following {
     struct mailraft_buffer formatted; /* the next text of the bookmark */
     struct names left_out;            /* as in the target (left_out.h) */
     int64_t kept_alive_us;            /* when the streams last got a sign of life */
+    uint64_t skipped;                 /* commands in foreign slots that have not been reported yet */
     char copying[48];                 /* begins the bookmarks of this mover's copies */
 
     bool has_begun;         /* the target has had a bookmark of ours, so network errors are overcome */
@@ -79,6 +80,8 @@ void following_keep_alive(struct following *following); /* gives the streams a s
 
 /* Fails, and sets the bookmark to "failed", if the target has evicted keys since the first copy began. */
 bool following_check_evictions(struct following *following);
+
+void following_report_skipped(struct following *following);
 
 /* Adds to the error about a command how the user can go on, and returns false. advice: a sentence, or NULL. */
 bool following_stop(struct following *following, const char *advice);

@@ -1,15 +1,16 @@
 #include "move/live/shards.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/memory.h"
-#include "resp/number.h"
 
-#define SLOT_COUNT 16384
-#define ASKING_S   5 /* a server that stays silent for longer is passed over, because another may have taken over */
+#define ASKING_S    5  /* a server that stays silent for longer is passed over, because another may have taken over */
+#define ANNOUNCED_S 2  /* for a connection to an announced address, if the URL's address can take its place */
+#define TRIES_MAX   50 /* connections through a load balancer, until one leads to the right node */
 
 /* The result of one search. */
 struct survey {
@@ -17,14 +18,11 @@ struct survey {
     const struct side *side;
     struct mailraft_error *err;
     struct mailraft_buffer found, guides; /* of struct shard, and of struct address */
-    uint64_t slot_count, epochs;
+    struct slot_set assigned;
+    uint64_t epochs;
+    char guide_id[sizeof((struct shard *)NULL)->id]; /* if its shard has the address that it announces */
+    bool distrusts_announced;
 };
-
-static uint64_t number_of(struct text digits)
-{
-    int64_t number;
-    return number_read(digits, &number) ? (uint64_t)number : 0;
-}
 
 static struct shard make_shard(const struct side *side, const struct address *address)
 {
@@ -92,9 +90,17 @@ static struct facts examine(struct remote *remote)
     return facts;
 }
 
-static bool take_lone(struct survey *survey, struct facts facts)
+static void copy_id(char *id, size_t size, struct text text)
+{
+    snprintf(id, size, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.bytes : "");
+}
+
+/* nodes: the server's reply to CLUSTER NODES, or empty. */
+static bool take_lone(struct survey *survey, struct facts facts, struct text nodes)
 {
     struct shard shard = make_shard(survey->side, &survey->side->server.address);
+    copy_id(shard.id, sizeof shard.id, cluster_own_line(nodes).id);
+    cluster_read_view(nodes, &shard.slots);
     if (facts.is_sentinel)
         return error_raise(survey->err, &SERVER_ERROR,
                            "%s is a Sentinel. Use --master NAME to select the master to copy from", shard.name);
@@ -178,50 +184,6 @@ static bool ask_sentinel(struct survey *survey, const struct shard *guide)
 
 /* ---- Cluster ---- */
 
-/* A line of CLUSTER NODES: ID IP:PORT@BUS[,HOSTNAME] FLAGS PRIMARY PING PONG EPOCH LINK SLOTS... */
-struct node_line {
-    struct text place, flags, epoch, slots;
-};
-
-static struct node_line take_node_line(struct text *lines)
-{
-    struct text rest = text_take_until(lines, '\n'), words[8];
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
-        words[i] = text_take_until(&rest, ' ');
-    return (struct node_line){words[1], words[2], words[6], rest};
-}
-
-/* A certificate names the host, so the name is preferred with TLS. */
-static bool read_place(struct text place, const struct shard *guide, struct address *address)
-{
-    struct text numbers = text_take_until(&place, ','), name = text_take_until(&place, ',');
-    struct text host = text_take_until(&numbers, '@');
-    const uint8_t *colon = host.size > 0 ? memrchr(host.bytes, ':', host.size) : NULL;
-    if (colon == NULL)
-        return false;
-    struct text port = text_behind(host, (size_t)(colon + 1 - host.bytes));
-    host.size -= port.size + 1;
-    return remote_read_address(name.size > 0 && guide->server.authorities != NULL ? name : host, port, address);
-}
-
-static uint64_t count_slots(struct text ranges)
-{
-    uint64_t count = 0;
-    while (ranges.size > 0) {
-        struct text last = text_take_until(&ranges, ' '), first = text_take_until(&last, '-');
-        count += last.size > 0 ? number_of(last) - number_of(first) + 1 : 1;
-    }
-    return count;
-}
-
-/* Returns the ranges of a line, without the slots on their way, which follow in brackets. */
-static struct text owned_slots(struct node_line line)
-{
-    struct text ranges = text_take_until(&line.slots, '[');
-    ranges.size -= ranges.size > 0 && ranges.bytes[ranges.size - 1] == ' ';
-    return ranges;
-}
-
 static struct text ask_nodes(struct remote *remote)
 {
     remote_say(remote, "CLUSTER NODES");
@@ -233,48 +195,97 @@ static struct text ask_nodes(struct remote *remote)
     return remote->failed ? (struct text){NULL, 0} : answer.text;
 }
 
-static void note_nodes(struct survey *survey, const struct shard *guide, struct text lines)
+/* Returns the node's reply to CLUSTER NODES, if the shard has an ID. */
+static struct text open_node(struct remote *remote, const struct shard *shard, struct client_settings settings,
+                             struct mailraft_error *err)
 {
-    while (lines.size > 0) {
-        struct node_line line = take_node_line(&lines);
-        struct address address = guide->server.address;
-        if (!text_contains(line.flags, "myself") && !read_place(line.place, guide, &address))
-            continue;
-        mailraft_buffer_put(&survey->guides, &address, sizeof address);
-        struct text ranges = owned_slots(line), rest = ranges, first = text_take_until(&rest, ' ');
-        if (!text_contains(line.flags, "master") || ranges.size == 0)
-            continue;
-        struct shard shard = make_shard(survey->side, &address);
-        shard.first_slot = number_of(text_take_until(&first, '-'));
-        shard.slots = bytes_checksum(ranges.bytes, ranges.size);
-        mailraft_buffer_put(&survey->found, &shard, sizeof shard);
-        survey->slot_count += count_slots(ranges);
+    for (int tries = 1;; tries++) {
+        remote_open(remote, &settings, err);
+        struct text lines = shard->id[0] != '\0' ? ask_nodes(remote) : (struct text){NULL, 0};
+        if (remote->failed || text_equals_string(cluster_own_line(lines).id, shard->id))
+            return lines;
+        if (tries == TRIES_MAX) {
+            remote->failed = !error_raise(err, &NETWORK_ERROR, "%s does not lead to the Redis Cluster's node %s",
+                                          shard->name, shard->id);
+            return (struct text){NULL, 0};
+        }
+        remote_close(remote);
     }
 }
 
+void shard_open(struct remote *remote, const struct shard *shard, int32_t timeout_s, struct mailraft_error *err)
+{
+    struct client_settings settings = shard->server;
+    settings.timeout_s = timeout_s != 0 ? timeout_s : settings.timeout_s;
+    open_node(remote, shard, settings, err);
+}
+
+static void note_nodes(struct survey *survey, const struct shard *guide, struct text lines)
+{
+    struct text others = lines;
+    text_take_until(&others, '\n');
+    while (lines.size > 0) {
+        struct node_line line = cluster_take_line(&lines);
+        struct address address = guide->server.address;
+        bool is_guide = text_contains(line.flags, "myself");
+        bool is_announced = (!is_guide || (others.size > 0 && !survey->distrusts_announced)) &&
+                            cluster_read_address(&line, guide->server.authorities != NULL, &address);
+        if (!is_guide && !is_announced)
+            continue;
+        mailraft_buffer_put(&survey->guides, &address, sizeof address);
+        if (!text_contains(line.flags, "master") || line.ranges.size == 0)
+            continue;
+        struct shard shard = make_shard(survey->side, &address);
+        copy_id(shard.id, sizeof shard.id, line.id);
+        if (is_guide && is_announced && strcmp(shard.name, guide->name) != 0)
+            strcpy(survey->guide_id, shard.id);
+        shard.first_slot = strtoull((const char *)line.ranges.bytes, NULL, 10); /* a line end follows the reply */
+        shard.slots.owned = bytes_checksum(line.ranges.bytes, line.ranges.size);
+        mailraft_buffer_put(&survey->found, &shard, sizeof shard);
+        slot_set_add(&survey->assigned, line.ranges);
+    }
+}
+
+/* Gives the guide's own shard the guide's address, if the announced one does not lead there. */
+static struct text open_primary(struct remote *remote, struct survey *survey, struct shard *shard,
+                                const struct shard *guide)
+{
+    struct client_settings settings = shard->server;
+    bool has_choice = shard->id[0] != '\0' && strcmp(shard->id, survey->guide_id) == 0;
+    settings.timeout_s = ASKING_S;
+    settings.connect_s = has_choice ? ANNOUNCED_S : settings.connect_s;
+    struct text lines = open_node(remote, shard, settings, survey->err);
+    if (!remote->failed || !has_choice)
+        return lines;
+    remote_close(remote);
+    shard->server = guide->server;
+    strcpy(shard->name, guide->name);
+    survey->guide_id[0] = '\0';
+    survey->distrusts_announced = true;
+    return open_primary(remote, survey, shard, guide);
+}
+
 /* Asks a primary itself, because only its own line shows the slots that are on their way. */
-static bool check_shard(struct survey *survey, const struct shard *shard)
+static bool check_shard(struct survey *survey, struct shard *shard, const struct shard *guide)
 {
     struct remote remote;
-    struct node_line own = {.flags.size = 0};
-    open_briefly(&remote, shard->server, survey->err);
-    for (struct text lines = ask_nodes(&remote); lines.size > 0 && !text_contains(own.flags, "myself");)
-        own = take_node_line(&lines);
-    struct text ranges = owned_slots(own);
-    bool agrees = ranges.size > 0 && bytes_checksum(ranges.bytes, ranges.size) == shard->slots;
-    bool is_moving = ranges.size < own.slots.size;
-    survey->epochs += number_of(own.epoch);
+    uint64_t expected = shard->slots.owned;
+    struct text lines = open_primary(&remote, survey, shard, guide);
+    struct node_line own = cluster_own_line(lines);
+    cluster_read_view(lines, &shard->slots);
+    survey->epochs += own.epoch;
     remote_close(&remote);
     if (remote.failed)
         return error_prefix(survey->err,
                             "Couldn't query all shards of the Redis Cluster (use --one-shard to copy only one)");
-    if (is_moving && !survey->plan->takes_incomplete)
+    if (own.moves.size > 0 && !survey->plan->takes_incomplete)
         return error_raise(survey->err, &SERVER_ERROR,
                            "Slots of %s are being migrated, so keys could be missed. Try again when the migration has "
                            "finished, or use --incomplete",
                            shard->name);
-    return agrees || error_raise(survey->err, &NETWORK_ERROR,
-                                 "The nodes of the Redis Cluster disagree about the slots of %s", shard->name);
+    return (own.ranges.size > 0 && shard->slots.owned == expected) ||
+           error_raise(survey->err, &NETWORK_ERROR, "The nodes of the Redis Cluster disagree about the slots of %s",
+                       shard->name);
 }
 
 static int by_first_slot(const void *left, const void *right)
@@ -293,14 +304,14 @@ static bool ask_node(struct survey *survey, const struct shard *guide)
     size_t count = survey->found.size / sizeof *list;
     if (remote.failed)
         return false;
-    if (count == 0 || (survey->slot_count < SLOT_COUNT && !survey->plan->takes_incomplete))
+    if (count == 0 || (survey->assigned.count < SLOT_COUNT && !survey->plan->takes_incomplete))
         return error_raise(survey->err, &NETWORK_ERROR,
                            "According to %s, only %d of the Redis Cluster's %d slots are assigned to a shard. Use "
                            "--incomplete or --one-shard",
-                           guide->name, (int)survey->slot_count, SLOT_COUNT);
+                           guide->name, (int)survey->assigned.count, SLOT_COUNT);
     qsort(list, count, sizeof *list, by_first_slot);
     for (size_t i = 0; i < count; i++)
-        if (!check_shard(survey, &list[i]))
+        if (!check_shard(survey, &list[i], guide))
             return false;
     return true;
 }
@@ -312,24 +323,37 @@ static void adopt(struct shards *shards, struct survey *survey)
     shards->count = survey->found.size / sizeof *shards->list;
     shards->list = memcpy(memory_resize(shards->list, survey->found.size), survey->found.bytes, survey->found.size);
     shards->epochs = survey->epochs;
+    shards->distrusts_announced = survey->distrusts_announced;
     shards->layout = 0;
-    for (size_t i = 0; i < shards->count && shards->count > 1; i++)
-        shards->layout += shards->list[i].slots;
+    for (size_t i = 0; i < shards->count; i++)
+        shards->layout += shards->list[i].slots.owned;
+    const struct slot_set *foreign = &shards->list[0].slots.foreign;
+    if (shards->count == 1 && foreign->count > 0) /* nothing else would show that an import has begun */
+        shards->layout += bytes_checksum(foreign->bits, sizeof foreign->bits);
     struct mailraft_buffer old = shards->guides;
     shards->guides = survey->guides;
     survey->guides = old;
 }
 
+/* A server that is followed may have died, and must not hold up the rest of its stream for long. */
 static bool ask_named_server(struct shards *shards, struct survey *survey, const struct shard *guide)
 {
     struct remote remote;
-    remote_open(&remote, &guide->server, survey->err);
+    struct answer nodes = {.type = 0};
+    shard_open(&remote, guide, shards->layout != 0 ? ASKING_S : 0, survey->err);
     struct facts facts = examine(&remote);
+    bool is_whole_cluster = facts.is_in_cluster && !shards->plan->takes_one_shard;
+    if (facts.is_in_cluster && !is_whole_cluster) {
+        remote_say(&remote, "CLUSTER NODES");
+        nodes = remote_take(&remote);
+        if (nodes.type == '-' && !text_begins(nodes.text, "ERR") && !text_begins(nodes.text, "NOPERM"))
+            remote_refuse(&remote, "CLUSTER NODES", nodes.text);
+    }
+    bool good = !remote.failed &&
+                (is_whole_cluster || take_lone(survey, facts, nodes.type == '$' ? nodes.text : text_from("")));
     remote_close(&remote);
-    if (remote.failed)
-        return false;
-    if (!facts.is_in_cluster || shards->plan->takes_one_shard)
-        return take_lone(survey, facts);
+    if (!good || !is_whole_cluster)
+        return good;
     shards->topology = TOPOLOGY_CLUSTER;
     return ask_node(survey, guide);
 }
@@ -337,7 +361,7 @@ static bool ask_named_server(struct shards *shards, struct survey *survey, const
 /* A guide that has answered is the first one to be asked next time. */
 static bool ask_guide(struct shards *shards, struct address address, struct mailraft_error *err)
 {
-    struct survey survey = {shards->plan, shards->side, .err = err};
+    struct survey survey = {shards->plan, shards->side, .err = err, .distrusts_announced = shards->distrusts_announced};
     struct shard guide = make_shard(shards->side, &address);
     mailraft_buffer_put(&survey.guides, &address, sizeof address);
     bool good = shards->topology == TOPOLOGY_SENTINEL  ? ask_sentinel(&survey, &guide)

@@ -46,7 +46,7 @@ static bool check_bookmark(const struct watch *watch, const struct bookmark *boo
             watch->err, &SERVER_ERROR,
             "%s cannot be compared now, because its initial copy or its switch is incomplete, or a command failed",
             name);
-    return (bookmark->count == watch->shards.count && bookmark->layout == watch->shards.layout) ||
+    return bookmark_fits(bookmark, watch->shards.count, watch->shards.layout) ||
            error_raise(watch->err, &SERVER_ERROR, "%s was replicating different shards from those that %s has now",
                        name, watch->plan->source.name);
 }
@@ -121,7 +121,7 @@ static bool read_changes(struct watch *watch, size_t shard, struct changes *chan
 {
     struct remote source, *stream = &watch->streams.list[shard];
     struct words words = {.count = 0};
-    remote_open(&source, &watch->shards.list[shard].server, watch->err);
+    shard_open(&source, &watch->shards.list[shard], 0, watch->err);
     int64_t size = remote_info(&source, "replication", "master_repl_offset:") - watch->places[shard].offset;
     remote_close(&source);
     if (source.failed)

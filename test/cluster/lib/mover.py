@@ -207,6 +207,12 @@ def write(server, *commands):
         server(*command.split())
 
 
+def commands(*lines):
+    """Returns commands in RESP. Each is a line of text or a list of words."""
+    words = (line.split() if isinstance(line, str) else line for line in lines)
+    return b"".join(b"".join(node.connection.pack_command(*each)) for each in words)
+
+
 def values(server):
     return {(database, key.decode()): value for (database, key), (value, _) in picture(server).items()}
 

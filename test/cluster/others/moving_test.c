@@ -51,6 +51,7 @@ static void run_script(const char *path, const char *test, int node_count)
 #define SCRIPTED(Name, Nodes, Needs) IN_SCRIPT("test/cluster/moving.py", Name, Nodes, Needs)
 #define OF_FILES(Name, Needs)        IN_SCRIPT("test/cluster/moving_files.py", Name, 1, Needs)
 #define OF_TROUBLE(Name, Needs)      IN_SCRIPT("test/cluster/moving_trouble.py", Name, 1, Needs)
+#define EXACT(Name)                  IN_SCRIPT("test/cluster/moving_exact.py", Name, 1, )
 #define LIVE(Name)                   IN_SCRIPT("test/cluster/moving_live.py", Name, 1, need_servers())
 
 Test(moving, a_backup_is_a_source_and_a_damaged_file_is_none, IS_QUICK)
@@ -92,6 +93,17 @@ OF_TROUBLE(the_received_writes_of_a_dead_source_arrive, )
 OF_TROUBLE(a_switch_whose_target_has_died_ends_and_can_be_repeated, )
 OF_TROUBLE(a_target_that_evicts_is_never_called_complete, )
 OF_TROUBLE(fields_that_expire_during_a_comparison_are_no_difference, )
+
+EXACT(every_shard_behind_a_load_balancer_is_copied_compared_and_followed)
+EXACT(a_node_that_announces_a_wrong_address_is_read_at_the_given_one)
+EXACT(keys_in_the_slots_of_other_shards_are_skipped)
+EXACT(one_shard_is_followed_until_its_slots_change)
+EXACT(a_database_with_keys_that_cannot_be_selected_is_an_error)
+EXACT(unknown_forms_of_known_commands_stop_the_following)
+EXACT(a_failed_copy_leaves_neither_truncated_nor_temporary_keys)
+EXACT(oversized_elements_and_names_are_found_before_the_copy)
+EXACT(a_name_that_occurs_twice_gets_one_whole_value)
+EXACT(a_damaged_append_only_file_gets_one_escaped_line)
 
 /* Tests with further programs run once, without a sanitizer. */
 #ifndef CHECK_LEAKS
