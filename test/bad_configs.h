@@ -34,6 +34,8 @@
 #define NAME_RIGHT "is not a valid name; expected 1 to 64 printable ASCII characters without spaces or quotes"
 #define SIXTEEN    "aaaaaaaaaaaaaaaa"
 
+#define NOT_ASCII "the file must be UTF-8, and only ASCII is allowed outside strings"
+
 static const struct bad_config {
     const char *text;
     const char *message; /* without the file name and ": " at its beginning */
@@ -66,16 +68,9 @@ static const struct bad_config {
     {"{'a':/var}", "line 1, column 6: / where a value should be"},
     {"{'a':64mb}",
      "line 1, column 8: m where a comma or } should be; a size with a unit needs double quotes, as in '64mb'"},
-    {"{'a':\xe2\x80\x9cx\xe2\x80\x9d}",
-     "line 1, column 6: byte 0xe2 where a value should be; this is a curly quote; use a straight one: '"},
-    {"{'a':'x\xe2\x80\x9d\n}",
-     "line 1, column 9: the line ends in the middle of a string; the closing quote is missing, or is a curly quote"},
-    {"{'a':\xc2\xa0[]}", "line 1, column 6: byte 0xc2 where a value should be; this is a non-breaking or other special "
-                         "space; use a plain space"},
-    {"{}\xe2\x80\x8b",
-     "line 1, column 3: byte 0xe2 where the end of the file should be; this is an invisible character; remove it"},
-    {"{'a':\x93x\x94}", "line 1, column 6: byte 0x93 where a value should be; save the file as UTF-8"},
-    {"\xff\xfe{", "line 1, column 1: the file is in UTF-16 or UTF-32; save it as UTF-8"},
+    {"{'a':\xe2\x80\x9cx\xe2\x80\x9d}", "line 1, column 6: byte 0xe2 where a value should be; " NOT_ASCII},
+    {"{'a':'x\n}", "line 1, column 8: the line ends in the middle of a string; the closing quote is missing"},
+    {"\xff\xfe{", "line 1, column 1: byte 0xff where a value should be; " NOT_ASCII},
     {"{} {}", "line 1, column 4: { where the end of the file should be"},
     {"{'a':'\t'}", "line 1, column 7: a control character in a string; write it as \\n, \\t or \\uNNNN"},
     {"{'a':'\\x'}", "line 1, column 7: this escape sequence is invalid"},
@@ -88,8 +83,7 @@ static const struct bad_config {
     {"{'a':'\xed\xa0\x80'}", "line 1, column 7: this is not valid UTF-8"},
     {"{'a':'\xf4\x90\x80\x80'}", "line 1, column 7: this is not valid UTF-8"},
     {"{'a':'\xe2\x82'}", "line 1, column 7: this is not valid UTF-8"},
-    {"\xef\xbb\xbf\xef\xbb\xbf{}", "line 1, column 1: byte 0xef where a value should be; this is a byte order mark, "
-                                   "which is allowed only at the start of the file; remove it"},
+    {"\xef\xbb\xbf\xef\xbb\xbf{}", "line 1, column 1: byte 0xef where a value should be; " NOT_ASCII},
     {"{'a':'", "line 1, column 7: the file ends in the middle of a string"},
     {"[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]", "line 1, column 17: arrays and objects are nested too deeply"},
 

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/clock.h"
+#include "base/date.h"
 #include "base/memory.h"
 #include "base/wording.h"
 
@@ -388,13 +388,9 @@ static bool belongs(const struct change *change, const struct diary *diary, cons
 
 static void put_step(struct mailraft_buffer *lines, const struct step *step, int64_t before_us, int64_t wall_lead_us)
 {
-    int64_t wall_ms = (step->note->at_us + wall_lead_us) / 1000;
-    time_t seconds = (time_t)(wall_ms / 1000);
-    struct tm parts;
-    char date[40] = "";
-    if (gmtime_r(&seconds, &parts) != NULL)
-        strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &parts);
-    buffer_print(lines, "%s.%03dZ %+8.1f ms  node %d %s\n", date, (int)(wall_ms % 1000),
+    char date[DATE_TEXT_MAX];
+    buffer_print(lines, "%s %+8.1f ms  node %d %s\n",
+                 date_format(step->note->at_us + wall_lead_us, DATE_MILLISECONDS, date),
                  (double)(step->note->at_us - before_us) / 1000, step->id, step->note->text);
 }
 

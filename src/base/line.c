@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/bytes.h"
+#include "base/date.h"
 
 #define ESCAPE_BYTES 4 /* \xNN. No character of UTF-8 is longer */
 
@@ -26,12 +26,9 @@ bool log_level_from_name(const char *name, enum log_level *level)
 /* Writes "2026-11-23T06:31:12.345678Z node=1 term=2 role=CANDIDATE ", and returns its length. */
 static size_t put_head(char *line, size_t size, const struct line_head *head)
 {
-    time_t seconds = (time_t)(head->wall_us / 1000000);
-    struct tm utc;
-    gmtime_r(&seconds, &utc);
-    size_t used = strftime(line, size, "%Y-%m-%dT%H:%M:%S", &utc);
-    return used + (size_t)snprintf(line + used, size - used, ".%06dZ node=%" PRId32 " term=%" PRIu64 " role=%s ",
-                                   (int)(head->wall_us % 1000000), head->node_id, head->term, head->role);
+    char date[DATE_TEXT_MAX];
+    return (size_t)snprintf(line, size, "%s node=%" PRId32 " term=%" PRIu64 " role=%s ",
+                            date_format(head->wall_us, DATE_MICROSECONDS, date), head->node_id, head->term, head->role);
 }
 
 /* Returns whether a character is written as it is. The others end a line, steer a terminal, or change the direction of

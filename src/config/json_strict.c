@@ -64,24 +64,6 @@ static int byte_before(const struct json_scan *scan)
 /* Returns the usual mistake that explains why the next character is wrong, or NULL. */
 static const char *likely_cause(const struct json_scan *scan)
 {
-    static const char QUOTE[] = "this is a curly quote; use a straight one: \"",
-                      SPACE[] = "this is a non-breaking or other special space; use a plain space",
-                      INVISIBLE[] = "this is an invisible character; remove it";
-    static const struct {
-        int32_t first, last;
-        const char *cause;
-    } CHARACTERS[] = {
-        {'\'', '\'', "JSON strings need double quotes"},
-        {0x1a, 0x1a, INVISIBLE},
-        {0xa0, 0xa0, SPACE},
-        {0x2000, 0x200a, SPACE},
-        {0x200b, 0x200f, INVISIBLE},
-        {0x2018, 0x201f, QUOTE},
-        {0x202f, 0x202f, SPACE},
-        {0x2060, 0x2060, INVISIBLE},
-        {0x3000, 0x3000, SPACE},
-        {0xfeff, 0xfeff, "this is a byte order mark, which is allowed only at the start of the file; remove it"},
-    };
     int byte = peek(scan), next = byte_at(scan, scan->at + 1), before = byte_before(scan);
     if (byte == END)
         return NULL;
@@ -91,12 +73,9 @@ static const char *likely_cause(const struct json_scan *scan)
         return "there is an extra comma";
     if (is_digit(before) && byte != 0 && strchr("kmgKMG", byte) != NULL)
         return "a size with a unit needs double quotes, as in \"64mb\"";
-    size_t length;
-    int32_t character = bytes_get_utf8((const uint8_t *)scan->text + scan->at, scan->size - scan->at, &length);
-    for (size_t i = 0; i < sizeof CHARACTERS / sizeof *CHARACTERS; i++)
-        if (character >= CHARACTERS[i].first && character <= CHARACTERS[i].last)
-            return CHARACTERS[i].cause;
-    return character < 0 ? "save the file as UTF-8" : NULL;
+    if (byte == '\'')
+        return "JSON strings need double quotes";
+    return byte < ' ' || byte > '~' ? "the file must be UTF-8, and only ASCII is allowed outside strings" : NULL;
 }
 
 static bool wrong_expected(const struct json_scan *scan, const char *expected)
@@ -169,8 +148,7 @@ static bool scan_string(struct json_scan *scan)
         if (byte == END)
             return wrong(scan, scan->at, "the file ends in the middle of a string");
         if (byte == '\n' || byte == '\r')
-            return wrong(scan, scan->at,
-                         "the line ends in the middle of a string; the closing quote is missing, or is a curly quote");
+            return wrong(scan, scan->at, "the line ends in the middle of a string; the closing quote is missing");
         if (byte < ' ')
             return wrong(scan, scan->at, "a control character in a string; write it as \\n, \\t or \\uNNNN");
         size_t length;
@@ -315,18 +293,8 @@ static bool scan_value(struct json_scan *scan)
     return good;
 }
 
-/* Recognizes UTF-16 and UTF-32 by a byte order mark, or by the zeros around a first character in ASCII. */
-static bool is_wide(const struct json_scan *scan)
-{
-    int first = byte_at(scan, 0), second = byte_at(scan, 1);
-    return (first == 0xff && second == 0xfe) || (first == 0xfe && second == 0xff) ||
-           (first > 0 && second == 0 && byte_at(scan, 3) == 0) || (first == 0 && byte_at(scan, 3) > 0);
-}
-
 bool json_strict_check(const char *text, size_t size, struct mailraft_error *err)
 {
     struct json_scan scan = {.text = text, .size = size, .err = err};
-    if (is_wide(&scan))
-        return wrong(&scan, 0, "the file is in UTF-16 or UTF-32; save it as UTF-8");
     return scan_value(&scan) && (scan.at == size || wrong_expected(&scan, "the end of the file"));
 }

@@ -1,10 +1,7 @@
 /* placeholder.h - recognizes a password or secret that was meant to be replaced.
  *
- * A placeholder is one of these, with or without quotes and blanks around it:
- *   - a variable that nothing has expanded: ${X}, $X, $(X), {{ x }}, %X%, <x>, and the like
- *   - a comment, or nothing visible
- *   - stock words, such as "changeme" or "put-your-secret-here", or one repeated character
- * A random secret may begin with $ or #, too. So a mark counts only together with text that a person would write.
+ * A placeholder is a variable that nothing has expanded, such as ${X}, $X, $(X), {{ x }}, %X% or <x>, or a comment, or
+ * one of a few stock words, such as "changeme".
  * The answer is a guess, and must cause no more than a warning. It does not say whether a secret is strong.
  * Threads:   any thread. */
 #ifndef CONFIG_PLACEHOLDER_H
@@ -17,7 +14,6 @@
     "looks like a placeholder or a comment, which anybody can guess: use a random value. To read one from a "          \
     "variable, write {\"env\": \"NAME\"}"
 
-/* value: at most CONFIG_SECRET_MAX bytes. */
 bool placeholder_matches(const char *value);
 
 #endif

@@ -14,7 +14,7 @@
 
 #define MUST_HOLD                                                                                                      \
     "must contain one line of %d to %d bytes, or two different lines during a rotation, and no comments or invisible " \
-    "lines"
+    "lines; the file must be UTF-8"
 
 _Static_assert(2 * SECRET_FILE_LINES_MAX <= SECRET_VALUES_MAX, "each line may yield two values");
 
@@ -93,10 +93,8 @@ static bool read_file(const char *key, const char *path, int least, struct secre
         err->class = &CONFIG_ERROR;
         return error_prefix(err, "%s.file", key);
     }
-    bool is_utf16 = strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0;
     return add_lines(file, text, size, (size_t)least) ||
-           error_raise(err, &CONFIG_ERROR, "%s.file: %s " MUST_HOLD "%s", key, path, least, CONFIG_SECRET_MAX,
-                       is_utf16 ? "; save it as UTF-8, not as UTF-16" : "");
+           error_raise(err, &CONFIG_ERROR, "%s.file: %s " MUST_HOLD, key, path, least, CONFIG_SECRET_MAX);
 }
 
 bool secret_file_read(const char *key, const struct config_secret *setting, int least, struct secret_file *file,

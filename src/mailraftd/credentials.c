@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "base/clock.h"
+#include "base/date.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "config/placeholder.h"
@@ -221,10 +221,8 @@ void credentials_print_warnings(const struct config *config)
 
 static void log_expiry(struct log *log, const struct tls *tls, int days)
 {
-    char date[32], subject[2 * TLS_SUBJECT_MAX];
-    struct tm parts;
-    time_t expiry_s = *tls_expiry_s(tls);
-    strftime(date, sizeof date, "%FT%TZ", gmtime_r(&expiry_s, &parts));
+    char date[DATE_TEXT_MAX], subject[2 * TLS_SUBJECT_MAX];
+    date_format(INT64_C(1000000) * *tls_expiry_s(tls), DATE_SECONDS, date);
     line_escape(tls_expiring(tls), subject, sizeof subject);
     if (days > 0)
         log_warn(log, "The certificate expires soon within_days=%d expires=%s subject=\"%s\"", days, date, subject);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/date.h"
 #include "base/memory.h"
 #include "config/address.h"
 #include "mailraftd/backups/inlet.h"
@@ -126,14 +127,14 @@ static void say_next_steps(struct tool *tool, const struct node_settings *node, 
 
 static int report_restore(struct tool *tool, const struct node_settings *node, const struct refound_report *report)
 {
-    char uuid[ID_TEXT_MAX], time[REWIND_TIME_MAX];
+    char uuid[ID_TEXT_MAX], time[DATE_TEXT_MAX];
     if (report->source == REFOUND_NOTHING)
         return tool_fail(tool, TOOL_FAILED,
                          "Nothing was restored, because %s already contains data. To replace that data, stop all nodes "
                          "and move the contents of their data directories elsewhere",
                          node->data_dir);
     if (report->source == REFOUND_OLD_DATA) {
-        add_text(tool->result, "time", rewind_format_time(report->last_wall_us, time));
+        add_text(tool->result, "time", date_format(report->last_wall_us, DATE_MICROSECONDS, time));
         tool_say(tool, "%s now contains the data as of %s.", node->data_dir, time);
     }
     bool leaps = node->counts_downtime && report->downtime_us > 0;

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/date.h"
 #include "mailraftd/lone/redis_dir.h"
 #include "move/capacity.h"
 #include "move/report.h"
@@ -46,9 +47,9 @@ struct undo {
     struct json_object *changed;
 };
 
-static const char *time_of(struct rewind_moment moment, char text[REWIND_TIME_MAX])
+static const char *time_of(struct rewind_moment moment, char text[DATE_TEXT_MAX])
 {
-    return rewind_format_time(moment.wall_us, text);
+    return date_format(moment.wall_us, DATE_MICROSECONDS, text);
 }
 
 static void show_progress(struct undo *undo, const char *deed, uint64_t done, uint64_t total)
@@ -152,7 +153,7 @@ static struct flush flush_in(struct rewind_moment moment, struct text news)
 
 static void add_moment(struct json_object *object, struct rewind_moment moment)
 {
-    char time[REWIND_TIME_MAX];
+    char time[DATE_TEXT_MAX];
     add_number(object, "index", moment.index);
     add_text(object, "time", time_of(moment, time));
 }
@@ -160,7 +161,7 @@ static void add_moment(struct json_object *object, struct rewind_moment moment)
 /* Says what a flush has removed, and adds it to a JSON object. */
 static void report_flush(struct tool *tool, const struct flush *flush, struct json_object *object)
 {
-    char time[REWIND_TIME_MAX], names[4 * DATABASE_COUNT] = "";
+    char time[DATE_TEXT_MAX], names[4 * DATABASE_COUNT] = "";
     add_moment(object, flush->moment);
     add_number(object, "keys", flush->keys);
     struct json_object *databases = add_list(object, "databases");
@@ -180,7 +181,7 @@ static void report_flush(struct tool *tool, const struct flush *flush, struct js
 
 static void report_border(struct undo *undo, const char *border)
 {
-    char time[REWIND_TIME_MAX];
+    char time[DATE_TEXT_MAX];
     struct json_object *span = json_object_array_get_idx(undo->spans, json_object_array_length(undo->spans) - 1);
     add_moment(add_object(span, border), undo->played);
     tool_say(undo->tool, "%s index=%" PRIu64 " the history %s", time_of(undo->played, time), undo->played.index,

@@ -303,7 +303,7 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
         Path("my.conf").write_text("# first line\n" + line)
         refused(2, "my.conf:2: " + words, "my.conf")
     Path("my.conf").write_text("port 7000", encoding="utf-16")
-    refused(2, "not as UTF-16", "my.conf")
+    refused(2, "must be UTF-8", "my.conf")
     refused(2, "--requirepass: needs one value", "--requirepass", "open", "sesame")
     refused(2, "--requirepass: needs one value", "--requirepass", "--port", "7000")
     refused(2, "unknown option --requirepas;", "--requirepas=sesame")

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/date.h"
 #include "base/line.h"
 #include "base/memory.h"
 #include "mailraftd/backups/verify.h"
@@ -14,10 +14,8 @@
 
 static void print_old_data(const char *path, const struct refound_report *report)
 {
-    char uuid[ID_TEXT_MAX], logged[32];
-    time_t logged_s = (time_t)(report->last_wall_us / 1000000);
-    struct tm date;
-    strftime(logged, sizeof logged, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&logged_s, &date));
+    char uuid[ID_TEXT_MAX], logged[DATE_TEXT_MAX];
+    date_format(report->last_wall_us, DATE_SECONDS, logged);
     printf("%s contains data of cluster_uuid=%s\n"
            "Its last log entry has last_term=%" PRIu64 " last_index=%" PRIu64 " and was logged at %s.\n"
            "The new cluster gets all entries up to this one. Later writes are lost, even if they were acknowledged.\n",

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/bytes.h"
+#include "base/date.h"
 #include "base/line.h"
 #include "base/memory.h"
 #include "mailraftd/config.h"
@@ -57,15 +58,6 @@ struct rewinding {
 static int64_t wall_us_of(const struct snapshot *head)
 {
     return head->time_us + head->wall_offset_us;
-}
-
-const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX])
-{
-    time_t seconds = (time_t)(wall_us / US_PER_S);
-    struct tm date;
-    size_t length = strftime(text, REWIND_TIME_MAX, "%Y-%m-%dT%H:%M:%S", gmtime_r(&seconds, &date));
-    snprintf(text + length, REWIND_TIME_MAX - length, ".%06dZ", (int)(wall_us % US_PER_S));
-    return text;
 }
 
 /* Reads a time of RFC 3339. The zone is needed, because a guess could be wrong by hours. */
@@ -375,7 +367,7 @@ static bool check_gap(const struct rewinding *work)
     const struct archive_files *snapshots = &work->archive.snapshots;
     const struct snapshot *last = &work->state.head;
     for (size_t i = 0; i < snapshots->count && last->index > 0; i++) {
-        char from[REWIND_TIME_MAX], to[REWIND_TIME_MAX];
+        char from[DATE_TEXT_MAX], to[DATE_TEXT_MAX];
         struct snapshot next;
         bool is_read = archive_read_head(&work->archive, snapshots->list[i], &next, &(struct mailraft_error){0});
         snapshot_fini(&next);
@@ -383,8 +375,8 @@ static bool check_gap(const struct rewinding *work)
             return error_raise(work->err, &SERVER_ERROR,
                                "The history in %s " REWIND_GAP ", from %s index=%" PRIu64 " to %s index=%" PRIu64
                                ". Try another node",
-                               work->archive.data_dir, rewind_format_time(wall_us_of(last), from), last->index,
-                               rewind_format_time(wall_us_of(&next), to), next.index);
+                               work->archive.data_dir, date_format(wall_us_of(last), DATE_MICROSECONDS, from),
+                               last->index, date_format(wall_us_of(&next), DATE_MICROSECONDS, to), next.index);
     }
     return true;
 }
@@ -420,8 +412,9 @@ struct history_list {
 /* Begins a line about the last entry. */
 static void print_entry(const struct history_list *list, const char *event)
 {
-    char time[REWIND_TIME_MAX];
-    printf("%s index=%" PRIu64 " %s", rewind_format_time(list->last.wall_us, time), list->last.index, event);
+    char time[DATE_TEXT_MAX];
+    printf("%s index=%" PRIu64 " %s", date_format(list->last.wall_us, DATE_MICROSECONDS, time), list->last.index,
+           event);
 }
 
 static void print_beginning(void *context, struct rewind_moment moment)
@@ -483,17 +476,17 @@ bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *
  * log. */
 static void warn_if_history_ends_early(const struct rewinding *work)
 {
-    char time[REWIND_TIME_MAX];
+    char time[DATE_TEXT_MAX];
     if (work->before_us != INT64_MAX && !work->is_reached)
         fprintf(stderr,
                 "mailraftd: warning: this node's history ends at %s, before the requested time. Any writes after that "
                 "are missing from the backup\n",
-                rewind_format_time(wall_us_of(&work->state.head), time));
+                date_format(wall_us_of(&work->state.head), DATE_MICROSECONDS, time));
 }
 
 static bool write_backup(struct rewinding *work, const char *path)
 {
-    char time[REWIND_TIME_MAX];
+    char time[DATE_TEXT_MAX];
     struct snapshot *head = &work->state.head;
     struct draft draft;
     if (!draft_open(&draft, path, 0600, work->err))
@@ -507,7 +500,7 @@ static bool write_backup(struct rewinding *work, const char *path)
         return false;
     warn_if_history_ends_early(work);
     printf("%s: good backup index=%" PRIu64 " time=%s\n", path, head->index,
-           rewind_format_time(wall_us_of(head), time));
+           date_format(wall_us_of(head), DATE_MICROSECONDS, time));
     return true;
 }
 

@@ -12,8 +12,7 @@
 #include "rdb/sink.h"
 #include "storage/archive.h"
 
-#define REWIND_TIME_MAX 40                                /* bytes of a time as text */
-#define REWIND_GAP      "has a gap at that point in time" /* is in the error for such a moment */
+#define REWIND_GAP "has a gap at that point in time" /* is in the error for such a moment */
 
 /* ---- Step by step ---- */
 
@@ -56,8 +55,6 @@ bool rewind_show(struct rewinding *work, struct rdb_sink sink);
  * this many bytes are free even then. Afterwards, the state can only be shown. */
 bool rewind_make_room(struct rewinding *work, uint64_t bytes);
 void rewind_expect_last_show(struct rewinding *work); /* lets the next rewind_show() free that file as it goes */
-
-const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX]); /* in UTC, as --before takes it */
 
 /* ---- mailraftd --history ---- */
 

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/bytes.h"
+#include "base/date.h"
 #include "base/line.h"
 #include "base/memory.h"
 #include "data/keyspace.h"
@@ -61,10 +61,8 @@ static size_t count_keys(const struct mailraft_machine *machine, int64_t time_us
 
 static void print_snapshot(const char *path, const struct snapshot *snapshot, size_t keys)
 {
-    char uuid[ID_TEXT_MAX], written[32];
-    time_t written_s = (time_t)(snapshot->written_us / 1000000);
-    struct tm date;
-    strftime(written, sizeof written, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written_s, &date));
+    char uuid[ID_TEXT_MAX], written[DATE_TEXT_MAX];
+    date_format(snapshot->written_us, DATE_SECONDS, written);
     printf("%s: good snapshot cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 " written=%s keys=%zu bytes=%" PRIu64
            "\n",
            path, id_format(snapshot->cluster_uuid.bytes, uuid), snapshot->index, snapshot->term, written, keys,

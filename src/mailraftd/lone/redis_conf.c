@@ -383,7 +383,7 @@ static bool begin_text(struct conf_file *file, size_t size, struct mailraft_erro
 {
     file->rest = file->text;
     return strlen(file->text) == size ||
-           error_raise(err, &CONFIG_ERROR, "%s contains a null byte; save it as UTF-8, not as UTF-16", name_of(file));
+           error_raise(err, &CONFIG_ERROR, "%s contains a null byte; the file must be UTF-8", name_of(file));
 }
 
 static bool open_file(struct redis_conf *conf, struct conf_file *file, struct mailraft_error *err)

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/date.h"
 #include "config/address.h"
 
 struct advice {
@@ -192,9 +193,8 @@ static void report_nodes(struct advice *advice, enum init_mode mode)
     struct tool *tool = advice->tool;
     const struct setup *setup = advice->setup;
     const struct layout *layout = &setup->layout;
-    char date[32];
-    struct tm parts;
-    strftime(date, sizeof date, "%F", gmtime_r(&setup->expiry_s, &parts));
+    char date[DATE_TEXT_MAX];
+    date_format(INT64_C(1000000) * setup->expiry_s, DATE_DAY, date);
     add_text(tool->result, "folder", setup->folder);
     add_text(tool->result, "expires", date);
     tool_say(tool, "Wrote %s that expire on %s:",

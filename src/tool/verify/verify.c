@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/date.h"
 #include "base/memory.h"
 #include "mailraftd/backups/rewind.h"
 #include "tool/roster.h"
@@ -239,7 +240,7 @@ static int compare_lengths(const void *one, const void *other)
 /* Leaves the pauses sorted by their lengths. */
 static void report_pauses(struct tool *tool, struct workload *workload)
 {
-    char began[REWIND_TIME_MAX];
+    char began[DATE_TEXT_MAX];
     size_t count = MIN(workload->pause_count, WORKLOAD_PAUSES_MAX);
     struct json_object *list = add_list(tool->result, "pauses");
     add_number(tool->result, "pause_count", workload->pause_count);
@@ -252,7 +253,8 @@ static void report_pauses(struct tool *tool, struct workload *workload)
         tool_say(tool, "The longest:");
     for (const struct workload_pause *pause = workload->pauses; pause < workload->pauses + MIN(count, LONGEST_MAX);
          pause++)
-        report_pause(tool, list, pause, rewind_format_time(workload->began_wall_us + pause->began_us, began));
+        report_pause(tool, list, pause,
+                     date_format(workload->began_wall_us + pause->began_us, DATE_MICROSECONDS, began));
 }
 
 static void report_call(struct tool *tool, struct json_object *list, const struct operation *call, const char *key)

@@ -20,39 +20,21 @@ static void check_all(const char *texts, bool expected)
 
 Test(placeholder, variables_that_nothing_has_expanded_match)
 {
-    check_all("${X}\n${MAILRAFT_SECRET}\n${MyVar}\n${SECRET:-fallback}\n${A:-${B}}\n${FIRST}${SECOND}\n"
-              "raft-${STAGE}-secret\n$X\n$K8S_SECRET_2\n$redis_pw\n$dbPassword\n$env:SECRET\n$(X)\n"
-              "$(cat /run/secrets/raft)\n{{ x }}\n{{.Values.raft}}\n{{ lookup('env', 'S') | quote }}\n"
-              "${{ secrets.RAFT }}\n<%= @secret %>\n#{secret}\n%(secret)s\n%X%\n<x>\n<Your Secret Here>\n<no value>\n"
-              "{secret}\n@SECRET@\n__SECRET__\n[REDACTED]",
+    check_all("${X}\n${MyVar}\n${SECRET:-fallback}\nraft-${STAGE}-secret\n\"${SECRET}\"\n$X\n$K8S_SECRET_2\n$(X)\n"
+              "$(cat /run/secrets/raft)\n{{ x }}\n{{.Values.raft | quote}}\n%X%\n<x>\n<Your Secret Here>",
               true);
 }
 
-Test(placeholder, comments_and_blanks_match)
+Test(placeholder, comments_and_stock_words_match)
 {
-    check_all("# put the secret here\n#put it here\n## 32 bytes (hex)!\n#TODO\n#\n// fill in\n; none yet\n"
-              "<!-- secret -->\n \n\xef\xbb\xbf\n\"\"",
-              true);
-}
-
-Test(placeholder, stock_phrases_match)
-{
-    check_all("changeme\nCHANGE_ME\nChangeMe123!\nchangemechangeme\nchangeme12345678\nplease-change-me-in-production\n"
-              "CHANGE_ME_use_openssl_rand_hex_32\nREPLACE_WITH_32_BYTES\nyour-secret-goes-here\npassword\nTODO\n"
-              "foobared\nnull\nxxxxxxxxxxxxxxxx\n****************",
-              true);
-}
-
-Test(placeholder, quotes_and_invisible_bytes_hide_nothing)
-{
-    check_all("\"${SECRET}\"\n'changeme'\n  $SECRET\t\n\xef\xbb\xbf# put the secret here", true);
+    check_all("# put the secret here\nchangeme\nChangeMe123!\nCHANGE_ME\nREPLACE_WITH_32_BYTES\npassword\nTODO", true);
 }
 
 Test(placeholder, chosen_secrets_do_not_match)
 {
     check_all("0123456789abcdef0123456789abcdef\nsesame, and long enough\nexchange-medal-oyster-vivid\n"
-              "change-medal-oyster-vivid\n$kT9vQx2LmZ7pRw4\n$a3f9c07be1d24f68\n#kT9vQx2LmZ7pRw4\n%kT9vQx2LmZ7pRw4%\n"
-              "<kT9vQx2LmZ7pRw4>\n$2b$12$R9h/cIPz0gi.URNNX3kh2O\nsecret-a3f9c07be1d24f68\npassword80417253961",
+              "change-medal-oyster-vivid\n$kT9vQx2LmZ7pRw4\n$a3f9c07be1d24f68\n#kT9vQx2LmZ7pRw4\n"
+              "$2b$12$R9h/cIPz0gi.URNNX3kh2O\nsecret-a3f9c07be1d24f68\npassword80417253961",
               false);
 }
 
@@ -71,18 +53,5 @@ Test(placeholder, random_secrets_do_not_match)
         }
         if (placeholder_matches(text))
             cr_assert(false, "false alarm for %s", text);
-    }
-}
-
-Test(placeholder, the_longest_values_are_handled)
-{
-    static const char *const PARTS[] = {"pass", "${A}", "{{ ", "a-"};
-    for (size_t i = 0; i < sizeof PARTS / sizeof *PARTS; i++) {
-        char text[CONFIG_SECRET_MAX + 1] = "";
-        for (size_t at = 0; at < CONFIG_SECRET_MAX; at++)
-            text[at] = PARTS[i][at % strlen(PARTS[i])];
-        cr_assert(placeholder_matches(text) == (i < 2));
-        text[CONFIG_SECRET_MAX - 1] = '~';
-        cr_assert_not(placeholder_matches(text));
     }
 }

@@ -503,12 +503,12 @@ Test(config, a_byte_order_mark_and_the_line_ends_of_windows_are_accepted)
                  7);
 }
 
-Test(config, a_file_in_utf16_without_a_byte_order_mark_is_recognized)
+Test(config, a_file_in_utf16_without_a_byte_order_mark_is_told_to_be_utf8)
 {
     write_bytes("{\0}\0", 4);
-    cr_assert_str_eq(refusal(0), "line 1, column 1: the file is in UTF-16 or UTF-32; save it as UTF-8");
+    cr_assert_not_null(strstr(refusal(0), "the file must be UTF-8"));
     write_bytes("\0{\0}", 4);
-    cr_assert_str_eq(refusal(0), "line 1, column 1: the file is in UTF-16 or UTF-32; save it as UTF-8");
+    cr_assert_not_null(strstr(refusal(0), "the file must be UTF-8"));
 }
 
 Test(config, every_size_may_have_a_unit_of_redis)
@@ -567,7 +567,7 @@ Test(config, a_zero_byte_in_the_file_is_refused)
 {
     static const char TEXT[] = "{\"id\":1\0}";
     write_bytes(TEXT, sizeof TEXT - 1);
-    cr_assert_str_eq(refusal(0), "line 1, column 8: byte 0x00 where a comma or } should be");
+    cr_assert_str_eq(refusal(0), "line 1, column 8: byte 0x00 where a comma or } should be; " NOT_ASCII);
 }
 
 Test(config, a_file_of_a_mebibyte_is_read_and_a_larger_one_is_refused)
