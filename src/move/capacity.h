@@ -28,6 +28,9 @@ bool capacity_takes(struct capacity *capacity, size_t bytes);
  * reason, as a clause. Returns NULL for other errors, such as a full memory or a missing right. */
 const char *capacity_lack_in(struct text error);
 
+/* Returns whether the server and each of its caches have room for many more megabytes. False if it does not tell. */
+bool capacity_is_ample(struct remote *target);
+
 /* How many keys a server has evicted. A Redis counts from its start, and a mailraft from the birth of its cluster. */
 struct evictions {
     int64_t count;                  /* -1: the server does not tell the user */

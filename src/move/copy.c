@@ -194,6 +194,7 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     struct sender sender = {.pipeline = &pipeline, .keeps = plan->conflict == CONFLICT_KEEP, .date_of = date_of};
     struct evictions evictions = capacity_evictions(target);
     sender_learn_rights(&sender);
+    sender.has_room = capacity_is_ample(target);
     struct evictable evictable;
     if (plan->is_takeover) {
         evictable_init(&evictable, target);

@@ -66,11 +66,14 @@ static bool end_filling(struct filling *filling)
     return !filling->failed;
 }
 
-static void report_skipped(struct choice *choice, const char *shard)
+static void end_shard(struct filling *filling, const struct shard *shard)
 {
-    if (choice->skipped > 0)
+    struct choice *choice = &filling->choice;
+    if (choice->skipped > 0 && !filling->failed)
+        filling->failed = !shard_confirm_skipped(shard, choice->plan, filling->err);
+    if (choice->skipped > 0 && !filling->failed)
         report_line("Skipped keys=%" PRIu64 " of %s, because they are in slots that other shards own", choice->skipped,
-                    shard);
+                    shard->name);
     choice->skipped = 0;
 }
 
@@ -528,10 +531,10 @@ static bool fetch_by_scan(const struct shards *shards, size_t shard, struct remo
     remote->failed = scan.filling.failed;
     libraries_fetch(remote, &scan.filling.sink, plan->takes_incomplete || !choice_takes_libraries(plan));
     scan_databases(&scan);
-    report_skipped(&scan.filling.choice, remote->name);
     names_fini(&scan.seen);
     buffer_fini(&scan.asked);
     scan.filling.failed |= remote->failed;
+    end_shard(&scan.filling, &shards->list[shard]);
     return end_filling(&scan.filling);
 }
 
@@ -655,7 +658,7 @@ static bool gather_shards(struct fetching *fetching)
         filling->failed =
             !fetch_shard(fetching, i, &part) || !spool_read(&part, "Gathering", &filling->choice, filling->err);
         filling->choice.lacks += part.lacks;
-        report_skipped(&filling->choice, shard->name);
+        end_shard(filling, shard);
         spool_close(&part);
     }
     names_fini(&fetching->libraries);

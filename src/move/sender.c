@@ -60,7 +60,7 @@ static void rename_accepted(struct sender *sender)
     if (sender->accepted_count == sender->pipeline->accepted_count || sender->pipeline->remote->failed)
         return;
     sender->accepted_count = sender->pipeline->accepted_count;
-    sender->unsent_count = 0;
+    sender->recent_count = sender->recent_bytes = 0;
     for (struct text rest = text_from_buffer(unnamed); rest.size > 0;) {
         struct unnamed_key head;
         struct text temporary = take_unnamed(&rest, &head);
@@ -115,7 +115,10 @@ static void end_large(struct sender *sender)
     mailraft_buffer_put(&sender->unnamed, key->name.bytes, key->name.size);
     mailraft_buffer_put(&sender->unnamed, temporary.bytes, temporary.size);
     names_add(&sender->awaiting, key->database, temporary);
-    if (++sender->unsent_count >= BATCH_KEYS)
+    sender->recent_bytes += sender->key_bytes;
+    if (!sender->has_room && sender->recent_bytes > SMALL_BYTES)
+        sender_flush(sender);
+    else if (++sender->recent_count >= BATCH_KEYS)
         pipeline_advance(sender->pipeline);
 }
 
@@ -233,6 +236,7 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     if (sender->date_of != NULL && key->expiry_ms != RDB_STAYS)
         sender->key.expiry_ms = sender->date_of(key->expiry_ms);
     sender->is_large = sender->is_disputed = sender->has_payload = false;
+    sender->key_bytes = 0;
     if (key->has_expiring_fields || (sender->lacks_restore && key->type != RDB_STRING && key->type != RDB_STREAM))
         begin_large(sender);
     buffer_clear(&sender->writer.out);
@@ -243,6 +247,7 @@ static bool take_part(void *context, const struct rdb_part *part, struct mailraf
 {
     struct sender *sender = context;
     (void)err; /* the remote has it */
+    sender->key_bytes += part->name.size + part->value.size + 1;
     rename_accepted(sender);
     if (sender->key.database == RDB_LIBRARIES)
         send_library(sender, part->name);
@@ -258,6 +263,7 @@ static bool end(void *context, struct mailraft_error *err)
     struct sender *sender = context;
     if (sender->key.type != RDB_STRING && !sender->is_large) {
         struct text payload = end_payload(sender);
+        sender->key_bytes = payload.size;
         bool needs_commands = payload.size > SMALL_BYTES || sender->is_disputed || sender->lacks_restore;
         if (sender->key.type != RDB_STREAM || !needs_commands)
             send_small_collection(sender, payload);

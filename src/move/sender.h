@@ -6,7 +6,7 @@
  * the user may not run RESTORE. Only a stream is kept in memory as a whole.
  *
  * The rename waits until the server has accepted all parts, because a full server rejects parts but accepts a rename.
- * The next keys are sent meanwhile. */
+ * The next keys are sent meanwhile only if the server has room for several temporary keys, which it cannot evict. */
 #ifndef MOVE_SENDER_H
 #define MOVE_SENDER_H
 
@@ -16,23 +16,25 @@
 
 #define SENDER_SMALL_BYTES (128 * 1024) /* a larger key is sent in parts */
 
-/* The caller sets the first four fields, and leaves the rest zero. */
+/* The caller sets the first five fields, and leaves the rest zero. */
 struct sender {
     struct pipeline *pipeline;
     bool keeps;                         /* a key that exists stays; otherwise it is replaced */
     int64_t (*date_of)(int64_t expiry); /* holds each expiry (holding.h); may be NULL */
     bool builds_in_place;               /* a large key needs no temporary name, because nobody reads it yet */
+    bool has_room;                      /* the result of capacity_is_ample() */
 
     bool lacks_restore, lacks_names; /* the user may not run RESTORE; may not use the usual temporary names */
     struct rdb_key key;
     struct rdb_writer writer;
     bool is_large, is_disputed, has_payload;
-    bool has_built;                   /* any key was large */
-    struct mailraft_buffer temporary; /* the name */
-    struct mailraft_buffer unnamed;   /* the complete keys whose rename the server has not accepted yet */
-    struct names awaiting;            /* the temporary names of those whose rename has not been sent yet */
-    uint64_t accepted_count;          /* the pipeline's, when those keys were last looked at */
-    size_t unsent_count;              /* keys that have become complete since then */
+    bool has_built;                    /* any key was large */
+    struct mailraft_buffer temporary;  /* the name */
+    size_t key_bytes;                  /* in the key's parts so far */
+    struct mailraft_buffer unnamed;    /* the complete keys whose rename the server has not accepted yet */
+    struct names awaiting;             /* the temporary names of those whose rename has not been sent yet */
+    uint64_t accepted_count;           /* the pipeline's, when those keys were last looked at */
+    size_t recent_count, recent_bytes; /* of the keys that have been added since then */
 };
 
 void sender_learn_rights(struct sender *sender);    /* call it first; it changes no key */

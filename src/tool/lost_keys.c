@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "move/capacity.h"
 #include "move/choice.h"
 #include "move/sender.h"
 #include "move/value_hash.h"
@@ -422,6 +423,7 @@ bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, cons
     const struct rdb_sink sink = {&returning, begin_sending, send_part, end_sending, NULL};
     const enum pass last = keys->has_queues ? PASS_QUEUES : PASS_OTHERS;
     returning.sender.pipeline = &pipeline;
+    returning.sender.has_room = capacity_is_ample(delivery->remote);
     returning.merger = (struct merger){&pipeline, .progress = text_from(keys->progress)};
     if (keys->has_unmarked)
         sender_learn_rights(&returning.sender);

@@ -170,6 +170,35 @@ def one_shard_is_followed_until_its_slots_change():
     assert "is migrating slots" in move("--follow", "--one-shard", second.url, node.url, status=1)
 
 
+def a_replica_is_no_source_for_the_keys_that_its_primary_is_importing():
+    other, owner, replica = start_shards((8192, 16383), (0, 8191), None)
+    owner("SET", "{b}key", 1)
+    leave_keys_behind(owner, other)
+    wait_for("the replica's key", lambda: replica("DBSIZE") == 1)
+    assert "its primary may be importing" in move("--one-shard", replica.url, node.url, status=1)
+    other("CLUSTER", "SETSLOT", SLOT_OF_B, "STABLE")
+    assert "Skipped keys=1 " in move("--one-shard", replica.url, node.url) and node("DBSIZE") == 0
+
+    mover = start_following(replica, "--one-shard")
+    other("CLUSTER", "SETSLOT", SLOT_OF_B, "IMPORTING", owner("CLUSTER", "MYID"))
+    write(other, "ASKING", "SET {b}new 1")
+    assert "is migrating slots" in await_end(mover, 1)
+
+
+def one_shard_is_followed_although_another_is_forgotten_and_the_password_changes():
+    first, second = start_shards((0, 8191), (8192, 16383))
+    write(first, "CONFIG SET cluster-require-full-coverage no")
+    mover = start_following(first, "--one-shard")
+    for change in f"CLUSTER FORGET {second('CLUSTER', 'MYID').decode()}", "ACL SETUSER default >new":
+        write(first, change)
+        asked = int(info(first, "total_connections_received"))
+        wait_for("two checks", lambda asked=asked: int(info(first, "total_connections_received")) > asked + 1)
+        count = b"%d" % first("INCR", "{b}count")
+        wait_for("the write", lambda count=count: node("GET", "{b}count") == count)
+    assert mover.poll() is None
+    mover.kill()
+
+
 # ---- Odd sources ----
 
 def a_database_with_keys_that_cannot_be_selected_is_an_error():
@@ -248,6 +277,16 @@ def a_failed_copy_leaves_neither_truncated_nor_temporary_keys():
     origin("RPUSH", "list1", *["x" * 1000] * 3000)
     said = move("--match=list1", origin.url, start_balancer([target], breaks), status=1)
     assert "The copy is incomplete" in said and target("DBSIZE") == 0, said
+
+
+def a_target_with_little_room_gets_one_large_key_at_a_time():
+    origin = start_server("redis7")
+    for number in range(20):
+        origin("SET", number, random.Random(number).randbytes(200000))
+    node("CONFIG", "SET", "cache-databases", "0=1mb")
+    move("--allow-evictions", origin.url, node.url)
+    kept = {number: value for number in range(20) if (value := node("GET", number))}
+    assert kept and all(value == origin("GET", number) for number, value in kept.items())
 
 
 # ---- Damaged files ----

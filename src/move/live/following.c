@@ -210,6 +210,9 @@ static bool take_write(struct following *following, size_t shard, struct text *w
                     (int)words[0].size, (const char *)words[0].bytes);
         return following_stop(following, NULL);
     }
+    bool deletes = text_is(words[0], "del") || text_is(words[0], "unlink") || text_is(words[0], "hdel");
+    if (census.has_foreign && !deletes && following->shards.list[shard].is_replica) /* it is not told of an import */
+        return check_for_cluster(following, shard, text_from("restore-asking"));
     following->skipped += census.has_foreign;
     if (census.has_foreign)
         return true;
@@ -399,7 +402,7 @@ bool following_check_shards(struct following *following, bool must_know)
     if (shards->topology == TOPOLOGY_LONE && following->bookmark.layout == 0)
         return true;
     if (!shards_find(shards, following->err))
-        return !must_know && error_is(following->err, &NETWORK_ERROR);
+        return !must_know && (shards->topology == TOPOLOGY_LONE || error_is(following->err, &NETWORK_ERROR));
     if (!bookmark_fits(&following->bookmark, shards->count, shards->layout))
         return following_refuse_layout(following);
     for (size_t i = 0; i < shards->count; i++)

@@ -99,8 +99,15 @@ static void copy_id(char *id, size_t size, struct text text)
 static bool take_lone(struct survey *survey, struct facts facts, struct text nodes)
 {
     struct shard shard = make_shard(survey->side, &survey->side->server.address);
-    copy_id(shard.id, sizeof shard.id, cluster_own_line(nodes).id);
+    struct node_line own = cluster_own_line(nodes);
+    copy_id(shard.id, sizeof shard.id, own.id);
     cluster_read_view(nodes, &shard.slots);
+    shard.is_replica = text_contains(own.flags, "slave");
+    while (nodes.size > 0) {
+        struct node_line line = cluster_take_line(&nodes);
+        if (text_equals(line.id, own.primary))
+            cluster_read_address(&line, shard.server.authorities != NULL, &shard.primary);
+    }
     if (facts.is_sentinel)
         return error_raise(survey->err, &SERVER_ERROR,
                            "%s is a Sentinel. Use --master NAME to select the master to copy from", shard.name);
@@ -220,6 +227,26 @@ void shard_open(struct remote *remote, const struct shard *shard, int32_t timeou
     open_node(remote, shard, settings, err);
 }
 
+bool shard_confirm_skipped(const struct shard *shard, const struct plan *plan, struct mailraft_error *err)
+{
+    struct client_settings settings = shard->server;
+    struct slot_view view = {.owned = 0};
+    struct remote primary;
+    if (!shard->is_replica || plan->takes_incomplete)
+        return true;
+    settings.address = shard->primary;
+    if (settings.address.port != 0) {
+        open_briefly(&primary, settings, err);
+        cluster_read_view(ask_nodes(&primary), &view);
+        remote_close(&primary);
+    }
+    return (view.owned == shard->slots.owned && view.importing.count == shard->slots.importing.count) ||
+           error_raise(err, &SERVER_ERROR,
+                       "The replica %s has keys in slots that its primary may be importing. Copy from the primary "
+                       "instead, or use --incomplete to skip these keys",
+                       shard->name);
+}
+
 static void note_nodes(struct survey *survey, const struct shard *guide, struct text lines)
 {
     struct text others = lines;
@@ -327,9 +354,9 @@ static void adopt(struct shards *shards, struct survey *survey)
     shards->layout = 0;
     for (size_t i = 0; i < shards->count; i++)
         shards->layout += shards->list[i].slots.owned;
-    const struct slot_set *foreign = &shards->list[0].slots.foreign;
-    if (shards->count == 1 && foreign->count > 0) /* nothing else would show that an import has begun */
-        shards->layout += bytes_checksum(foreign->bits, sizeof foreign->bits);
+    const struct slot_set *importing = &shards->list[0].slots.importing;
+    if (shards->count == 1 && importing->count > 0) /* nothing else would show that an import has begun */
+        shards->layout += bytes_checksum(importing->bits, sizeof importing->bits);
     struct mailraft_buffer old = shards->guides;
     shards->guides = survey->guides;
     survey->guides = old;

@@ -26,6 +26,8 @@ struct shard {
     char id[64];
     uint64_t first_slot;
     struct slot_view slots;
+    bool is_replica;
+    struct address primary; /* of a replica, as that announces it; port 0: unknown */
 };
 
 /* The caller sets the first two fields, and leaves the rest zero. */
@@ -51,6 +53,10 @@ bool shards_confirm(struct shards *shards, struct mailraft_error *err);
 
 /* Connects to a shard's node, and to no other. timeout_s: how long it may stay silent; 0: as for the side. */
 void shard_open(struct remote *remote, const struct shard *shard, int32_t timeout_s, struct mailraft_error *err);
+
+/* Raises an error if the keys that were skipped in foreign slots may be live ones. A replica of Redis does not
+ * know which slots its primary is importing, so the primary is asked. */
+bool shard_confirm_skipped(const struct shard *shard, const struct plan *plan, struct mailraft_error *err);
 
 void shards_fini(struct shards *shards);
 
