@@ -5,7 +5,7 @@
         soak sim sim-mutants lint test-release test-all quick-programs cluster-programs \
         sim-programs test-alerts test-promises run-unit run-unit_sim run-scenarios test-new-user \
         test-workers test-laravel test-file-systems test-model cluster-setup run-cluster run-promises run-dist \
-        release-status
+        release-status freeze
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -175,7 +175,7 @@ run-cluster: cluster-programs
 	@$(CLUSTER_PROGRAMS) test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) $(CHOSEN)
 
 # The data of every release, and the upgrade from the last one. Only the first release's own program can read its data.
-PROMISED := release_data/*|moving/the_data_of_$(firstword $(RELEASES))_*|examples/the_*
+PROMISED := release_data/*|frozen/*|moving/the_data_of_$(firstword $(RELEASES))_*|examples/the_*
 
 test-promises: cluster-setup
 	@$(MAKE_ALL) RELEASES='$(firstword $(RELEASES)) $(lastword $(RELEASES))' release-program run-promises
@@ -183,6 +183,11 @@ test-promises: cluster-setup
 run-promises:
 	@$(MAKE_ALL) run-cluster FILTER='@($(PROMISED))'
 	@$(MAKE_ALL) run-cluster FILTER='$(LAST_RELEASE_TESTS)'
+
+freeze:
+	@$(MAKE_ALL) RELEASES=$(RELEASE) release-program
+	@MAILRAFTD=$(call release_program,$(RELEASE)) MAILRAFT_TOOL=.build/releases/$(RELEASE)/mailraft MAILRAFT_MOVE= \
+	    MAILRAFT_PREFIX= CLIENTS= $(ISOLATED_PYTHON) test/cluster/freeze.py all_of_a_release
 
 test-failovers:
 	@bin/install-packages $(TEST_PACKAGES)

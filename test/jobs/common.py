@@ -11,9 +11,9 @@ VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined
 SANITIZERS = ["address", "thread"]
 # CI runs the marked tests of these suites with processes only if their files have changed. It always runs the quick
 # tests, and the marked tests of other suites.
-COSTLY_SUITES = """borders client_table crowd examples first_pages half_broken healing installed kept_jobs large_memory
-    libraries long_log moving network proxies real_clients recipes release release_data sharding slips small_cluster
-    snapshots soak status_page strangers tool_elsewhere""".split()
+COSTLY_SUITES = """borders client_table crowd examples first_pages frozen half_broken healing installed kept_jobs
+    large_memory libraries long_log moving network proxies real_clients recipes release release_data sharding slips
+    small_cluster snapshots soak status_page strangers tool_elsewhere""".split()
 ALL_CORES = f"-j{len(os.sched_getaffinity(0))}"
 PYTHON = "/usr/bin/python3 -B"
 

@@ -1,0 +1,106 @@
+"""freeze.py all_of_a_release - archives data that a released program writes, for frozen.py. Run it with
+`make freeze RELEASE=COMMIT`. Each function leaves a directory of its own name, as after a crash."""
+import contextlib
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import examples
+import redis
+from lib.daemon import MAILRAFT, MAILRAFTD, REDIS_7, SOURCE, client, main, start_redis, stop_redis
+from lib.nodes import member
+from processes import end, kill, launch, spawn, wait_for
+
+RELEASE = Path(MAILRAFTD).parent
+
+
+def await_level(user):
+    table = (SOURCE / "src/contributing.md").read_text()
+    level = int(re.search(rf"{RELEASE.name} \| [\d.]+ \| 1 to (\d+)", table)[1])
+    wait_for("the release's level", lambda: user.info("raft")["raft_feature_level"] == level)
+
+
+def fill(user):
+    """Leaves one element in a snapshot, and one only in the log."""
+    await_level(user)
+    assert user.rpush("list", "saved") and user.save() and user.rpush("list", "logged")
+
+
+def waiting():
+    """Each node has a subscriber and a blocked client."""
+    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}"} for id in (1, 2, 3)]
+    for id in 1, 2, 3:
+        Path(f"{id}.json").write_text(json.dumps({
+            "id": id, "data_dir": f"data{id}", "election_timeout_ms": {"min": 500, "max": 900},
+            "segment_bytes": 65536, "cluster": {"name": "frozen", "members": members}}))
+        launch(id, MAILRAFTD, f"{id}.json")
+    await_level(member(1))
+    connections = [redis.Connection("127.0.0.1", 7000 + id) for id in (1, 2, 3) * 2]
+
+    def wait_at(*ids):
+        for id in ids:
+            wait_for("the node", member(id).ping)
+            connections[id - 1].send_command("SUBSCRIBE", "news")
+            connections[id + 2].send_command("BLPOP", "jobs", 0)
+            wait_for("the clients", lambda id=id: member(id).info("clients")["blocked_clients"] == 1 and
+                     member(1).pubsub_numsub("news") == [("news", id)])
+
+    wait_at(1, 2)
+    fill(member(1))
+    wait_at(3)
+    assert member(1).set("last", "acknowledged")
+    wait_for("all logs", lambda: len({member(id).info("raft")["raft_applied_index"] for id in (1, 2, 3)}) == 1)
+    kill(1, 2, 3)
+
+
+def fill_with_user(node, user):
+    fill(user)
+    user.execute_command("ACL", "SETUSER", "shop", "on", ">k3", "~l*", "+@read")
+    end(node)
+
+
+def standalone():
+    """The node has imported the dump that stays in its directory."""
+    server = start_redis(program=f"../{REDIS_7}")
+    client().set("dumped", "yes")
+    stop_redis(server)
+    fill_with_user(spawn(MAILRAFTD, log="log"), client())
+
+
+def init():
+    subprocess.run([MAILRAFT, "init", "127.0.0.1", "--dir", "."], check=True, stdout=subprocess.DEVNULL)
+    fill_with_user(spawn(MAILRAFTD, "node1/mailraft.json", log="log"),
+                   client(ssl=True, ssl_ca_certs="client/ca.crt", password=Path("client/password").read_text().strip()))
+
+
+def library():
+    """The release's own example kv.c has made a backup, and has then changed every key."""
+    examples.build_with(RELEASE / "library", RELEASE / "library/examples/kv.c", "../kv")
+    examples.configure(segment_bytes=65536)
+    examples.start("../kv", 1, 2, 3, library=RELEASE / "library")
+    assert [examples.ask(id, "get key0") for id in (1, 2, 3)] == [["key0 = (none)"]] * 3
+    examples.set_all(1, "saved")
+    assert examples.ask(2, "backup backup") == ["saved"]
+    examples.set_all(3, "later")
+    kill(1, 2, 3)
+
+
+def all_of_a_release():
+    kinds = [waiting, *([standalone, init] if Path(MAILRAFT).exists() else []),
+             *([library] if (RELEASE / "library/examples/kv.c").exists() else [])]
+    for kind in kinds:
+        os.mkdir(kind.__name__)
+        with contextlib.chdir(kind.__name__):
+            kind()
+            for log in Path().glob("log*"):
+                log.unlink()
+    subprocess.run("find . -type f -size +32k -exec fallocate --dig-holes {} ;".split(), check=True)
+    archive = SOURCE / f"test/cluster/releases/{RELEASE.name}-crashed.tar.xz"
+    subprocess.run(["tar", "-cSJf", archive, "--owner=0", "--group=0", *(kind.__name__ for kind in kinds)], check=True)
+    print(archive.relative_to(SOURCE), file=sys.stderr)
+
+
+main(globals())
