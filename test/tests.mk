@@ -44,7 +44,7 @@ CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c))
 OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
 CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
 # The commits that were released, oldest first. Tests run their real programs.
-RELEASES       := cadd401 3e199b5 c5c7137e 9e989cb7 9fef401d 5f9a9dd1 f7ae1d43 41c6272d 413732bc
+RELEASES       := cadd401 413732bc
 LAST_RELEASE_TESTS := @(release|examples|small_cluster|configs|access)/v1_3_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
@@ -79,7 +79,7 @@ TEST_CHAOS_SECONDS ?= 15
 # make soak MINUTES=n SEED=s
 MINUTES ?= 30
 
-cluster-programs: programs $(addprefix $(B)/,cluster counterd old/mailraftd wrong/mailraftd preload.so)
+cluster-programs: programs $(addprefix $(B)/,cluster counterd wrong/mailraftd preload.so)
 sim-programs: $(B)/sim $(B)/scenarios
 quick-programs: cluster-programs sim-programs $(addprefix $(B)/,unit unit_sim raft-alone)
 
@@ -154,7 +154,7 @@ run-unit run-unit_sim run-scenarios: run-%: $(B)/%
 ISOLATED_PYTHON := unshare --map-root-user --net --pid --mount-proc --kill-child /usr/bin/python3 -B
 
 CLUSTER_PROGRAMS = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
-                   MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
+                   MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
                    $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
                    MAILRAFT_TOOL=$(B)/mailraft MAILRAFT_MOVE=$(B)/mailraft-move \
                    MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients
@@ -178,7 +178,7 @@ run-cluster: cluster-programs
 PROMISED := release_data/*|frozen/*|moving/the_data_of_$(firstword $(RELEASES))_*|examples/the_*
 
 test-promises: cluster-setup
-	@$(MAKE_ALL) RELEASES='$(firstword $(RELEASES)) $(lastword $(RELEASES))' release-program run-promises
+	@$(MAKE_ALL) release-program run-promises
 
 run-promises:
 	@$(MAKE_ALL) run-cluster FILTER='@($(PROMISED))'
@@ -226,7 +226,7 @@ FILE_SYSTEMS ?= ext4 xfs
 test-file-systems:
 	@bin/install-packages $(QUICK_PACKAGES) e2fsprogs xfsprogs
 	@$(MAKE_ALL) $(JOBS) programs $(B)/preload.so
-	@$(MAKE_ALL) RELEASES=41c6272d release-program
+	@$(MAKE_ALL) release-program
 	@for each in $(FILE_SYSTEMS); do \
 	    for test in power_cuts_lose_no_acknowledged_write a_full_disk_rejects_writes_and_fails_no_frame; do \
 	        $(CLUSTER_PROGRAMS) FILE_SYSTEM=$$each test/run "$$each: $$test" $(B)/file-systems.log \
@@ -330,15 +330,9 @@ $(B)/chaos_parts/%.o: %.c $(B)/flags
 $(B)/counterd: $(call objects,test/cluster/programs/counterd.c test/counter.c) $(LIBRARY)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
-# mailraftd as a version that knows only feature level 1, and one that applies a certain write wrongly.
-$(B)/old/mailraftd: $(B)/src/mailraftd/main.o $(B)/old/config.o $(LIBRARY)
-	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
-
+# mailraftd as a version that applies a certain write wrongly.
 $(B)/wrong/mailraftd: $(B)/src/mailraftd/main.o $(B)/test/cluster/programs/wrong_set.o $(B)/wrong/strings.o $(LIBRARY)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
-
-$(B)/old/config.o: src/mailraftd/config.c $(B)/flags
-	$(call compile,$(CC) $(CPPFLAGS) $(CFLAGS) -DFEATURE_HIGHEST=1)
 
 $(B)/wrong/strings.o: src/store/types/strings.c $(B)/flags
 	$(call compile,$(CC) $(CPPFLAGS) $(CFLAGS) -Dstore_set=right_set)

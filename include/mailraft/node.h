@@ -155,8 +155,7 @@ enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void 
  * on. A snapshot may be loaded at any time, too, and the read must not see half of it. So restore must build the new
  * state apart, and swap it in with the last portion, or else readers must wait from the first portion to the last.
  *
- * Writes nothing to the log. Never UNCERTAIN. REFUSED only at a follower whose leader has a library before 0.4, or a
- * format_max below 4. */
+ * Writes nothing to the log. Never UNCERTAIN. */
 enum mailraft_outcome mailraft_node_barrier(struct mailraft_node *node, int timeout_ms, struct mailraft_error *err);
 
 /* ---- Many proposals from one thread ---- */
@@ -188,8 +187,7 @@ struct mailraft_receipt {
  * Pressure:  a submission waits in this node until the leader's machine can probably answer it in time. If its time
  *            ends there, it is NOT_EXECUTED. Once the machine is known to be slow, BUSY_ERROR also comes if the
  *            earlier submissions need more than half of timeout_ms.
- * Trials:    each change between commands with and without a trial may cost a commit. While a member has version 0.4 or
- *            a format_max below 5, a follower whose machine has needs_trial sends one submission at a time. */
+ * Trials:    each change between commands with and without a trial may cost a commit. */
 bool mailraft_node_submit(struct mailraft_node *node, const void *request, size_t size, int timeout_ms, void *tag,
                           struct mailraft_error *err);
 

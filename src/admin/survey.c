@@ -321,7 +321,7 @@ static bool begins_with(const char *text, const char *start)
     return strncmp(text, start, strlen(start)) == 0;
 }
 
-/* Returns the role that a node takes with this note of its diary, or NULL. Version 0.1 has the same texts. */
+/* Returns the role that a node takes with this note of its diary, or NULL. */
 static const char *role_after(const struct note *note, raft_id id)
 {
     if (note->kind == NOTE_LEADER)

@@ -4,7 +4,7 @@
  * The browser talks to one node only. Each request for /cluster makes that node's server ask the other members for
  * their reports (base/board.h) during the next seconds. The request is answered at once, from the reports so far.
  *
- * Format:    a member's figures are a JSON object, so that other versions can add fields. Version 0.1 sends none.
+ * Format:    a member's figures are a JSON object, so that other versions can add fields.
  * Threads:   a struct survey belongs to the admin's thread. The server's thread writes this node's figures. Any thread
  *            may call survey_put(). */
 #ifndef ADMIN_SURVEY_H

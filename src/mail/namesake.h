@@ -2,7 +2,7 @@
  *
  * Such a connection is refused. But if both hellos on the urgent channel have a stance, both ends first prove who they
  * are, as members do (handshake.h). Then each one reports the other's stance to its server. So a stranger without the
- * secret or the certificate has no effect, and neither has an older program. */
+ * secret or the certificate has no effect. */
 #ifndef MAIL_NAMESAKE_H
 #define MAIL_NAMESAKE_H
 

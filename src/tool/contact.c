@@ -440,7 +440,7 @@ static bool is_mailraft(struct remote *remote)
     return false;
 }
 
-/* A user may lack the right to INFO, and nodes before version 0.4 do not name their cluster there. */
+/* A user may lack the right to INFO. */
 static bool check_server(struct contact *contact)
 {
     struct remote *remote = &contact->remote;

@@ -142,8 +142,6 @@ def no_budget_is_dropped_in_silence():
 
 
 def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
-    configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb:volatile-lru", feature_level_max=7)
-    refused(2, "feature_level_max of at least 8", "1.json")
     configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb:volatile-lru")
     run_nodes(1, 2, 3)
     cache, jobs = member(id := follower(), db=1), member(id)

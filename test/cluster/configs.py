@@ -48,7 +48,7 @@ def names_in(page, heading):
 
 def v1_3_makes_the_same_of_json_configs():
     accepted = 0
-    for path in [*names_in("settings.md", "## Cluster membership"), "unknown"]:
+    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - {"feature_level_max"}:
         for value in JSON_VALUES:
             settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
             outer, _, inner = path.partition(".")
@@ -61,7 +61,7 @@ def v1_3_makes_the_same_of_json_configs():
 def v1_3_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     accepted = 0
-    for name in set(names) - {"list-all-clients"}:  # its default differs
+    for name in set(names) - {"list-all-clients", "feature-level-max"}:  # a default and a range differ
         for value in REDIS_VALUES:
             Path("redis.conf").write_text(f"{name} {value or repr('')}\n")
             accepted += assert_alike("redis.conf")
@@ -140,15 +140,6 @@ def check_growth(configs):
     assert [each["listen"].get("unix") for each in configs] == [str(Path("socket").resolve()), None, None]
     assert [each["data_dir"] for each in configs] == [str(Path("mailraft-data").resolve()), "data", "data"]
     assert configs[0]["max_memory_bytes"] == str(900 << 20)
-
-
-def v1_1_grows_with_its_settings():
-    Path("redis.conf").write_text(CONF + "enable-debug-command local\n")
-    start_release("redis.conf", program=SOURCE / os.environ["MAILRAFTD_f7ae1d43"])
-    made, configs = grow()
-    check_growth(configs)
-    assert "debug_commands" not in configs[0]
-    assert "older than 1.2" in str(made["warnings"])
 
 
 def a_lone_node_grows_with_its_settings():

@@ -9,7 +9,6 @@ TestSuite(configs, .timeout = 300);
 SCRIPTED(v1_3_makes_the_same_of_json_configs, NEEDS("the last release"))
 SCRIPTED(v1_3_makes_the_same_of_directives, NEEDS("the last release"))
 SCRIPTED(v1_3_answers_config_alike, NEEDS("the last release"))
-SCRIPTED(v1_1_grows_with_its_settings, NEEDS("a release"))
 SCRIPTED(a_lone_node_grows_with_its_settings, IS_SLOW)
 SCRIPTED(a_restart_in_a_grown_cluster_keeps_the_values_of_config_set, IS_SLOW)
 SCRIPTED(a_json_config_grows_with_its_settings, IS_SLOW)

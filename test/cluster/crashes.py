@@ -233,7 +233,6 @@ def a_folder_that_lacks_or_has_applied_the_entry_is_refused():
     for entry in (index, ""), (index, "0"), (index, "1:1"):
         assert "such as 4711:3" in refusal(2, *recipe("mailraft-data", *entry))
     assert "--backup FILE" in refusal(2, "--history", "mailraft-data", "--committed", f"{index}:{term}")
-    assert run("--c", "--port", "1").returncode == 0, "the abbreviation of --check still works"
     node = start()
     assert client().get("fatal") == "1" and client().save()
     stop(node)

@@ -10,7 +10,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from lib.daemon import (MAILRAFTD, REDIS_7, SOURCE, client, error_of, main, port_of, refused, run, start, start_redis,
+from lib.daemon import (MAILRAFTD, REDIS_7, client, error_of, main, port_of, refused, run, start, start_redis,
                         stop, stop_redis)
 from lib.memory import MIB, bytes_of
 from lib.tool import tool
@@ -202,18 +202,6 @@ def a_dump_is_renewed_after_an_hour():
     DUMP.write_bytes(USERS)  # the warning shows that the node has looked at the dump
     wait_for("the warning", lambda: "another program has changed" in said())
     assert info("saves") == 0
-
-
-def v1_0_has_left_an_outdated_dump_which_is_renewed_at_once():
-    DUMP.write_bytes(USERS)
-    os.utime(DUMP, (1e9, 1e9))
-    node = spawn(SOURCE / os.environ["MAILRAFTD_5f9a9dd1"], log="out")
-    wait_for("the node", client().ping)
-    assert client().incr("orders") == 2 and client().save()
-    stop(node)
-    start()
-    wait_for("the renewal", lambda: "Wrote the dump" in said())
-    assert restored() == 2 and kept() == [USERS]
 
 
 def no_dump_of_the_user_is_lost():

@@ -449,16 +449,6 @@ Test(embedded, behind_a_barrier_the_own_machine_has_every_acknowledged_write)
     finish();
 }
 
-Test(embedded, a_barrier_at_a_follower_is_refused_if_the_leader_is_held_back)
-{
-    cluster = cluster_new(2, STEADY ",\"format_max\":3");
-    int leader = open_all(2);
-    assert_done(mailraft_node_barrier(hosts[leader].node, WAIT_MS, &err));
-    cr_assert_eq(mailraft_node_barrier(hosts[3 - leader].node, WAIT_MS, &err), MAILRAFT_OUTCOME_REFUSED);
-    assert_error(&MAILRAFT_REQUEST_ERROR, "format_max below 4");
-    finish();
-}
-
 Test(embedded, a_leader_says_when_it_has_caught_up_but_calls_back_only_if_asked)
 {
     cluster = cluster_new(1, STEADY);
@@ -600,28 +590,6 @@ static bool has_text(const char *path, const char *text)
     bool found = fread(content, 1, sizeof content - 1, file) > 0 && strstr(content, text) != NULL;
     fclose(file);
     return found;
-}
-
-Test(embedded, format_max_holds_the_format_of_an_older_library_until_it_is_removed)
-{
-    char config[CLUSTER_PATH_MAX], log[CLUSTER_PATH_MAX];
-    cluster = cluster_new(1, "\"format_max\":2");
-    open_all(1);
-    assert_done(mailraft_node_propose(hosts[1].node, "add", 3, WAIT_MS, NULL, &err));
-    close_node(1);
-
-    cluster_write_configs(cluster, NULL);
-    cluster_path(cluster, "node1.json", config);
-    cluster_path(cluster, "state.log", log);
-    int log_fd = open(log, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    const struct mailraft_options options = {
-        .size = sizeof options, .config_path = config, .machine = &hosts[1].machine, .log_fd = log_fd};
-    struct mailraft_node *node = mailraft_node_open(&options, &err);
-    cr_assert_not_null(node, "%s", err.message);
-    AWAIT(has_text(log, "Raising the format of the log format=6 from=2"));
-    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
-    close(log_fd);
-    finish();
 }
 
 /* Opens a lone node with this machine, which logs to a file. */
@@ -799,6 +767,7 @@ Test(embedded, opening_returns_what_is_wrong)
     assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"max_clients\":1")), "max_clients: unknown setting");
     assert_refused(OPTIONS(.config_text = TEXT("node.invalid", ""), .id = 1), "cluster.secret: is missing");
     assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"feature_level_max\":2"), .id = 1), "level 1");
+    assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"format_max\":5"), .id = 1), "stop all nodes");
     cr_assert_null(mailraft_node_open(&OPTIONS(.config_text = good, .id = 1), &err));
     assert_error(&MAILRAFT_ERROR, "/dev/null");
 

@@ -160,33 +160,13 @@ def upgrade_the_counter(released):
     assert_mailraftd_refuses("--force-new-cluster", "--yes")
 
 
-def v0_3_has_built_a_program_that_runs_with_this_library():
-    upgrade_the_counter(library_of("9e989cb7"))
-
-
-def v0_4_has_built_a_program_that_runs_with_this_library():
-    upgrade_the_counter(library_of("9fef401d"))
-
-
-def v1_0_has_built_a_program_that_runs_with_this_library():
-    upgrade_the_counter(library_of("5f9a9dd1"))
-
-
-def v1_1_has_built_a_program_that_runs_with_this_library():
-    upgrade_the_counter(library_of("f7ae1d43"))
-
-
-def v1_2_has_built_a_program_that_runs_with_this_library():
-    upgrade_the_counter(library_of("41c6272d"))
-
-
 def v1_3_has_built_a_program_that_runs_with_this_library():
     upgrade_the_counter(library_of("413732bc"))
 
 
-def go_back_and_restore(released, **settings):
+def go_back_and_restore(released):
     build_with(released, released / "examples/kv.c", "kv")
-    configure(**settings)
+    configure()
     start("./kv", 1, 2, 3, library=released)
     assert [ask(id, "get key0") for id in nodes] == [["key0 = (none)"]] * 3
     set_all(1, "saved")
@@ -205,22 +185,6 @@ def go_back_and_restore(released, **settings):
     regrow(1)
     assert_all(3, "saved")
     stop(1, 2, 3)
-
-
-def v0_4_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    go_back_and_restore(library_of("9fef401d"), format_max=4)
-
-
-def v1_0_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    go_back_and_restore(library_of("5f9a9dd1"), format_max=5)
-
-
-def v1_1_comes_back_while_its_format_is_held_and_its_backup_is_restored():
-    go_back_and_restore(library_of("f7ae1d43"), format_max=6)
-
-
-def v1_2_comes_back_without_a_setting_and_its_backup_is_restored():
-    go_back_and_restore(library_of("41c6272d"))
 
 
 def v1_3_comes_back_without_a_setting_and_its_backup_is_restored():

@@ -109,7 +109,7 @@ def power_cuts_lose_no_acknowledged_write():
             subprocess.run(["umount", "disk"], check=True)
             mount()
             Path("log1").unlink()
-            start(SOURCE / os.environ["MAILRAFTD_41c6272d"] if cut == POWER_CUTS - 1 else MAILRAFTD)
+            start(SOURCE / os.environ["MAILRAFTD_413732bc"] if cut == POWER_CUTS - 1 else MAILRAFTD)
             check(acknowledged)
 
 

@@ -36,36 +36,6 @@ Test(history, holds_every_moment_while_its_files_are_repacked)
     repack_and_read("MAILRAFTD", FEATURE_HIGHEST);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_2, NEEDS("a release"))
-{
-    repack_and_read("MAILRAFTD_c5c7137e", 5);
-}
-
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_3, NEEDS("a release"))
-{
-    repack_and_read("MAILRAFTD_9e989cb7", 6);
-}
-
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v0_4, NEEDS("a release"))
-{
-    repack_and_read("MAILRAFTD_9fef401d", 7);
-}
-
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_0, NEEDS("a release"))
-{
-    repack_and_read("MAILRAFTD_5f9a9dd1", 8);
-}
-
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_1, NEEDS("a release"))
-{
-    repack_and_read("MAILRAFTD_f7ae1d43", 9);
-}
-
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_2, NEEDS("a release"))
-{
-    repack_and_read("MAILRAFTD_41c6272d", 9);
-}
-
 Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_3, NEEDS("a release"))
 {
     repack_and_read("MAILRAFTD_413732bc", 10);

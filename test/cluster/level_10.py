@@ -2,7 +2,6 @@
 import hashlib
 import itertools
 import json
-import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -10,7 +9,7 @@ from pathlib import Path
 from lib.daemon import SOURCE, client, error_of, main, port_of, refused, start, stop
 from lib.nodes import configure, error_of as failure_of, follower, leader, member, metric, run_nodes
 from lib.tool import config, init, run_nodes as run_nodes_of_init, tool
-from processes import WAIT_S, kill, launch, nodes, wait_for
+from processes import WAIT_S, kill, nodes, wait_for
 
 POP = "local job = redis.call('LPOP', KEYS[1]) "
 POP_AND_RAISE = POP + "error('cannot decode ' .. job)"
@@ -129,18 +128,16 @@ def level_9_rejects_keep():
     assert client().config_set("script-errors", "undo") and policy_of(client()) == "undo" and not keeps_pop(client())
 
 
-def v1_2_delays_keep_until_it_is_upgraded():
+def a_new_cluster_serves_at_level_9_while_a_member_is_absent():
+    refused(2, "needs at least 9. Take a backup, stop all nodes", "--feature-level-max", "8")
     configure(3, script_errors="keep", election_timeout_ms=None)
-    settings = json.loads(Path("3.json").read_text())
-    del settings["script_errors"]
-    Path("3.json").write_text(json.dumps(settings))
-    launch(3, SOURCE / os.environ["MAILRAFTD_41c6272d"], "3.json")
+    for path in map(Path, ("1.json", "2.json", "3.json")):
+        settings = json.loads(path.read_text())
+        settings["cluster"]["birth"] = "majority"
+        path.write_text(json.dumps(settings))
     run_nodes(1, 2)
-    await_level(9)
-    member(1).execute_command("RAFT", "TRANSFER", 1)
-    assert not keeps_pop(member(3)) and not keeps_pop(member(2)) and metric(2, ROLLBACKS) == 1
-    assert member(3).info("commandstats")["cmdstat_lpop"]["calls"] == 1, "1.2 still reads the rest of the transcript"
-    kill(3)
+    assert member(2).lpush("jobs", "first") == 1 and member(2).info("raft")["raft_feature_level"] == 9
+    assert not keeps_pop(member(2))
     run_nodes(3)
     wait_for("the setting", lambda: policy_of(member(3)) == "keep")
     assert keeps_pop(member(3))

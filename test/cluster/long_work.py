@@ -96,12 +96,6 @@ def a_script_that_keeps_writing_outlasts_the_timeouts_and_is_only_a_pause():
     assert log_of(first).count("A slow script holds up all clients sha=") == 1
 
 
-def a_script_gets_no_more_time_while_the_cluster_is_held_at_level_7():
-    start(feature_level_max=7, machine_stall_ms=2000)
-    assert "script_timeout_ms is 1000" in error_of(member(1).eval, STEADY_SCRIPT, 0, 7)
-    assert not member(1).exists("tenths")
-
-
 def flood_until_unread(id):
     """Sends more writes than the node holds, over new connections. Returns the connections."""
     connections = [send(id, "PING") for _ in range(200)]

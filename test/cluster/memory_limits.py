@@ -4,7 +4,6 @@ The limit of a node is only a file that it reads, so the test measures what the 
 memory, plus the buffers of its sockets. Each load prints the peaks of all nodes, in MiB."""
 import contextlib
 import itertools
-import os
 import re
 import socket
 import subprocess
@@ -15,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 import redis
-from lib.daemon import MAILRAFTD, SOURCE, main
+from lib.daemon import MAILRAFTD, main
 from lib.memory import MIB, bytes_of
 from lib.nodes import configure, error_of, follower, leader, member, metric
 from processes import WAIT_S, error_text, kill, launch, nodes, wait_for
@@ -386,17 +385,6 @@ def after_a_start_with_less_memory_a_cache_evicts_and_its_budget_still_starts():
     assert not restart_with(1928, 1000) and not restart_with(1919, 995) and restart_with(308, 100)
 
 
-def v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk():
-    released = SOURCE / os.environ["MAILRAFTD_f7ae1d43"]
-    configure(3, max_memory_bytes=None, cache_databases="1=75mb")
-    run_limited(dict.fromkeys((1, 2, 3), 308), released)
-    for program, limit_mib in (released, 100), (MAILRAFTD, 16), (MAILRAFTD, 16), (released, 100):
-        kill(3)
-        run_limited({3: 128}, program)
-        wait_for(f"a limit of {limit_mib} MiB", lambda limit_mib=limit_mib: capacity() == limit_mib * MIB)
-        assert member(3, db=1).set("new", "v")
-
-
 def after_a_start_with_less_memory_other_data_stay_whole_and_cannot_grow():
     """A script that has begun with a deletion is not refused for short memory, so only the limit can stop it."""
     def grows():
@@ -461,12 +449,6 @@ def a_small_disk_takes_no_requests_of_32_mib():
     assert error_of(member(1).set, "large", b"v" * 8 * MIB).endswith(f"max_request_bytes is {8 * MIB}")
     kill(1)
     subprocess.run(["umount", "disk"], check=True)
-
-
-def a_cluster_with_a_way_back_keeps_the_former_limits():
-    start(4096, 4096, 4096, feature_level_max=7)
-    assert capacity() == (4096 - 424) * MIB // 5 * 2
-    assert error_of(member(1).set, "large", b"v" * 8 * MIB).endswith(f"max_request_bytes is {8 * MIB}")
 
 
 if __name__ == "__main__":

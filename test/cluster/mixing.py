@@ -1,12 +1,11 @@
 """mixing.py TEST - one connection mixes reads, transactions and scripts. It is run as lone.py is."""
-import os
 
 import memory_limits
 import redis
-from lib.daemon import SOURCE, main, port_of
+from lib.daemon import main, port_of
 from lib.memory import MIB
 from lib.nodes import configure, follower, leader, member, run_nodes
-from processes import WAIT_S, kill, launch, nodes, wait_for
+from processes import WAIT_S, nodes, wait_for
 
 ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"), ("EXEC",), ("GET", "n")]
 
@@ -32,19 +31,6 @@ def take(connection, count):
         except redis.ResponseError as error:
             answers.append(error)
     return answers
-
-
-def v1_0_leads_and_dies():
-    configure(3)
-    launch(1, SOURCE / os.environ["MAILRAFTD_5f9a9dd1"], "1.json")
-    run_nodes(2, 3)
-    wait_for("the transfer", lambda: leader() == 1 or not member(1).execute_command("RAFT TRANSFER", 1))
-    connection = connect(2)
-    send(connection, ROUND * 300)
-    for i in range(1, 301):
-        assert take(connection, 5) == [2 * i - 1, b"OK", b"QUEUED", [2 * i], b"%d" % (2 * i)]
-        if i == 100:
-            kill(1)
 
 
 def endless_scripts_of_others_cost_no_read_and_no_transaction():

@@ -10,12 +10,11 @@ ROUNDS = 200
 BUSY_CLIENTS = 6
 
 
-def count_hits_of_fresh_reads(**settings):
+def count_hits_of_fresh_reads():
     """Writes at each node in turn, and reads at all. Returns the hits of the leader, and those of the others."""
-    configure(3, heartbeat_ms=200, election_timeout_ms={"min": 1000, "max": 1500}, **settings)
+    configure(3, heartbeat_ms=200, election_timeout_ms={"min": 1000, "max": 1500})
     run_nodes(1, 2, 3)
     await_agreement()
-    wait_for("the level", lambda: all(member(id).info("raft")["raft_feature_level"] >= 6 for id in nodes))
     clients = [member(id) for id in nodes]
     for number in range(ROUNDS):
         clients[number % 3].set("key", number)
@@ -29,10 +28,6 @@ def count_hits_of_fresh_reads(**settings):
 def every_node_answers_its_own_clients_and_sees_the_last_write():
     at_leader, at_others = count_hits_of_fresh_reads()
     assert at_leader + sum(at_others) >= 3 * ROUNDS and min(at_others) > ROUNDS / 2, (at_leader, at_others)
-
-
-def the_leader_answers_all_while_the_cluster_is_held_back():
-    assert count_hits_of_fresh_reads(feature_level_max=6) == (3 * ROUNDS, [0, 0])
 
 
 def a_read_at_the_leader_takes_its_turn_while_the_applier_never_rests():

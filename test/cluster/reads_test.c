@@ -7,5 +7,4 @@ TestSuite(reads, .timeout = 300);
 #define SCRIPTED(...) ISOLATED_TEST(reads, "test/cluster/reads.py", __VA_ARGS__)
 
 SCRIPTED(every_node_answers_its_own_clients_and_sees_the_last_write)
-SCRIPTED(the_leader_answers_all_while_the_cluster_is_held_back, IS_SLOW)
 SCRIPTED(a_read_at_the_leader_takes_its_turn_while_the_applier_never_rests, IS_SLOW)

@@ -104,15 +104,5 @@ def a_redis_conf_sets_it_but_does_not_undo_config_set():
     await_patterns("")
 
 
-def a_cluster_with_a_way_back_refuses_patterns():
-    configure(1, feature_level_max=8, redeliver_pops="celery")
-    refused(2, "redeliver_pops: needs a feature_level_max of at least 9", "1.json")
-    configure(1, feature_level_max=8)
-    run_nodes(1)
-    assert "feature level" in error_of(member(1), "CONFIG", "SET", "redeliver-pops", "celery")
-    assert member(1).config_set("redeliver-pops", "")
-    assert member(1).config_get("redeliver-pops") == {"redeliver-pops": ""}
-
-
 if __name__ == "__main__":
     main(globals())

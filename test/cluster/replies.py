@@ -7,7 +7,7 @@ import subprocess
 from fnmatch import fnmatch
 from pathlib import Path
 
-from lib.daemon import CLIENTS, SOURCE, client, error_of, main, start, start_redis
+from lib.daemon import CLIENTS, SOURCE, client, main, start, start_redis
 from lib.nodes import configure, follower, leader, member, run_nodes
 from lib.talker import Talker
 from processes import WAIT_S, spawn, wait_for
@@ -351,11 +351,8 @@ def newer_commands_give_the_replies_and_the_events_of_redis():
         assert ours == real, (words, ours, real)
 
 
-def a_library_may_say_server_unless_older_members_must_load_it():
+def a_library_may_say_server():
     library = "#!lua name=v\nserver.register_function('f', function() return server.call('PING') end)"
-    configure(1, feature_level_max=7)
-    run_nodes(1)
-    assert "nonexistent global variable 'server'" in error_of(member(1), "FUNCTION", "LOAD", library)
     start()
     wait_for("the load", lambda: client().execute_command("FUNCTION", "LOAD", "REPLACE", library))
     assert client().execute_command("FCALL", "f", 0) == "PONG"

@@ -195,8 +195,9 @@ static void put_hello_of(raft_id sender, enum channel channel, uint64_t connecti
                          bool has_secret)
 {
     struct mailbox_settings settings;
-    struct hello hello = {.version_lowest = 1,
-                          .version_highest = 1,
+    struct hello hello = {.version_lowest = VERSION_LOWEST,
+                          .version_highest = VERSION_HIGHEST,
+                          .format_allowed = HELLO_FORMAT_LOWEST,
                           .sender = sender,
                           .receiver = 1,
                           .channel = channel,

@@ -126,20 +126,3 @@ Test(barriers, a_follower_that_gets_no_entries_waits_only_once)
     cr_assert(passes(sim, follower, HEARTBEAT_US));
     hands_close(sim);
 }
-
-static void with_last_release(struct node_settings *settings)
-{
-    settings->format_allowed = FORMAT_MARKS;
-}
-
-Test(barriers, only_the_leader_has_them_in_an_older_format)
-{
-    struct sim *sim = hands_open_with(1, 3, with_last_release);
-    raft_id leader = sim_leader(sim), follower = hands_next(leader, 1, 3);
-    hands_write(sim, leader, "add 1");
-    hands_lose(follower, leader, FORWARD);
-    cr_assert_not(passes(sim, follower, US));
-    cr_assert(passes(sim, leader, HEARTBEAT_US));
-    cr_assert_eq(hands_lost(), 0);
-    hands_close(sim);
-}

@@ -244,8 +244,3 @@ Test(caches, a_node_that_gets_no_entries_invalidates_all_keys)
 {
     keep_entries_away(FEATURE_HIGHEST);
 }
-
-Test(caches, a_node_that_gets_no_entries_invalidates_all_keys_at_the_first_feature_level)
-{
-    keep_entries_away(FEATURE_BASIS);
-}

@@ -51,6 +51,7 @@ Test(compact, keys_get_smaller_when_the_level_rises_and_both_forms_survive_snaps
         sim_configure(&settings, id, 3);
         settings.snapshot_log_bytes = 4000;
         settings.feature_allowed = id == 3 ? FEATURE_COMPACT - 1 : FEATURE_COMPACT;
+        settings.feature_served = FEATURE_COMPACT - 1; /* so that the nodes store what 0.3 did */
         sim_add_node(sim, &settings);
     }
     served_settle(sim);

@@ -33,7 +33,7 @@ static void with_a_large_cache(struct node_settings *settings)
 static void without_end_mark(struct node_settings *settings)
 {
     with_large_files(settings);
-    settings->format_allowed = FORMAT_HEALING;
+    settings->format_served = settings->format_allowed = FORMAT_HEALING;
 }
 
 static void with_small_files(struct node_settings *settings)

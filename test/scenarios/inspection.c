@@ -47,15 +47,8 @@ Test(inspection, client_list_has_all_members_that_answer_if_the_operator_wants_t
     start();
     cr_assert_eq(count_workers(follower), 1);
     cr_assert_str_eq(caller_ask(at[follower], "CONFIG SET list-all-clients yes"), "OK");
-    int64_t began_us = sim_now_us(sim);
     cr_assert_eq(count_workers(follower), 3);
     cr_assert_eq(count_workers(leader), 1);
-
-    struct server *server = sim_server(sim, follower);
-    server->peers[server_find(server, other)].hello.version_highest = 1;
-    cr_assert_eq(count_workers(follower), 2);
-    cr_assert_lt(sim_now_us(sim) - began_us, 200 * MS);
-    server->peers[server_find(server, other)].hello.version_highest = VERSION_DIARIES;
 
     sim_pause(sim, other);
     cr_assert_eq(count_workers(follower), 2);

@@ -459,23 +459,3 @@ Test(links, a_node_that_is_paused_or_has_a_slow_disk_has_no_stuck_links)
     assert_nothing_was_stuck(&scene);
     sim_free(scene.sim);
 }
-
-Test(links, an_older_program_gets_no_probes_and_is_never_called_stuck)
-{
-    struct sim *sim = sim_new(8);
-    sim_log_keep(sim);
-    sim_log_level(sim, LOG_DEBUG);
-    for (raft_id id = 1; id <= 3; id++) {
-        struct node_settings settings;
-        sim_configure(&settings, id, 3);
-        if (id == 3)
-            settings.feature_highest = settings.feature_allowed = FEATURE_ANSWERS;
-        sim_add_node(sim, &settings);
-    }
-    narrow(sim, 1, 3, channels_of(CHANNEL_BULK), 0);
-    sim_run_us(sim, RECOVERY_US);
-    cr_assert(sim_log_has(sim, 1, "SEND: to=2 type_of_message=LINK_PROBE"));
-    cr_assert_not(sim_log_has(sim, 1, "SEND: to=3 type_of_message=LINK_PROBE"));
-    cr_assert_not(sim_log_has(sim, 1, "A link is stuck"));
-    sim_free(sim);
-}

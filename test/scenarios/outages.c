@@ -318,7 +318,7 @@ Test(outages, neither_a_vote_nor_an_offset_has_the_time_of_an_entry_that_is_to_b
 
 /* ---- Pauses ---- */
 
-enum pause { IDLE, WITH_WRITE, VOTER_IS_BEHIND, OF_BOTH, OLD_FORMAT };
+enum pause { IDLE, WITH_WRITE, VOTER_IS_BEHIND, OF_BOTH };
 
 /* A follower is paused before the leader dies. It reads the leader's last messages much later, and wins. */
 static void win_after_a_pause(enum pause kind)
@@ -345,8 +345,6 @@ static void win_after_a_pause(enum pause kind)
     sim_resume(sim, third);
     sim_run_us(sim, 20 * MS);
     sim_kill(sim, old);
-    if (kind == OLD_FORMAT)
-        sim_server(sim, paused)->format = FORMAT_SIZES;
     cr_assert(sim_run_until_leader(sim, 5 * SECOND));
     cr_assert_eq(sim_leader(sim), paused);
 }
@@ -364,12 +362,10 @@ Test(outages, a_winner_that_was_paused_takes_the_time_of_a_voter_that_has_kept_r
 
 Test(outages, a_winner_that_was_paused_warns_if_no_voter_can_be_trusted)
 {
-    for (enum pause kind = OF_BOTH; kind <= OLD_FORMAT; kind++) {
-        win_after_a_pause(kind);
-        cr_assert_gt(delay_us(), OUTAGE_US - SKEW_US);
-        cr_assert(sim_log_has(sim, sim_leader(sim), "may expire late"));
-        sim_free(sim);
-    }
+    win_after_a_pause(OF_BOTH);
+    cr_assert_gt(delay_us(), OUTAGE_US - SKEW_US);
+    cr_assert(sim_log_has(sim, sim_leader(sim), "may expire late"));
+    sim_free(sim);
 }
 
 /* With a replay, the node that was away gets the entries by a rescue, and wins. */

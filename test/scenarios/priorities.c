@@ -323,25 +323,6 @@ Test(priorities, a_voter_that_answers_too_late_gets_no_lead_in_an_idle_cluster)
     sim_free(sim);
 }
 
-Test(priorities, no_proof_is_tried_while_a_member_takes_no_probes)
-{
-    struct sim *sim = sim_new(1);
-    struct node_settings settings;
-    sim_serve(sim, SECOND);
-    sim_configure(&settings, 3, 3);
-    settings.feature_highest = settings.feature_allowed = FEATURE_ANSWERS;
-    settings.election_timeout_max_us = INT64_C(60) * SECOND;
-    sim_add_node(sim, &settings);
-    add_node(sim, 2, 3, 0);
-    cr_assert(comes_to_lead(sim, 2, WAIT_US));
-    add_node(sim, 1, 3, 100);
-    assert_leader_stays(sim, 2 * WAIT_US);
-    cr_assert_not(sim_server(sim, 1)->probing.wants_padding);
-    sim_kill(sim, 3);
-    cr_assert(comes_to_lead(sim, 1, PROOF_US));
-    sim_free(sim);
-}
-
 /* ---- Distances ---- */
 
 #define ROUND_TRIP_US (INT64_C(20) * MS)

@@ -169,31 +169,6 @@ Test(waiting, a_poll_takes_two_entries_and_its_end_two_more)
     finish();
 }
 
-static void stay_at_level_5(struct node_settings *settings)
-{
-    if (settings->id == 3)
-        settings->feature_allowed = FEATURE_ANSWERS;
-}
-
-Test(waiting, clients_carry_over_when_the_level_rises)
-{
-    begin(stay_at_level_5);
-    wait_at(1);
-    wait_at(2);
-    cr_assert_geq(entries_within(10 * SECOND), 70);
-    sim_kill(sim, 3);
-    sim_machine(sim, 3)->settings.feature_allowed = FEATURE_QUIET;
-    sim_restart(sim, 3);
-    for (int i = 0; i < 100; i++) {
-        served_settle(sim);
-        expect("PUBSUB NUMSUB c", "[\"c\", 2]");
-        sim_run_us(sim, 50 * MS);
-    }
-    cr_assert_eq(entries_within(60 * SECOND), 0);
-    serve_all();
-    finish();
-}
-
 static void fill_disks(bool full)
 {
     for (raft_id id = 1; id <= 3; id++)

@@ -380,40 +380,6 @@ Test(why, is_answered_after_a_long_time_without_a_leader)
     sim_free(sim);
 }
 
-Test(why, an_older_program_gets_no_question_and_no_laps)
-{
-    struct sim *sim = served_cluster(1, 3);
-    raft_id leader = sim_leader(sim), other = leader % 3 + 1;
-    struct server *server = sim_server(sim, leader);
-    struct caller *at_leader = caller_open(sim, leader), *at_other = caller_open(sim, other);
-    caller_ask(at_other, "CONFIG SET slowlog-log-slower-than 0");
-    for (uint32_t version = 1; version <= VERSION_DIARIES; version++) {
-        server->peers[server_find(server, other)].hello.version_highest = version;
-        cr_assert_str_eq(caller_ask(at_other, "SET a 1"), "OK");
-        cr_assert(says(caller_ask(at_other, "SLOWLOG GET 1"), "disk=") == (version == VERSION_DIARIES));
-        cr_assert(says(caller_ask(at_leader, "RAFT WHY"), "No answer") == (version < VERSION_DIARIES));
-    }
-    caller_close(at_other);
-    caller_close(at_leader);
-    sim_free(sim);
-}
-
-Test(why, a_member_of_1_0_gets_no_time_of_a_run)
-{
-    struct sim *sim = served_cluster(1, 3);
-    raft_id leader = sim_leader(sim), other = leader % 3 + 1;
-    struct server *server = sim_server(sim, leader);
-    struct caller *caller = caller_open(sim, other);
-    caller_ask(caller, "CONFIG SET slowlog-log-slower-than 1");
-    for (uint32_t version = VERSION_CREDENTIALS; version <= VERSION_RUN_TIMES; version++) {
-        server->peers[server_find(server, other)].hello.version_highest = version;
-        cr_assert_str_eq(caller_ask(caller, "EVAL return(1) 0"), "1");
-        cr_assert(says(caller_ask(caller, "SLOWLOG GET 1"), "run=") == (version == VERSION_RUN_TIMES));
-    }
-    caller_close(caller);
-    sim_free(sim);
-}
-
 Test(why, each_node_counts_the_changes_that_it_sees)
 {
     static struct board boards[4];
@@ -453,8 +419,8 @@ static const char *take_figures(struct board *board, int slot)
     struct member_report *report = atomic_exchange(&board->reports[slot], NULL);
     if (report == NULL)
         return "no report";
-    snprintf(figures, sizeof figures, "%s", report->response.with_figures ? (char *)report->bytes : "only a diary");
-    size_t skipped = report->response.with_figures ? strlen(figures) + 1 : 0;
+    snprintf(figures, sizeof figures, "%s", (char *)report->bytes);
+    size_t skipped = strlen(figures) + 1;
     struct diary diary = {.count = 0};
     cr_assert(diary_read(&diary, 0,
                          &(struct mailraft_buffer){.bytes = report->bytes + skipped, .size = report->size - skipped}));
@@ -487,16 +453,6 @@ Test(why, a_node_gathers_reports_only_while_they_are_wanted)
     board.reports_wanted_until_us = INT64_MAX;
     cr_assert(says(caller_ask(caller, "RAFT WHY"), "was elected"));
     cr_assert_str_eq(take_figures(&board, leader - 1), "no report");
-
-    /* An older member ignores the wish for figures, and repeats the round. */
-    struct server *server = sim_server(sim, home);
-    struct letter older = {.message = {.type_of_message = RESPONSE_DIARY,
-                                       .server_id = third,
-                                       .round = (uint64_t)(server->publishing.reports_us - REPORT_PERIOD_US)}};
-    diary_write(&sim_server(sim, third)->diary, sim_server(sim, third)->now_us, &older.large);
-    publish_report(server, &older);
-    buffer_fini(&older.large);
-    cr_assert_str_eq(take_figures(&board, third - 1), "only a diary");
     caller_close(caller);
     memory_free(board.status);
     sim_free(sim);

@@ -195,11 +195,6 @@ static int64_t path_occupy(const struct sim *sim, struct path *path, const struc
 /* Lets a parcel arrive whose last byte leaves at this time. Takes the parcel. */
 static void path_deliver(struct sim *sim, struct path *path, struct parcel *parcel, int64_t left_us)
 {
-    if (parcel->message.type_of_message == LINK_PROBE &&
-        network_version(path->to->settings.feature_highest) < VERSION_PROBES) {
-        free(parcel); /* it was sent before a downgrade, and the older program would close the connection */
-        return;
-    }
     struct delivery *delivery = delivery_new(path->to, path->to_life, LETTER_MESSAGE, &path->link);
     int64_t due_us = latest(left_us + path_draw_delay(sim), not_before_us(sim, path, parcel));
 

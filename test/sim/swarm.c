@@ -435,7 +435,7 @@ static bool settings_are_known(struct sim *sim, void *context)
         if (configuration->memory_bytes_max[i] != settings->memory_bytes_max)
             return false;
     }
-    return configuration->feature_level == level && configuration->lease_us == (level >= FEATURE_TYPES ? lease_us : 0);
+    return configuration->feature_level == level && configuration->lease_us == lease_us;
 }
 
 /* The nodes that were left out come back. They must not depose the leader (dissertation, section 9.6). */
@@ -672,7 +672,7 @@ static void check_half_broken(struct swarm *swarm)
     struct machine *victim = sim_machine(sim, draw_node(swarm));
     bool is_one_link = victim->id != leader && sim_flip_coin();
 
-    if (ids_count(sim->lineup.voters) < 3 || !is_member(sim, victim->position) || !narrows_can_be_found(sim))
+    if (ids_count(sim->lineup.voters) < 3 || !is_member(sim, victim->position))
         return;
     sim_trace(sim, "the links of node %d half work", victim->id);
     narrows_begin(sim, victim->id, is_one_link ? leader : NO_ONE);

@@ -61,10 +61,6 @@
 {{- fail "settings.tls needs tls.secretName." }}
 {{- end }}
 {{- $settings := include "mailraft.settings" . | fromJson }}
-{{- if and $settings.redeliver_pops (lt (int ($settings.feature_level_max | default 9)) 9) }}
-{{- fail (print "queues and settings.redeliver_pops need a settings.feature_level_max of at least 9. To run "
-    "without job redelivery until then, set settings.redeliver_pops=\"\".") }}
-{{- end }}
 {{- if and (eq ($settings.script_errors | default "undo") "keep") (lt (int ($settings.feature_level_max | default 10)) 10) }}
 {{- fail "settings.script_errors=keep needs a settings.feature_level_max of at least 10." }}
 {{- end }}

@@ -1,8 +1,8 @@
 /* errand.h - requests that the sessions send to the store on behalf of the node, not of a client.
  *
  * The store knows the blocked clients and the subscriptions of each node. It forgets them if the node is silent for
- * STORE_LEASE_MS, so the node repeats an errand while it has any. From FEATURE_QUIET on, the leader logs no errand
- * that only renews (store/waiting/leases.h). One errand of each kind is in flight at a time.
+ * STORE_LEASE_MS, so the node repeats an errand while it has any. The leader logs no errand that only renews
+ * (store/waiting/leases.h). One errand of each kind is in flight at a time.
  *
  * Reminders: a busy leader may answer an errand late, while it goes on logging. Meanwhile the node sends *reminders*,
  *            which only renew the lease. They overtake the requests of clients, and nothing depends on their outcome.

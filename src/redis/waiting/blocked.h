@@ -7,7 +7,7 @@
  * (receipts.h). If the client blocks again at once, its next command says that instead.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
- * Timeouts:  from FEATURE_TIMEOUTS on, one errand ends all commands whose time is over. Its rate is limited,
+ * Timeouts:  one errand ends all commands whose time is over. Its rate is limited,
  *            so that thousands of idle workers cause few entries and syncs. A timeout is late only if another one came
  *            just before, and then by a small part of its length. A short timeout never waits for an errand.
  * Disks:     if the leader refuses to repeat a command because the disks are full, the command may have run already.

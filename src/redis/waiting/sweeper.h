@@ -1,7 +1,6 @@
 /* sweeper.h - the leader's errand that ends the leases of silent nodes (store/waiting/leases.h).
  *
- * The sweeper asks the store at least twice a second which lease is over, and logs its end. Below FEATURE_QUIET the
- * store refuses the question, because leases expire by themselves there.
+ * The sweeper asks the store at least twice a second which lease is over, and logs its end.
  *
  * Terms:     an end is sent once, and only in the term of its check. A node may have renewed with another leader since.
  * Threads:   the clients' thread. */

@@ -9,8 +9,7 @@
  *            except for a blocked one. An answer of this node itself, such as PONG, has the point of the newest entry
  *            that any client of this node may know of.
  * Reads:     a key is noted when the answer that has read it leaves. If it has changed since the read, it is
- *            invalidated instead (recent_changes.h). From FEATURE_READINGS on, the leader says which keys a script has
- *            read. Before, those in its KEYS count.
+ *            invalidated instead (recent_changes.h). The leader says which keys a script has read.
  * Lag:       an answer waits for the news for at most TRACKING_PATIENCE_US. Then the node *lags*, and no answer waits
  *            until it has caught up. Meanwhile each write of a tracker invalidates its whole cache.
  * Overdue:   an invalidation waits for answers no longer than that. If an older answer follows it, the client is

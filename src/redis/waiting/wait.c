@@ -3,8 +3,7 @@
  *
  * WAIT begins when all earlier requests are answered, because only then is the last write known. It asks the leader,
  * which answers when one more member has the write, or after REPLICAS_HOLD_US. So the newest number is at hand when the
- * time is over. An older leader answers at once, and is not asked more often for that. As in Redis, the first number is
- * the answer if WAIT is part of a transaction.
+ * time is over. As in Redis, the first number is the answer if WAIT is part of a transaction.
  *
  * WAITAOF numlocal numreplicas timeout does the same. Its first number is always 1, because an answered write is on the
  * disks of a majority. */

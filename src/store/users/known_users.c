@@ -159,7 +159,7 @@ bool known_users_read_file(struct known_users *known, void (*take)(void *context
 /* Puts the bulletin that brings the file up to date. */
 static void put_update(const struct known_users *known, const struct databases *databases, struct mailraft_buffer *out)
 {
-    if (known->version == 0) { /* in the format that version 0.2 reads, too */
+    if (known->version == 0) { /* there never was a user */
         bulletin_put_head((struct bulletin){.kind = BULLETIN_TEXT}, out);
     } else if (users_file_may_append(&known->file)) {
         bulletin_put_head(

@@ -31,7 +31,6 @@ UNDOING(a_small_history_keeps_a_flush_and_takes_large_entries)
 UNDOING(the_doctor_says_if_a_flush_could_not_be_undone)
 SCRIPTED(requests_of_32_mib_need_the_memory_of_all_members)
 SCRIPTED(a_small_disk_takes_no_requests_of_32_mib)
-SCRIPTED(a_cluster_with_a_way_back_keeps_the_former_limits)
 
 #define MIXING(...) ISOLATED_TEST(memory_limits, "test/cluster/mixing.py", __VA_ARGS__)
 

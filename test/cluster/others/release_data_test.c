@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/lib/serving.h"
 #include "store/feature.h"
@@ -107,8 +108,8 @@ static void set_address(json_object *member, const char *key, int port)
     json_object_object_add(member, key, json_object_new_string(address));
 }
 
-/* Changes a config of the archive: it gets the ports that this test has reserved, and a feature_level_max. */
-static void adapt_config(struct cluster *cluster, int id, int level_max)
+/* Changes a config of the archive: it gets the ports that this test has reserved. */
+static void adapt_config(struct cluster *cluster, int id)
 {
     char name[32], path[CLUSTER_PATH_MAX];
     snprintf(name, sizeof name, "node%d.json", id);
@@ -120,7 +121,6 @@ static void adapt_config(struct cluster *cluster, int id, int level_max)
         set_address(json_object_array_get_idx(members, (size_t)i), "peer", node->port);
         set_address(json_object_array_get_idx(members, (size_t)i), "client", node->client_port);
     }
-    json_object_object_add(config, "feature_level_max", json_object_new_int(level_max));
     cr_assert_eq(json_object_to_file(path, config), 0);
     json_object_put(config);
 }
@@ -140,14 +140,19 @@ static struct cluster *unpack(const struct archive *chosen)
     return cluster;
 }
 
-static void start_all(struct cluster *cluster, int level)
+static void start(struct cluster *cluster, int first, int end)
 {
-    for (int i = 0; i < VOTER_COUNT; i++) {
-        adapt_config(cluster, archive->voters[i], level);
+    for (int i = first; i < end; i++) {
+        adapt_config(cluster, archive->voters[i]);
         cluster_start_node(cluster, archive->voters[i], NULL);
     }
     cluster_settle(cluster);
-    serving_await_feature_level(cluster, level);
+}
+
+static void start_all(struct cluster *cluster)
+{
+    start(cluster, 0, VOTER_COUNT);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
 }
 
 static void kill_all(struct cluster *cluster)
@@ -263,29 +268,30 @@ static void check_rows(struct cluster *cluster)
 
 /* ---- Data folders ---- */
 
-/* Runs the nodes at the archive's level, at the highest one, and through restarts. Calls `check` at each stage. */
+/* Runs a majority, then all nodes, and then restarts them. Calls `check` at each stage with all nodes. */
 static void upgrade(struct cluster *cluster, void (*check)(struct cluster *cluster))
 {
-    start_all(cluster, archive->level);
-    check(cluster);
+    start(cluster, 0, 2);
+    check_rows_at(cluster, archive->rows, cluster, archive->voters[1]);
+    cr_assert_eq(serving_feature_level(cluster, archive->voters[1]), MAX(archive->level, FEATURE_SERVED));
 
-    kill_all(cluster);
-    start_all(cluster, FEATURE_HIGHEST);
+    start(cluster, 2, VOTER_COUNT);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
     check(cluster);
 
     /* The log now has entries of both levels, behind the old snapshot. */
     kill_all(cluster);
-    start_all(cluster, FEATURE_HIGHEST);
+    start_all(cluster);
     check(cluster);
 
     for (int i = 0; i < VOTER_COUNT; i++)
         assert_answer_of(cluster, archive->voters[i], "OK", "SAVE");
     kill_all(cluster);
-    start_all(cluster, FEATURE_HIGHEST);
+    start_all(cluster);
     check(cluster);
 }
 
-Test(release_data, of_3e199b5_is_whole_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_3e199b5_is_whole_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_3E199B5);
     upgrade(cluster, check_rows);
@@ -423,7 +429,7 @@ Test(release_data, the_history_of_413732bc_reaches_back_behind_its_snapshot)
 }
 
 /* In the end, a new snapshot has moved the release's own snapshot and log into the history. */
-Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_C5C7137E);
     upgrade(cluster, check_rows_users_and_history);
@@ -431,7 +437,7 @@ Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_its_own_level_
     cluster_free(cluster);
 }
 
-Test(release_data, of_9e989cb7_is_whole_with_users_and_history_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_9e989cb7_is_whole_with_users_and_history_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_9E989CB7);
     upgrade(cluster, check_rows_users_and_history);
@@ -439,7 +445,7 @@ Test(release_data, of_9e989cb7_is_whole_with_users_and_history_at_its_own_level_
     cluster_free(cluster);
 }
 
-Test(release_data, of_9fef401d_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_9fef401d_is_whole_with_its_cache_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_9FEF401D);
     upgrade(cluster, check_rows_users_and_history);
@@ -447,7 +453,7 @@ Test(release_data, of_9fef401d_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
-Test(release_data, of_5f9a9dd1_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_5f9a9dd1_is_whole_with_its_cache_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_5F9A9DD1);
     upgrade(cluster, check_rows_users_and_history);
@@ -455,7 +461,7 @@ Test(release_data, of_5f9a9dd1_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
-Test(release_data, of_f7ae1d43_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_f7ae1d43_is_whole_with_its_cache_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_F7AE1D43);
     upgrade(cluster, check_rows_users_and_history);
@@ -463,7 +469,7 @@ Test(release_data, of_f7ae1d43_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
-Test(release_data, of_41c6272d_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_41c6272d_is_whole_with_its_cache_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_41C6272D);
     upgrade(cluster, check_rows_users_and_history);
@@ -471,7 +477,7 @@ Test(release_data, of_41c6272d_is_whole_with_its_cache_at_its_own_level_at_the_h
     cluster_free(cluster);
 }
 
-Test(release_data, of_413732bc_is_whole_with_its_cache_at_its_own_level_at_the_highest_and_after_restarts)
+Test(release_data, of_413732bc_is_whole_with_its_cache_at_the_highest_level_and_after_restarts)
 {
     struct cluster *cluster = unpack(&OF_413732BC);
     upgrade(cluster, check_rows_users_and_history);

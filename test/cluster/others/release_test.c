@@ -1,12 +1,10 @@
-/* Clusters that change between today's program and the real program of an earlier release, while clients write and
- * wait. The Makefile builds those programs from the git history. */
+/* Clusters that change between today's program and the real program of the previous release, while clients write
+ * and wait. The Makefile builds that program from the git history. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/lib/isolated.h"
-#include "cluster/lib/damage.h"
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
@@ -26,17 +24,9 @@ TestSuite(release, NEEDS("earlier releases"));
 struct release {
     const char *program; /* the environment variable with its path */
     int level;
-    bool is_aligned; /* it writes aligned frames */
 };
 
-static const struct release V0_1 = {"MAILRAFTD_3e199b5", FEATURE_TYPES, false};
-static const struct release V0_2 = {"MAILRAFTD_c5c7137e", FEATURE_ANSWERS, true};
-static const struct release V0_3 = {"MAILRAFTD_9e989cb7", FEATURE_QUIET, true};
-static const struct release V0_4 = {"MAILRAFTD_9fef401d", FEATURE_EVICTION, true};
-static const struct release V1_0 = {"MAILRAFTD_5f9a9dd1", FEATURE_LONG_SCRIPTS, true};
-static const struct release V1_1 = {"MAILRAFTD_f7ae1d43", FEATURE_ATOMICITY, true};
-static const struct release V1_2 = {"MAILRAFTD_41c6272d", FEATURE_ATOMICITY, true};
-static const struct release V1_3 = {"MAILRAFTD_413732bc", FEATURE_SCRIPT_ERRORS, true};
+static const struct release V1_3 = {"MAILRAFTD_413732bc", FEATURE_SCRIPT_ERRORS};
 
 static const struct release *old; /* the one that this test has started */
 
@@ -48,11 +38,8 @@ static struct waiting {
     redisContext *subscriber, *worker; /* NULL: the node has none */
 } waiting[NODES + 1];
 
-/* Does nothing for a release in which a failover may cost a blocked client its answer. */
 static void begin_waiting(struct cluster *cluster, int id)
 {
-    if (old->level < FEATURE_ANSWERS)
-        return;
     waiting[id] = (struct waiting){serving_connect(cluster, id), serving_connect(cluster, id)};
     redisAppendCommand(waiting[id].worker, "BLPOP jobs%d 0", id);
     serving_flush(waiting[id].worker);
@@ -128,8 +115,6 @@ static struct cluster *start_old_cluster(const struct release *release)
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
     cluster_await_birth(cluster);
     serving_await_feature_level(cluster, old->level);
-    if (old->is_aligned)
-        damage_await_aligned(cluster);
     return cluster;
 }
 
@@ -210,54 +195,6 @@ static void finish(struct cluster *cluster, struct load *load, int id)
     cluster_free(cluster);
 }
 
-static void upgrade(const struct release *release)
-{
-    struct cluster *cluster = start_old_cluster(release);
-    struct load *load = start_clients(cluster);
-    for (int id = 1; id <= NODES; id++) {
-        cr_assert_eq(serving_feature_level(cluster, id), old->level);
-        replace(cluster, load, id, NEW);
-    }
-    serving_await_feature_level(cluster, FEATURE_HIGHEST);
-    let_each_lead(cluster);
-    finish(cluster, load, 1);
-}
-
-Test(release, v0_1_is_upgraded_node_by_node_and_keeps_every_acknowledged_write)
-{
-    upgrade(&V0_1);
-}
-
-Test(release, v0_2_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
-{
-    upgrade(&V0_2);
-}
-
-Test(release, v0_3_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
-{
-    upgrade(&V0_3);
-}
-
-Test(release, v0_4_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
-{
-    upgrade(&V0_4);
-}
-
-Test(release, v1_0_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
-{
-    upgrade(&V1_0);
-}
-
-Test(release, v1_1_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
-{
-    upgrade(&V1_1);
-}
-
-Test(release, v1_2_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
-{
-    upgrade(&V1_2);
-}
-
 static void replace_all_twice(struct cluster *cluster)
 {
     struct load *load = start_clients(cluster);
@@ -265,52 +202,9 @@ static void replace_all_twice(struct cluster *cluster)
         replace(cluster, load, id, NEW);
     for (int id = 1; id <= NODES; id++) {
         cr_assert_eq(serving_feature_level(cluster, id), old->level);
-        cr_assert_eq(damage_is_aligned(cluster, id), old->is_aligned);
         replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
-}
-
-static void upgrade_and_go_back(const struct release *release)
-{
-    struct cluster *cluster = start_old_cluster(release);
-    hold_level(cluster);
-    replace_all_twice(cluster);
-}
-
-Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V0_1);
-}
-
-Test(release, v0_2_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V0_2);
-}
-
-Test(release, v0_3_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V0_3);
-}
-
-Test(release, v0_4_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V0_4);
-}
-
-Test(release, v1_0_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V1_0);
-}
-
-Test(release, v1_1_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V1_1);
-}
-
-Test(release, v1_2_comes_back_node_by_node_while_one_node_holds_its_level)
-{
-    upgrade_and_go_back(&V1_2);
 }
 
 Test(release, v1_3_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
@@ -332,36 +226,6 @@ static void make_backups_in_a_row(const struct release *release)
     cluster_free(cluster);
 }
 
-Test(release, v0_2_makes_backups_in_a_row_from_a_node_of_today)
-{
-    make_backups_in_a_row(&V0_2);
-}
-
-Test(release, v0_3_makes_backups_in_a_row_from_a_node_of_today)
-{
-    make_backups_in_a_row(&V0_3);
-}
-
-Test(release, v0_4_makes_backups_in_a_row_from_a_node_of_today)
-{
-    make_backups_in_a_row(&V0_4);
-}
-
-Test(release, v1_0_makes_backups_in_a_row_from_a_node_of_today)
-{
-    make_backups_in_a_row(&V1_0);
-}
-
-Test(release, v1_1_makes_backups_in_a_row_from_a_node_of_today)
-{
-    make_backups_in_a_row(&V1_1);
-}
-
-Test(release, v1_2_makes_backups_in_a_row_from_a_node_of_today)
-{
-    make_backups_in_a_row(&V1_2);
-}
-
 Test(release, v1_3_makes_backups_in_a_row_from_a_node_of_today)
 {
     make_backups_in_a_row(&V1_3);
@@ -369,7 +233,7 @@ Test(release, v1_3_makes_backups_in_a_row_from_a_node_of_today)
 
 /* ---- Folders that the programs have laid out ---- */
 
-static const struct release TODAY = {NEW, FEATURE_HIGHEST, true};
+static const struct release TODAY = {NEW, FEATURE_HIGHEST};
 
 static void carry_between(const struct release *from, const struct release *to, const char *function)
 {
@@ -380,71 +244,6 @@ static void carry_between(const struct release *from, const struct release *to, 
     cluster_free(cluster);
     free(second);
     free(first);
-}
-
-static void carry_over(const struct release *release, const char *function)
-{
-    carry_between(release, &TODAY, function);
-}
-
-Test(release, v0_3_has_left_the_folder_of_a_lone_node_that_opens_whole)
-{
-    carry_over(&V0_3, "open_a_lone_node");
-}
-
-Test(release, v0_4_has_left_the_folder_of_a_lone_node_that_opens_whole)
-{
-    carry_over(&V0_4, "open_a_lone_node");
-}
-
-Test(release, v1_0_has_left_the_folder_of_a_lone_node_that_opens_whole)
-{
-    carry_over(&V1_0, "open_a_lone_node");
-}
-
-Test(release, v1_1_has_left_the_folder_of_a_lone_node_that_opens_whole)
-{
-    carry_over(&V1_1, "open_a_lone_node");
-}
-
-Test(release, v1_2_has_left_the_folder_of_a_lone_node_that_opens_whole)
-{
-    carry_over(&V1_2, "open_a_lone_node");
-}
-
-Test(release, v1_3_has_left_the_folder_of_a_lone_node_that_opens_whole)
-{
-    carry_over(&V1_3, "open_a_lone_node");
-}
-
-Test(release, v0_3_has_made_folders_with_init_that_run_and_grow)
-{
-    carry_over(&V0_3, "run_and_grow_the_folders_of_init");
-}
-
-Test(release, v0_4_has_made_folders_with_init_that_run_and_grow)
-{
-    carry_over(&V0_4, "run_and_grow_the_folders_of_init");
-}
-
-Test(release, v1_0_has_made_folders_with_init_that_run_and_grow)
-{
-    carry_over(&V1_0, "run_and_grow_the_folders_of_init");
-}
-
-Test(release, v1_1_has_made_folders_with_init_that_run_and_grow)
-{
-    carry_over(&V1_1, "run_and_grow_the_folders_of_init");
-}
-
-Test(release, v1_2_has_made_folders_with_init_that_run_and_grow)
-{
-    carry_over(&V1_2, "run_and_grow_the_folders_of_init");
-}
-
-Test(release, v1_3_has_made_folders_with_init_that_run_and_grow)
-{
-    carry_over(&V1_3, "run_and_grow_the_folders_of_init");
 }
 
 Test(release, v1_3_opens_the_folder_of_a_lone_node_of_today)
@@ -465,127 +264,6 @@ Test(release, v1_3_knows_each_setting_that_todays_init_writes)
 Test(release, v1_3_restores_a_backup_of_today)
 {
     carry_between(&TODAY, &V1_3, "restore_a_backup");
-}
-
-/* ---- Formats ---- */
-
-/* Restarts all nodes with another program, one after the other. */
-static void restart_all(struct cluster *cluster, const char *program)
-{
-    cluster->program = program;
-    for (int id = 1; id <= NODES; id++) {
-        cluster_stop(cluster, id);
-        cluster_start_node(cluster, id, NULL);
-        cluster_settle(cluster);
-    }
-}
-
-/* Stops a node whose log has only a few entries, and flips a bit in the first write. Returns the bit's offset. */
-static long stop_and_damage(struct cluster *cluster, int id, char path[CLUSTER_PATH_MAX])
-{
-    cluster_stop(cluster, id);
-    long offset = damage_find(damage_log_path(cluster, id, 1, path), "began");
-    damage_flip_bit(path, offset);
-    return offset;
-}
-
-Test(release, v0_1_keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_its_level)
-{
-    char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = start_old_cluster(&V0_1);
-    hold_level(cluster);
-    restart_all(cluster, NEW);
-    for (int id = 1; id <= NODES; id++) {
-        assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
-        assert_answer_of(cluster, id, "OK", "SET leader %d", id);
-    }
-    for (int id = 1; id <= NODES; id++) {
-        long offset = stop_and_damage(cluster, id, path);
-        cr_assert(!damage_is_aligned(cluster, id));
-        damage_assert_refused(cluster, id, " is damaged at offset ");
-        damage_flip_bit(path, offset);
-        cluster->program = old->program;
-        cluster_start_node(cluster, id, NULL);
-        cluster_settle(cluster);
-        assert_answer_of(cluster, id, "\"3\"", "GET leader");
-        cluster->program = NEW;
-    }
-    cluster_free(cluster);
-}
-
-Test(release, v0_1_has_written_frames_that_are_healed_after_the_upgrade)
-{
-    char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = start_old_cluster(&V0_1);
-    restart_all(cluster, NEW);
-    damage_await_aligned(cluster);
-    stop_and_damage(cluster, 1, path);
-    cluster_start_node(cluster, 1, NULL);
-    cluster_expect(cluster, 1, EVENT_HEALED);
-    assert_answer_of(cluster, 1, "OK", "RAFT TRANSFER 1");
-    assert_answer_of(cluster, 1, "2", "INCR began");
-    cluster_free(cluster);
-}
-
-/* Tries the old program on a node's folder, and then starts the new one again. */
-static void assert_old_program_refuses(struct cluster *cluster, int id)
-{
-    cluster_stop(cluster, id);
-    cluster->program = old->program;
-    damage_assert_refused(cluster, id, "written by a newer mailraft");
-    cluster->program = NEW;
-    cluster_start_node(cluster, id, NULL);
-    cluster_settle(cluster);
-}
-
-static void refuse_a_higher_level(const struct release *release)
-{
-    struct cluster *cluster = start_old_cluster(release);
-    restart_all(cluster, NEW);
-    damage_await_aligned(cluster);
-    serving_await_feature_level(cluster, FEATURE_HIGHEST);
-    struct load *load = load_start_with_scripts(cluster, NODES);
-    let_each_lead(cluster);
-    assert_old_program_refuses(cluster, 1); /* the level is only in the log */
-
-    assert_answer_of(cluster, 2, "OK", "SAVE");
-    assert_old_program_refuses(cluster, 2);
-    finish(cluster, load, 2);
-}
-
-Test(release, v0_1_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V0_1);
-}
-
-Test(release, v0_2_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V0_2);
-}
-
-Test(release, v0_3_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V0_3);
-}
-
-Test(release, v0_4_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V0_4);
-}
-
-Test(release, v1_0_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V1_0);
-}
-
-Test(release, v1_1_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V1_1);
-}
-
-Test(release, v1_2_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
-{
-    refuse_a_higher_level(&V1_2);
 }
 
 /* ---- Users ---- */
@@ -731,53 +409,7 @@ static void carry_users(const struct release *release)
     cluster_free(cluster);
 }
 
-Test(release, v0_2_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
-{
-    carry_users(&V0_2);
-}
-
-Test(release, v0_3_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
-{
-    carry_users(&V0_3);
-}
-
-Test(release, v0_4_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
-{
-    carry_users(&V0_4);
-}
-
-Test(release, v1_0_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
-{
-    carry_users(&V1_0);
-}
-
-Test(release, v1_1_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
-{
-    carry_users(&V1_1);
-}
-
-Test(release, v1_2_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
-{
-    carry_users(&V1_2);
-}
-
 Test(release, v1_3_has_stored_users_that_survive_the_upgrade_and_the_way_back)
 {
     carry_users(&V1_3);
-}
-
-Test(release, v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk)
-{
-    find_program(&V1_1);
-    isolated_run("test/cluster/memory_limits.py", "v1_1_comes_back_with_its_budgets_after_a_member_has_shrunk");
-}
-
-Test(release, v1_0_has_left_an_outdated_dump_which_is_renewed_at_once)
-{
-    isolated_run("test/cluster/dumps.py", "v1_0_has_left_an_outdated_dump_which_is_renewed_at_once");
-}
-
-Test(release, v1_0_leads_and_dies_under_a_connection_that_mixes_its_requests)
-{
-    isolated_run("test/cluster/mixing.py", "v1_0_leads_and_dies");
 }

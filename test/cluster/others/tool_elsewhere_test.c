@@ -1,36 +1,11 @@
-/* The program mailraft with nodes of an earlier release, and with the files and the port that it finds by default. */
+/* The program mailraft with the files and the port that it finds by default. */
 #include <string.h>
 #include <unistd.h>
 
 #include "cluster/lib/serving.h"
 #include "cluster/lib/tool_run.h"
 
-TestSuite(tool_elsewhere, NEEDS("root and a release"));
-
-Test(tool_elsewhere, runs_a_cluster_of_version_0_2_and_says_what_it_cannot_see)
-{
-    struct cluster *cluster = serving_new(3, TOLERANT);
-    cluster->program = "MAILRAFTD_c5c7137e";
-    for (int id = 1; id <= 3; id++)
-        cluster_start_node(cluster, id, NULL);
-    cluster_settle(cluster);
-    tool_await(cluster, 0, "Node 2 is now the leader.", "mailraft transfer 2 --config node1.json");
-    const char *report = tool_await(cluster, 4, "\n2     leader     ok ", "mailraft status --config node1.json");
-    cr_assert_not_null(strstr(report, "its version is older than 0.3"), "%s", report);
-    tool_await(cluster, 0, "RAFT TRANSFER",
-               "mailraft transfer 1 --config node1.json && mailraft why --config node1.json");
-    tool_await(cluster, 4, "UNSEEN   ports         Nodes 1, 2, 3",
-               "mailraft doctor --skip machines --config node1.json");
-
-    cluster_stop(cluster, 3);
-    cluster->program = "MAILRAFTD";
-    cluster_start_node(cluster, 3, NULL);
-    tool_await(cluster, 0, "All is well", "mailraft status --config node1.json");
-    tool_await(cluster, 3, "Nodes 1, 2: The nodes run different versions. The version here is older than 0.3.",
-               "mailraft doctor --config node1.json");
-    tool_expect(cluster, 0, "Node 1 has been removed.", "mailraft remove 1 --config node1.json");
-    cluster_free(cluster);
-}
+TestSuite(tool_elsewhere, NEEDS("root"));
 
 Test(tool_elsewhere, finds_the_config_and_the_id_of_the_package)
 {

@@ -11,7 +11,6 @@ void narrows_begin(struct sim *sim, raft_id id, raft_id peer);
 /* Returns how long the nodes may take to go on without such links. timeout_us: their longest election timeout. */
 int64_t narrows_recovery_us(int64_t timeout_us);
 
-bool narrows_can_be_found(const struct sim *sim);          /* no member runs a program that sends no probes */
 bool narrows_are_forgotten(struct sim *sim, void *unused); /* no member has a still or stuck link */
 
 #endif

@@ -33,6 +33,7 @@ struct sim *stage_open_with(struct node_settings *settings)
     static struct mailraft_machine machine;
     counter_init(&stage_counter);
     machine = counter_machine(&stage_counter);
+    settings->feature_served = settings->format_served = 0; /* the logs that tests make up have no CONFIG entry */
     if (settings->machine == NULL)
         settings->machine = &machine;
     struct sim *sim = sim_new(1);
@@ -264,6 +265,13 @@ void stage_ask_over(struct sim *sim, uint64_t view, enum letter_kind kind, uint6
 void stage_ask_command(struct sim *sim, uint64_t number, const char *request)
 {
     stage_ask_over(sim, stage_server(sim)->routing.view, LETTER_PROPOSE, number, request);
+}
+
+void stage_ask_once(struct sim *sim, uint64_t number, const char *command)
+{
+    struct letter *request = request_new(sim, LETTER_PROPOSE, command);
+    request->is_once = true;
+    ask(sim, request, stage_server(sim)->routing.view, number);
 }
 
 void stage_ask_query(struct sim *sim, uint64_t number, const char *query, bool behind)

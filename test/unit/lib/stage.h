@@ -65,6 +65,7 @@ void stage_propose_line(struct sim *sim, uint64_t number, const char *request);
  * raft/requests/route.h). The request is a command, a query, or the question how many other members have an entry on
  * disk. behind: the query must see all commands that were proposed before it. */
 void stage_ask_command(struct sim *sim, uint64_t number, const char *request);
+void stage_ask_once(struct sim *sim, uint64_t number, const char *command); /* it gets no tag, like SCRIPT KILL */
 void stage_ask_query(struct sim *sim, uint64_t number, const char *query, bool behind);
 void stage_ask_count(struct sim *sim, uint64_t number, raft_index index, uint64_t least);
 /* Does so with any view, even a wrong one. */

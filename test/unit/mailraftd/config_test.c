@@ -83,7 +83,6 @@ Test(config, a_config_with_only_the_required_settings_gets_the_defaults)
     cr_assert_eq(config->node.members.list[1].peer.port, 7102);
     cr_assert_eq(config->node.members.list[1].client.port, 0);
     cr_assert_eq(config->node.listen.port, 7101);
-    cr_assert_eq(config->node.lease_level, 4, "programs that know only lower levels refuse an entry with a lease");
     cr_assert_eq(config->service.clients.listen.port, 0);
     cr_assert_eq(config->node.election_timeout_min_us, 150000);
     cr_assert_eq(config->node.election_timeout_max_us, 300000);
@@ -139,15 +138,18 @@ Test(config, the_default_limit_follows_the_rule_of_the_manual)
     cr_assert_eq(memory_of(WITH(""), MIB, true), MIB, "the least that a config may say");
 }
 
+static size_t unguarded_limit(size_t bytes)
+{
+    struct config *config = read_good(WITH(""), 0);
+    sizing_fit(config, &(struct memory_limit){.bytes = bytes, .visible_bytes = bytes, .counts_addresses = true});
+    return config->node.memory_bytes_max;
+}
+
 Test(config, without_the_guard_the_data_may_take_two_fifths_of_the_memory_that_buffers_leave)
 {
     size_t buffers = (64 + 256 + 8 + 3 * 32) * MIB; /* requests, answers, the log's cache, and requests of 3 nodes */
-    cr_assert_eq(fitted(WITH(""), 1024 * MIB)->node.unguarded_bytes_max, (1024 * MIB - buffers) / 5 * 2);
-    cr_assert_eq(fitted(WITH(""), 256 * MIB)->node.unguarded_bytes_max, 32 * MIB, "buffers are hardly ever full");
-    struct config *config = read_good(WITH(""), 0);
-    sizing_fit(config,
-               &(struct memory_limit){.bytes = 1024 * MIB, .visible_bytes = 1024 * MIB, .counts_addresses = true});
-    cr_assert_eq(config->node.memory_bytes_max, config->node.unguarded_bytes_max);
+    cr_assert_eq(unguarded_limit(1024 * MIB), (1024 * MIB - buffers) / 5 * 2);
+    cr_assert_eq(unguarded_limit(256 * MIB), 32 * MIB, "buffers are hardly ever full");
 }
 
 static size_t resident_at(size_t memory, enum watermark mark)
@@ -174,14 +176,14 @@ static size_t figure_in_manual(const char *words, int column)
 Test(config, the_table_of_sizes_in_the_manual_is_true)
 {
     for (int column = 0; column < 3; column++) {
-        size_t memory = figure_in_manual("memory of the node", column);
+        size_t memory = figure_in_manual("memory of the node", column), unguarded = unguarded_limit(memory);
         const struct config *config = fitted(WITH(""), memory);
         size_t data = config->node.memory_bytes_max;
         const struct {
             const char *words;
             size_t bytes;
         } rows[] = {{"default of `max_memory_bytes`", data},
-                    {"under `ulimit -v`", config->node.unguarded_bytes_max},
+                    {"under `ulimit -v`", unguarded},
                     {"reserve for workers", store_with_reserve(data) - data},
                     {"unread replies", config->service.clients.output_total_max},
                     {"*tight*", resident_at(memory, WATERMARK_TIGHT)},
@@ -354,34 +356,27 @@ Test(config, every_setting_is_taken)
     cr_assert(config_peers_exposed(config));
 }
 
-static void assert_script_ms(const char *text, int64_t total_ms, int64_t idle_ms, int64_t older_ms)
+static void assert_script_ms(const char *text, int64_t total_ms, int64_t idle_ms)
 {
     struct script_timeouts timeouts = read_good(text, 0)->service.sessions.script_timeouts;
     cr_assert_eq(timeouts.total_us, total_ms * 1000, "%s", text);
     cr_assert_eq(timeouts.idle_us, idle_ms * 1000, "%s", text);
-    cr_assert_eq(timeouts.older_us, older_ms * 1000, "%s", text);
 }
 
 Test(config, a_script_timeout_holds_for_every_script_and_the_limit_of_redis_only_raises_the_defaults)
 {
-    assert_script_ms(WITH(""), 60000, 5000, 5000);
-    assert_script_ms(WITH(",'machine_stall_ms':2000"), 60000, 5000, 1000);
-    assert_script_ms(WITH(",'script_timeout_ms':5000,'lua_time_limit_ms':9000"), 5000, 5000, 5000);
-    assert_script_ms(WITH(",'script_timeout_ms':30000,'machine_stall_ms':60000"), 30000, 30000, 30000);
-    assert_script_ms(WITH(",'script_timeout_ms':120000"), 120000, 120000, 5000);
-    assert_script_ms(WITH(",'lua_time_limit_ms':10"), 60000, 5000, 5000);
-    assert_script_ms(WITH(",'lua_time_limit_ms':8000"), 60000, 8000, 5000);
-    assert_script_ms(WITH(",'lua_time_limit_ms':0"), 60000, 60000, 5000);
-    assert_script_ms(WITH(",'lua_time_limit_ms':9000000000000000"), 300000, 300000, 5000);
+    assert_script_ms(WITH(""), 60000, 5000);
+    assert_script_ms(WITH(",'script_timeout_ms':5000,'lua_time_limit_ms':9000"), 5000, 5000);
+    assert_script_ms(WITH(",'script_timeout_ms':30000,'machine_stall_ms':60000"), 30000, 30000);
+    assert_script_ms(WITH(",'script_timeout_ms':120000"), 120000, 120000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':10"), 60000, 5000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':8000"), 60000, 8000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':0"), 60000, 60000);
+    assert_script_ms(WITH(",'lua_time_limit_ms':9000000000000000"), 300000, 300000);
 }
 
 Test(config, the_level_of_a_release_holds_the_format_of_that_release)
 {
-    cr_assert_eq(read_good(WITH(",'feature_level_max':4"), 0)->node.format_allowed, 0);
-    cr_assert_eq(read_good(WITH(",'feature_level_max':5"), 0)->node.format_allowed, 2);
-    cr_assert_eq(read_good(WITH(",'feature_level_max':6"), 0)->node.format_allowed, 3);
-    cr_assert_eq(read_good(WITH(",'feature_level_max':7"), 0)->node.format_allowed, 4);
-    cr_assert_eq(read_good(WITH(",'feature_level_max':8"), 0)->node.format_allowed, 5);
     cr_assert_eq(read_good(WITH(",'feature_level_max':9"), 0)->node.format_allowed, 6);
     cr_assert_eq(read_good(WITH(",'feature_level_max':10"), 0)->node.format_allowed, 7);
 }

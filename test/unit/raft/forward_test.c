@@ -7,7 +7,7 @@ Test(forward, sends_requests_to_the_leader_and_returns_the_answers)
 {
     struct sim *sim = open_follower();
     stage_ask_command(sim, 1, "add 1");
-    cr_assert_str_eq(forwarded_to(sim, 2), "T1 command add 1");
+    cr_assert_str_eq(forwarded_to(sim, 2), "T1 tagged add 1");
     cr_assert_str_eq(stage_reply(sim), "");
     answer(sim, 2, 1, numbers[0], OUTCOME_APPLIED, 7, "5");
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 7 5");
@@ -86,7 +86,7 @@ Test(forward, bounds_the_requests_that_are_on_their_way)
     memset(large, 'x', sizeof large - 1);
     stage_server(sim)->settings.entry_bytes_max = 2 * sizeof large;
     for (uint64_t number = 1; number <= 8; number++)
-        stage_ask_command(sim, number, large);
+        stage_ask_once(sim, number, large);
     cr_assert_gt(stage_server(sim)->forwarding.bytes, FORWARD_WINDOW_BYTES);
     cr_assert_lt(stage_server(sim)->forwarding.bytes, FORWARD_WINDOW_BYTES + 2 * sizeof large);
     sim_lose_peer(sim, 1, 2, CHANNEL_CLIENTS);
@@ -205,7 +205,7 @@ Test(forward, gives_requests_up_if_one_of_their_connections_closes)
 {
     for (int direction = 0; direction < 2; direction++) {
         struct sim *sim = open_follower();
-        stage_ask_command(sim, 1, "add 1");
+        stage_ask_once(sim, 1, "add 1");
         stage_ask_query(sim, 2, "get", true);
         forwarded_to(sim, 2);
         uint64_t command = numbers[0], view = stage_server(sim)->routing.view;
@@ -247,7 +247,7 @@ Test(forward, waits_for_a_deposed_leaders_answer_to_a_command)
 Test(forward, gives_a_command_up_if_a_deposed_leader_stays_silent)
 {
     struct sim *sim = open_follower();
-    stage_ask_command(sim, 1, "add 1");
+    stage_ask_once(sim, 1, "add 1");
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 3, 2);
     for (int i = 0; i < 5; i++) {
         cr_assert_str_eq(stage_reply(sim), "");

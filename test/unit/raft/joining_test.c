@@ -301,16 +301,16 @@ Test(joining, raises_the_format_when_all_members_allow_it_even_if_the_level_stay
 {
     struct sim *sim = stage_open(3);
     stage_leader(sim);
-    sim_introduction(sim, 1, 2)->format_allowed = FORMAT_TAGS;
+    sim_introduction(sim, 1, 2)->format_allowed = FORMAT_LOCKOUT;
     peer_allows(sim, 2, FEATURE_BASIS, 1);
     cr_assert_eq(stage_server(sim)->configuration.format, 0, "member 3 does not allow it");
-    sim_introduction(sim, 1, 3)->format_allowed = FORMAT_TAGS;
+    sim_introduction(sim, 1, 3)->format_allowed = FORMAT_LOCKOUT;
     peer_allows(sim, 3, FEATURE_BASIS, 1);
-    cr_assert_eq(stage_server(sim)->configuration.format, FORMAT_TAGS);
+    cr_assert_eq(stage_server(sim)->configuration.format, FORMAT_LOCKOUT);
     cr_assert_eq(stage_server(sim)->configuration.feature_level, FEATURE_BASIS);
     cr_assert_eq(stage_server(sim)->format, 0, "it is not committed yet");
     stage_acknowledge(sim, 2, 1, last_index(sim));
-    cr_assert_eq(stage_server(sim)->format, FORMAT_TAGS);
+    cr_assert_eq(stage_server(sim)->format, FORMAT_LOCKOUT);
     stage_close(sim);
 }
 

@@ -63,7 +63,7 @@ static struct sim *open_node(int count, int64_t interval_us, uint32_t format)
     sim_configure(&settings, 1, count);
     settings.machine = &machine;
     settings.scrub_interval_us = interval_us;
-    settings.format_allowed = format;
+    settings.format_served = settings.format_allowed = format;
     settings.log_keep_bytes = UINT64_MAX;
     return stage_open_with(&settings);
 }

@@ -7,8 +7,6 @@
 static struct sim *open_waiting(struct tag *tag)
 {
     struct sim *sim = open_follower();
-    stage_server(sim)->format = FORMAT_TAGS;
-    stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 1);
     stage_ask_command(sim, 1, "add 5");
     cr_assert_str_eq(forwarded_to(sim, 2), "T1 tagged add 5");
     *tag = (struct tag){mailbox_incarnation(stage_server(sim)->mailbox), numbers[0]};
@@ -25,7 +23,6 @@ static void commit(struct sim *sim, raft_term term, enum entry_kind kind, struct
     message.prev_term = raft_log_last_term(&server->raft_log);
     message.commit_index = message.prev_index + 1;
     batch_add(batch, entry_new(kind, term, message.commit_index, 0, payload->bytes, payload->size));
-    server->configuration.format = FORMAT_TAGS; /* this log has no CONFIG entry */
     stage_append(sim, message, batch);
     buffer_fini(payload);
 }
@@ -93,7 +90,6 @@ Test(tags, commands_that_are_committed_together_get_their_own_answers_unless_the
     }
     answer(sim, 2, 1, tagged[1], OUTCOME_APPLIED, 2, "10");
     cr_assert_str_eq(stage_reply(sim), "2 APPLIED 2 10");
-    stage_server(sim)->configuration.format = FORMAT_TAGS; /* this log has no CONFIG entry */
     stage_append(sim, message, batch);
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 1 5");
     cr_assert_str_eq(stage_reply(sim), "3 APPLIED 3 15");

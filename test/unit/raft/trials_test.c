@@ -388,9 +388,9 @@ Test(trials, log_a_command_that_has_only_read_if_it_demands_that_and_its_answer_
     forward(sim, 3, 1, REQUEST_TAGGED, 6, "?");
     forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 7, "?h");
     forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 8, "?i");
-    forward(sim, 3, 1, REQUEST_TAGGED, 9, "*i");
+    forward(sim, 3, 1, REQUEST_TAGGED, 9, "*b");
     stage_acknowledge(sim, 2, 1, 2);
-    cr_assert_str_eq(logged_answers(sim), "7:129 8:257 9:257");
+    cr_assert_str_eq(logged_answers(sim), "7:129 8:257 9:3");
     stage_acknowledge(sim, 2, 1, 3);
     forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 10, "?o");
     cr_assert_str_eq(stage_log(sim), "111");

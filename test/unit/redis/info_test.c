@@ -44,10 +44,14 @@ static void check_fact(const char *answer, const char *fact)
     cr_assert(strstr(answer, line) != NULL, "%s in %s", fact, answer);
 }
 
+/* Of the answer to STORE_STATE: the keys, the scripts, the times to live, and then the figures about the memory. */
+#define TTLS_AT     (8 + 16 * DATABASE_COUNT + 16)
+#define STATE_BYTES (TTLS_AT + 8 * DATABASE_COUNT + MAXMEMORY_RECORD_BYTES + 8 * (4 * POOL_COUNT + DATABASE_COUNT + 2))
+
 /* Answers a question for the numbers of keys. Only this database has any. */
 static void answer_keys(size_t question, size_t database, uint64_t keys, uint64_t expiring)
 {
-    uint8_t bytes[8 + 16 * DATABASE_COUNT] = {0};
+    uint8_t bytes[STATE_BYTES] = {0};
     bytes_put_u64(bytes, 1572864);
     bytes_put_u64(bytes + 8 + 16 * database, keys);
     bytes_put_u64(bytes + 16 + 16 * database, expiring);
@@ -110,7 +114,7 @@ Test(info, info_asks_the_leader_for_the_number_of_keys)
     check_fact(answer, "connected_slaves:0");
     check_fact(answer, "master_repl_offset:41");
     check_fact(answer, "cluster_enabled:0");
-    check_fact(answer, "db0:keys=12,expires=3,avg_ttl=0");
+    check_fact(answer, "db0:keys=12,expires=3,avg_ttl=0,subexpiry=0");
     check_fact(answer, "raft_term:7");
 }
 
@@ -119,22 +123,23 @@ Test(info, info_reports_all_databases_whichever_is_selected)
     desk_tells(&LED);
     client_says(client, "SELECT 2\r\nINFO keyspace\r\n");
     desk_tells(&LED);
-    cr_assert_str_eq(desk_asked(), "STATUS; ? scripts ttls");
+    cr_assert_str_eq(desk_asked(), "STATUS; ? scripts ttls memory");
     answer_keys(0, 15, 12, 3);
-    cr_assert_str_eq(client_hears(client), "+OK\r\n$46\r\n# Keyspace\r\ndb15:keys=12,expires=3,avg_ttl=0\r\n\r\n");
+    cr_assert_str_eq(client_hears(client),
+                     "+OK\r\n$58\r\n# Keyspace\r\ndb15:keys=12,expires=3,avg_ttl=0,subexpiry=0\r\n\r\n");
 }
 
 Test(info, the_mean_time_to_live_is_the_leaders)
 {
-    uint8_t bytes[8 + 16 * DATABASE_COUNT + 16 + 8 * DATABASE_COUNT] = {0};
+    uint8_t bytes[STATE_BYTES] = {0};
     bytes_put_u64(bytes + 8 + 16 * 15, 2);
     bytes_put_u64(bytes + 16 + 16 * 15, 1);
-    bytes_put_u64(bytes + sizeof bytes - 8, 4711);
+    bytes_put_u64(bytes + TTLS_AT + 8 * 15, 4711);
     desk_tells(&LED);
     client_says(client, "INFO keyspace\r\n");
     desk_tells(&LED);
     desk_reply_bytes(0, OUTCOME_READ, 0, bytes, sizeof bytes);
-    check_fact(client_hears(client), "db15:keys=2,expires=1,avg_ttl=4711");
+    check_fact(client_hears(client), "db15:keys=2,expires=1,avg_ttl=4711,subexpiry=0");
 }
 
 Test(info, an_error_instead_of_the_numbers_of_keys_is_ignored)
@@ -188,7 +193,8 @@ Test(info, info_counts_the_keys_between_other_requests)
     cr_assert_str_eq(desk_asked(), "set a 1");
     desk_applies(1, "+OK\r\n");
     answer_keys(2, 0, 1, 0);
-    cr_assert_str_eq(client_hears(client), "$-1\r\n+OK\r\n$44\r\n# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n\r\n");
+    cr_assert_str_eq(client_hears(client),
+                     "$-1\r\n+OK\r\n$56\r\n# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0,subexpiry=0\r\n\r\n");
 }
 
 Test(info, info_is_a_verbatim_string_in_resp3)
@@ -202,7 +208,7 @@ Test(info, info_is_a_verbatim_string_in_resp3)
 
 static void answer_scripts(uint64_t count, uint64_t bytes)
 {
-    uint64_t state[1 + 2 * DATABASE_COUNT + 2] = {[1 + 2 * DATABASE_COUNT] = count, bytes};
+    uint64_t state[STATE_BYTES / 8] = {[1 + 2 * DATABASE_COUNT] = count, bytes};
     desk_reply_bytes(0, OUTCOME_READ, 0, text_from_u64s(state, sizeof state / sizeof *state).bytes, sizeof state);
 }
 

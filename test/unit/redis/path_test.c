@@ -6,7 +6,6 @@
 #include "base/buffer.h"
 #include "redis/commands/commands.h"
 #include "redis/queue/queue.h"
-#include "store/feature.h"
 #include "unit/lib/desk.h"
 
 TestSuite(path, .init = desk_open, .fini = desk_close);
@@ -29,11 +28,10 @@ static void check(const char *lines, const char *expected)
     buffer_fini(&text);
 }
 
-static void allow_mixing(bool is_follower)
+static void act_as_follower(void)
 {
     struct status status = desk_sessions()->status;
-    status.feature_level = FEATURE_MIXING;
-    status.has_tags = is_follower;
+    status.has_tags = true;
     desk_tells(&status);
 }
 
@@ -42,10 +40,6 @@ Test(path, follows_the_neighbours_in_a_pipeline)
     check("GET a\r\nGET b\r\n", "leader leader held=none");
     check("SET a 1\r\nGET a\r\nGET b\r\n", "command behind behind held=none");
     check("GET a\r\nSET a 1\r\nGET b\r\n", "logged command logged held=none");
-    check("EVAL x 0\r\nGET a\r\n", "trial held=trial");
-    struct status status = desk_sessions()->status;
-    status.feature_level = FEATURE_ANSWERS;
-    desk_tells(&status);
     check("SET a 1\r\nGET a\r\nEVAL x 0\r\n", "trial joined trial held=none");
 }
 
@@ -68,14 +62,8 @@ Test(path, a_session_that_is_choked_and_throttled_hides_no_bytes_of_others)
     cr_assert_eq(usage_limited(desk_sessions()), client_session(other)->usage.total);
 }
 
-Test(path, only_a_plain_transaction_joins_a_trial_and_not_under_an_older_leader)
+Test(path, only_a_plain_transaction_joins_a_trial)
 {
-    struct status status = desk_sessions()->status;
-    status.feature_level = FEATURE_MIXING - 1;
-    desk_tells(&status);
-    check("EVAL x 0\r\nMULTI\r\nINCR a\r\nTTL a\r\nEXEC\r\n", "trial held=trial");
-    status.feature_level = FEATURE_MIXING;
-    desk_tells(&status);
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nTTL a\r\nEXEC\r\n", "trial trial held=none");
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nPING\r\nEXEC\r\n", "trial held=trial");
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nSMEMBERS b\r\nEXEC\r\n", "trial held=trial");
@@ -90,7 +78,6 @@ Test(path, the_only_reads_of_a_transaction_in_a_trial_are_those_that_return_no_v
 {
     static const char WITHOUT_VALUE[] =
         " exists touch type ttl pttl expiretime pexpiretime strlen llen hlen scard zcard xlen bitfield_ro ";
-    allow_mixing(false);
     for (const struct command *command = COMMANDS; command->name != NULL; command++) {
         char lines[100], word[40];
         if (command->subcommands != NULL || !store_op_is_read(command->op) || !command_takes(command, 2))
@@ -104,7 +91,6 @@ Test(path, the_only_reads_of_a_transaction_in_a_trial_are_those_that_return_no_v
 
 Test(path, a_fast_query_may_be_logged_behind_more_commands_than_any_other)
 {
-    allow_mixing(false);
     for (int is_fast = 0; is_fast <= 1; is_fast++) {
         struct client *client = client_open();
         struct session *session = client_session(client);
@@ -118,14 +104,13 @@ Test(path, a_fast_query_may_be_logged_behind_more_commands_than_any_other)
 
 Test(path, only_a_fast_query_joins_a_trial_behind_a_transaction)
 {
-    allow_mixing(false);
     check("EVAL x 0\r\nLRANGE a 0 -1\r\n", "trial joined held=none");
     check("EVAL x 0\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\nLRANGE a 0 -1\r\n", "trial trial joined held=trial");
 }
 
 Test(path, only_a_fast_query_joins_the_trial_of_a_shared_connections_last_script)
 {
-    allow_mixing(true);
+    act_as_follower();
     struct client *client = client_open();
     client_says(client, "INCR a\r\n");
     client_says(client, "INCR a\r\n");
@@ -152,7 +137,6 @@ static enum request_path path_behind_script(size_t callers, const char *query)
 
 Test(path, fast_queries_of_gathered_callers_stay_in_trials_after_a_script)
 {
-    allow_mixing(false);
     desk_sessions()->status.leader_id = desk_sessions()->settings.id;
     cr_assert_eq(path_behind_script(50, "GET a\r\n"), PATH_JOINED);
     cr_assert_neq(path_behind_script(50, "LRANGE a 0 -1\r\n"), PATH_JOINED);
@@ -161,7 +145,6 @@ Test(path, fast_queries_of_gathered_callers_stay_in_trials_after_a_script)
 
 Test(path, a_long_pipeline_of_writes_and_reads_of_a_whole_hash_takes_few_commits)
 {
-    allow_mixing(false);
     struct client *client = client_open();
     struct session *session = client_session(client);
     struct mailraft_buffer lines = {.bytes = NULL};

@@ -157,35 +157,6 @@ Test(precedence, a_reset_does_not_overtake_a_publish_of_its_connection)
     cr_assert_str_eq(desk_asked(), "REGISTER");
 }
 
-#define TOO_LOW "-ERR this needs feature level 4\r\n"
-
-Test(precedence, a_deposed_leaders_refusal_neither_confirms_a_subscription_nor_ends_the_wait)
-{
-    struct client *subscriber = says("SUBSCRIBE a\r\n");
-    says("PUBLISH a x\r\n");
-    desk_reply(0, OUTCOME_REFUSED, 0, TOO_LOW);
-    desk_status(2, true);
-    desk_reply(1, OUTCOME_NOT_EXECUTED, 0, "");
-    desk_reads(2, ":0\r\n");
-    cr_assert_str_eq(desk_asked(), "REGISTER; ? numpat; ? numpat; REGISTER");
-    cr_assert_str_eq(client_hears(subscriber), "");
-    desk_applies(3, ":1\r\n");
-    cr_assert_str_eq(desk_asked(), "publish a x");
-}
-
-Test(precedence, a_refused_probe_confirms_only_the_subscriptions_before_it)
-{
-    struct client *first = says("SUBSCRIBE a\r\n");
-    desk_reply(0, OUTCOME_REFUSED, 0, TOO_LOW);
-    struct client *second = says("SUBSCRIBE b\r\n");
-    desk_reads(1, TOO_LOW);
-    cr_assert_str_neq(client_hears(first), "");
-    cr_assert_str_eq(client_hears(second), "");
-    desk_reply(2, OUTCOME_REFUSED, 0, TOO_LOW);
-    desk_reads(3, TOO_LOW);
-    cr_assert_str_neq(client_hears(second), "");
-}
-
 Test(precedence, an_xadd_waits_for_a_read_from_now_on_after_a_change_of_the_route)
 {
     says("XREAD BLOCK 0 STREAMS s $\r\n");

@@ -186,15 +186,6 @@ Test(queue, a_command_that_is_dropped_with_a_script_is_sent_again_by_itself)
     cr_assert_eq(strncmp(client_hears(client), ":1\r\n-CLUSTERDOWN", 16), 0);
 }
 
-Test(queue, a_command_waits_for_a_script_below_the_level_at_which_it_can_join)
-{
-    tell_level(FEATURE_TYPES);
-    client_says(client, "EVAL x 0\r\nINCR a\r\n");
-    cr_assert_str_eq(desk_asked(), "eval x 0");
-    desk_applies(0, ":1\r\n");
-    cr_assert_str_eq(desk_asked(), "incr a");
-}
-
 static void read_much(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
 {
     static const uint8_t much[ANSWER_SMALL + 1];

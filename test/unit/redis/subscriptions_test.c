@@ -208,11 +208,10 @@ Test(subscriptions, a_subscription_without_a_leader_ends_the_connection_unless_i
     cr_assert(client_is_closing(client));
 }
 
-Test(subscriptions, are_registered_after_an_upgrade_and_after_the_store_has_forgotten_them)
+Test(subscriptions, are_registered_again_after_the_store_has_forgotten_them)
 {
-    serve(FEATURE_SCRIPTS);
-    struct client *client = subscriber("SUBSCRIBE a\r\n");
     serve(FEATURE_TYPES);
+    struct client *client = subscriber("SUBSCRIBE a\r\n");
     for (int i = 0; i < 2; i++, last.time_us += STORE_LEASE_MS * 1000) {
         renew();
         cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":1\r\n");
@@ -527,7 +526,7 @@ Test(subscriptions, with_replicas_a_new_route_prompts_stackexchange_redis_for_so
 
 Test(subscriptions, patterns_hear_of_the_channels_that_they_match)
 {
-    serve(FEATURE_SCRIPTS);
+    serve(FEATURE_HIGHEST);
     struct client *client = subscriber("HELLO 3\r\nPSUBSCRIBE +sl* [-+]sdown\r\n");
     lead(2, 3);
     cr_assert_str_eq(client_hears(client), ">4\r\n$8\r\npmessage\r\n$4\r\n+sl*\r\n$6\r\n+slave\r\n$54\r\n"

@@ -319,16 +319,6 @@ Test(tracking, client_caching_no_never_reaches_a_read_that_the_client_caches)
     cr_assert_str_eq(client_hears(client), OF("a") OF("b") OF("c"));
 }
 
-Test(tracking, with_an_older_leader_the_keys_of_a_script_are_tracked)
-{
-    struct client *client = tracker("");
-    client_says(client, "EVAL_RO script 1 a b\r\n");
-    apply(0, VALUE, "");
-    change("a");
-    change("b");
-    cr_assert_str_eq(client_hears(client), VALUE OF("a"));
-}
-
 /* Sends a script, and answers it with a note that has one reading. */
 static void run_script(struct client *client, struct readings_note note, uint32_t step, const char *key)
 {

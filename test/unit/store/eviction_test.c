@@ -735,11 +735,3 @@ Test(eviction, at_the_growth_limit_only_workers_go_on_without_a_policy)
                      "+OK");
     cr_assert_str_eq(ask("eval|return redis.call('set', redis.call('lpop', 'jobs'), '" VALUE "')|0"), "+OK");
 }
-
-Test(eviction, there_is_no_growth_limit_below_its_level)
-{
-    twins.proposal.feature_level = FEATURE_GROWTH_LIMIT - 1;
-    write_keys("old", 0, 1, "");
-    stop_growth();
-    write_keys("new", 0, 1, "");
-}

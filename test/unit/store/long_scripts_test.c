@@ -13,7 +13,7 @@
 static void open_stores(void)
 {
     desk_use_clock();
-    twins_open_with((struct script_timeouts){.total_us = 60000, .idle_us = 5000, .older_us = 4000});
+    twins_open_with((struct script_timeouts){.total_us = 60000, .idle_us = 5000});
 }
 
 TestSuite(long_scripts, .init = open_stores, .fini = twins_close);
@@ -27,15 +27,6 @@ Test(long_scripts, get_more_time_only_while_they_change_data)
     cr_assert_str_eq(twins_ask("EVAL|while 1 do redis.call('DEL', 'none')" PAUSE "end|0"), UNDONE(5));
     cr_assert_str_eq(twins_ask("EVAL|while 1 do redis.call('PUBLISH', 'c', 'm')" PAUSE "end|0"), UNDONE(5));
     cr_assert_str_eq(twins_ask("EXISTS|n"), ":0");
-}
-
-Test(long_scripts, get_no_more_time_below_their_level)
-{
-    const char *script = "EVAL|for _ = 1, 300 do" WRITE PAUSE "end return 1|0";
-    cr_assert_str_eq(twins_ask(script), ":1");
-    twins.proposal.feature_level = FEATURE_LONG_SCRIPTS - 1;
-    twins_pass_time(1);
-    cr_assert_str_eq(twins_ask(script), UNDONE(4));
 }
 
 /* ---- Deletions ---- */

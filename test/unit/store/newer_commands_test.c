@@ -93,8 +93,6 @@ Test(newer_commands, cursors_survive_the_14_digits_of_lua)
     cr_assert_eq(count_scanned("scan"), 1000);
     cr_assert_eq(count_scanned("sscan set"), 999);
     assert_answer("scan 1.5", "-ERR invalid cursor");
-    bare.feature_level = FEATURE_LUA_CURSORS - 1;
-    assert_answer("scan 4e+15", "-ERR invalid cursor");
 }
 
 Test(newer_commands, groups_without_pending_entries_cost_nothing_for_each_entry)
