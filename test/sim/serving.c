@@ -121,7 +121,7 @@ static int64_t machine_try_read(void *context, const void *query, size_t size, i
     return due_us;
 }
 
-/* A stamp needs FEATURE_USERS, so it is added only if the store asks for one. */
+/* Adds a stamp if the store asks for one. */
 void serving_read(const struct mailraft_machine *store, struct mailraft_buffer *query, int64_t time_us,
                   struct mailraft_buffer *answers)
 {

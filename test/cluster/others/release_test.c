@@ -118,14 +118,6 @@ static struct cluster *start_old_cluster(const struct release *release)
     return cluster;
 }
 
-/* From its next start on, node 2 keeps the cluster at the old level. */
-static void hold_level(struct cluster *cluster)
-{
-    char settings[sizeof SETTINGS + 32];
-    snprintf(settings, sizeof settings, SETTINGS ",\"feature_level_max\":%d", old->level);
-    cluster_write_config_of(cluster, 2, settings);
-}
-
 static struct load *start_clients(struct cluster *cluster)
 {
     for (int id = 1; id <= NODES; id++)
@@ -389,11 +381,9 @@ static void carry_users(const struct release *release)
     change_users(cluster);
     char *shop = strdup(ask_as(cluster, 1, ADMIN_PASSWORD, "ACL GETUSER shop"));
 
-    hold_level(cluster);
     replace_under_users(cluster, NEW);
     int level = old->level;
     cr_assert(has_level_as_admin(cluster, &level));
-    cluster_write_config_of(cluster, 2, SETTINGS);
     replace_under_users(cluster, old->program);
 
     replace_under_users(cluster, NEW);

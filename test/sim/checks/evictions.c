@@ -105,7 +105,7 @@ static struct occasion occasion_of(const struct evictions *evictions, const stru
         return occasion;
     bool is_tried = (contents.flags & STORE_TRIED) != 0;
 
-    occasion.never_fits = entry->feature_level >= FEATURE_ATOMICITY && !is_tried && exceeds_budget(evictions, contents);
+    occasion.never_fits = !is_tried && exceeds_budget(evictions, contents);
     occasion.limit =
         maxmemory_limit(&evictions->memory.settings, is_tried ? contents.settled.capacity : contents.settled.limit);
     if ((contents.flags & STORE_TRANSACTION) == 0 && contents.arguments_max == 1 &&
@@ -144,7 +144,7 @@ static bool may_dominate(const struct evictions *evictions, struct occasion occa
     uint64_t before = evictions->memory.pools.list[pool].evictable_bytes,
              after = occasion.after->pools.list[pool].evictable_bytes;
 
-    return occasion.entry->feature_level >= FEATURE_CACHE_POLICY && 2 * after <= before && before - after > 16384;
+    return 2 * after <= before && before - after > 16384;
 }
 
 /* Returns why a key must not be evicted, or NULL. The expiry of a key that the same entry has changed is not known. */

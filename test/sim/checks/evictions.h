@@ -8,7 +8,7 @@
  * - The leader's victims go only while the data exceed the limit, and only if they have not changed since the choice.
  * - No entry grows the data beyond the limit and its reserve, or a cache beyond its budget and that reserve, as long as
  *   there are keys to evict.
- * - From FEATURE_ATOMICITY on, a transaction has no effect and evicts nothing if its value for EVICTIONS_LARGE exceeds
+ * - A transaction has no effect and evicts nothing if its value for EVICTIONS_LARGE exceeds
  *   the budget of that database.
  * - Each eviction is reported and counted once.
  *

@@ -26,11 +26,6 @@
 
 #define SHORT_OF_MEMORY "-" STORE_OOM STORE_OOM_SHORT "\r\n"
 
-/* A pause between two entries is at least this long. Only this much of it counts against leases
- * (store/waiting/leases.h). */
-#define PAUSE_LEAST_US   1250000
-#define PAUSE_COUNTED_US 250000
-
 enum stage { UNLOGGED, WAITING, SERVED, LAPSED, FETCHED, UNACKED, CLOSED }; /* as in store/waiting/waiters.h */
 
 struct waiter_id {
@@ -53,12 +48,10 @@ struct call {
     char answer[ANSWER_MAX];
     int element, from; /* the element that BLPOP holds, and its list; 0: none */
     struct waiter_id id;
-    int64_t heard_ms;       /* when its node last renewed the lease */
     raft_index woken_index; /* the entry that has served it in line, or let it lapse; 0: its node has asked since */
     raft_index lined_index; /* the entry at which it has last begun to wait */
     int64_t lined_ms;       /* the time of that entry */
     bool must_lapse;        /* in the present entry */
-    bool has_owner;         /* it has waited at FEATURE_OWNERS. Otherwise a change of any user may let it lapse */
     TAILQ_ENTRY(call) in_line;
 };
 
@@ -79,11 +72,8 @@ struct queues {
     struct sim *sim;
     raft_index index; /* of the model's last entry */
     int64_t time_us;
-    bool redelivers;    /* QUEUES_PATTERN is in force */
-    bool has_owners;    /* the level is FEATURE_OWNERS or higher */
-    bool changes_users; /* the present entry may */
-    bool is_quiet;      /* leases end only by STORE_END_LEASE ... */
-    bool ends_lease;    /* ... and the store has answered the present entry as if one has ended */
+    bool redelivers; /* QUEUES_PATTERN is in force */
+    bool ends_lease; /* the store has answered the present entry as if a lease has ended */
     struct list lists[QUEUES_LISTS];
     TAILQ_HEAD(call_line, call) line; /* blocking calls, from their first entry to their receipt */
     struct call calls[CALLS_MAX];
@@ -225,24 +215,9 @@ static void give_back(struct queues *queues, struct call *call)
     call->element = 0;
 }
 
-static void renew_lease(struct queues *queues, uint64_t process)
-{
-    struct call *call;
-
-    TAILQ_FOREACH (call, &queues->line, in_line)
-        if (call->id.process == process)
-            call->heard_ms = queues->time_us / 1000;
-}
-
 static bool is_leased(const struct call *call)
 {
     return call->stage == WAITING || call->stage == SERVED || call->stage == UNACKED;
-}
-
-static bool may_lapse(const struct queues *queues, const struct call *call)
-{
-    return (call->must_lapse && is_leased(call)) ||
-           (queues->has_owners && queues->changes_users && call->stage == WAITING && !call->has_owner);
 }
 
 /* Gives back the elements of an ended lease, the latest first. An UNACKED call keeps its answer, and is not woken. */
@@ -264,7 +239,7 @@ static void lapse(struct queues *queues, struct text news)
 
     for (struct report report; news_take(&news, &report);)
         TAILQ_FOREACH (call, &queues->line, in_line)
-            if (may_lapse(queues, call) && call->id.process == text_u64(report.subject, AWAIT_PROCESS) &&
+            if (call->must_lapse && is_leased(call) && call->id.process == text_u64(report.subject, AWAIT_PROCESS) &&
                 call->id.number == text_u64(report.subject, AWAIT_NUMBER)) {
                 give_back(queues, call);
                 call->stage = LAPSED;
@@ -400,8 +375,6 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
 
     if (call == queues->calls) { /* a subscriber's, or one behind a worker's call */
         close_earlier(queues, id);
-        if (queues->next_answer[0] == 'W') /* it waits */
-            renew_lease(queues, id.process);
         return;
     }
     call->woken_index = 0;
@@ -423,9 +396,6 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
     } else if (call->stage == WAITING && text_u64(head, AWAIT_IS_LAST) != 0) {
         call->stage = FETCHED;
         strcpy(call->answer, "*-1\r\n");
-    } else if (call->stage == WAITING) {
-        renew_lease(queues, id.process);
-        call->has_owner = queues->has_owners;
     }
     check_refusal(queues, call);
 }
@@ -453,7 +423,6 @@ static void follow_attend(struct queues *queues, uint64_t process, struct text r
 
     for (size_t end = receipts.size; end > 0; end -= size)
         follow_receipt(queues, process, (struct text){receipts.bytes + end - size, size});
-    renew_lease(queues, process);
 }
 
 static void follow_timeouts(struct queues *queues, uint64_t process, struct text timeouts)
@@ -511,7 +480,6 @@ static void follow_request(struct queues *queues, struct store_contents *request
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
         queues->redelivers |= op == STORE_DECLARE_REDELIVERY;
-        queues->changes_users |= op == STORE_CHANGE_USER || op == STORE_DELETE_USERS;
         if (count > 0 && text_begins(arguments[0], TWIN_PREFIX))
             continue;
         if (op == STORE_RPUSH)
@@ -531,28 +499,13 @@ static void follow_request(struct queues *queues, struct store_contents *request
     }
 }
 
-static void follow_time(struct queues *queues, const struct mailraft_entry *entry)
-{
-    int64_t passed_us = entry->time_us - queues->time_us;
-    struct call *call;
-
-    queues->time_us = entry->time_us;
-    queues->has_owners = entry->feature_level >= FEATURE_OWNERS;
-    queues->changes_users = false;
-    queues->is_quiet = entry->feature_level >= FEATURE_QUIET;
-    if (entry->feature_level >= FEATURE_ANSWERS && passed_us >= PAUSE_LEAST_US)
-        TAILQ_FOREACH (call, &queues->line, in_line)
-            call->heard_ms += (passed_us - PAUSE_COUNTED_US) / 1000;
-}
-
 /* request: NULL if the entry has none that takes effect. */
 static void follow_entry(struct queues *queues, struct store_contents *request, struct text news)
 {
     struct call *call;
 
     TAILQ_FOREACH (call, &queues->line, in_line)
-        call->must_lapse =
-            !queues->is_quiet && is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_us / 1000;
+        call->must_lapse = false;
     if (request != NULL)
         follow_request(queues, request);
     if (queues->redelivers)
@@ -656,7 +609,7 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
     buffer_fini(&reply);
     queues->index = entry->index;
     queues->news = (struct text){news > 0 ? entry->news->bytes + old_news : NULL, news};
-    follow_time(queues, entry);
+    queues->time_us = entry->time_us;
     follow_entry(queues, has_effect ? &request : NULL, queues->news);
     for (int i = 0; i < QUEUES_LISTS; i++)
         if (queues->lists[i].is_changed)

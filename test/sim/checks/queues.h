@@ -5,9 +5,8 @@
  *
  * - The store's lists are those of the model, and each answer is the model's. So elements leave in order, an element
  *   that is given back comes first, and the call that has waited longest is served first.
- * - A call leaves the line, and gives its element back, exactly when its node has been silent for STORE_LEASE_MS.
- *   From FEATURE_ANSWERS on, only a small part of a pause in the log counts. From FEATURE_QUIET on, the call leaves at
- *   the entry that ends the lease. That comes no sooner than STORE_LEASE_MS after the call began to wait.
+ * - A call leaves the line, and gives its element back, at the entry that ends its node's lease. That comes no
+ *   sooner than STORE_LEASE_MS after the call began to wait.
  * - No element is pushed twice or delivered twice. A refused call has no effect.
  * - A small limit may refuse a push, a move, or a place in the line, and the model follows the store in that. It never
  *   keeps a call from popping an element, nor an element from being given back.

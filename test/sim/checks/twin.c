@@ -371,8 +371,7 @@ static bool is_refusal(const struct replay *replay, enum store_op op)
     const char *answer = replay->rest;
 
     if (cable_begins(answer, TOO_MUCH))
-        return the_sim->work_max != 0 &&
-               (store_op_is_read(op) || answer == replay->act->answer || replay->feature_level < FEATURE_ANSWERS);
+        return the_sim->work_max != 0 && (store_op_is_read(op) || answer == replay->act->answer);
     if (replay->must_be_whole && (cable_begins(answer, "-OOM ") || cable_begins(answer, "-MISCONF ")))
         sim_fail("a limit refuses only a part of the transaction at entry %" PRIu64, replay->act->index);
     if (cable_begins(answer, "-OOM "))
@@ -485,7 +484,7 @@ static void run_script(struct replay *replay, const struct text *arguments, size
     expect_array(replay, "a script", commands);
     for (const struct text *at = first; at < end; at += 1 + count_words(*at))
         run_in_script(replay, &run, at + 1, count_words(*at));
-    if (run.is_refused && run.has_changed && replay->feature_level >= FEATURE_ATOMICITY)
+    if (run.is_refused && run.has_changed)
         sim_fail("a limit refuses only a part of the script at entry %" PRIu64, replay->act->index);
 }
 
@@ -510,7 +509,7 @@ static void run_request(struct replay *replay)
     replay->feature_level = level_seen(replay);
     replay->rest = act->answer;
     replay->worked = 0;
-    bool is_atomic = replay->feature_level >= FEATURE_ATOMICITY && !act->is_query;
+    bool is_atomic = !act->is_query;
 
     replay->must_be_whole = is_atomic && (contents.flags & STORE_TRANSACTION) != 0;
     if (the_sim->work_max != 0 && cable_begins(act->answer, TOO_MUCH_EXEC))

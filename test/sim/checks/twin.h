@@ -10,7 +10,7 @@
  * Levels:   a request runs under the feature level that gave its answer. For a trial, that is the level of the last
  *           entry that it has seen. So later answers show it if its effects come out otherwise under a higher level.
  * Refusals: if the real store refuses a command for lack of room or of a feature level, the twin leaves it out. So
- *           later answers show it if a part of the command took effect. From FEATURE_ATOMICITY on, a lack of room must
+ *           later answers show it if a part of the command took effect. A lack of room must
  *           refuse a whole transaction. A script that catches the error must change nothing, unless its first change
  *           comes after the error, and deletes something or takes a job.
  * Scripts:  the twin follows the setting script-errors. With "keep", a script that raises an error keeps its writes,

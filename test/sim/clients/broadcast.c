@@ -354,12 +354,9 @@ static void hang_up(struct client *client)
 
 /* ---- Requests ---- */
 
-/* Returns whether a node has applied an entry of this feature level. */
-static bool has_level(raft_id node, uint32_t level)
+static bool has_applied_any(raft_id node)
 {
-    raft_index index = sim_machine(the_sim, node)->ghost.applied_index;
-
-    return index > 0 && lineup_at(check_chosen(the_sim, index)->entry).feature_level >= level;
+    return sim_machine(the_sim, node)->ghost.applied_index > 0;
 }
 
 static struct asked put_change(struct client *client, enum verb verb, int topic, struct mailraft_buffer *out)
@@ -518,7 +515,7 @@ static void chase(struct client *subscriber, struct client *publisher)
     int topic = (int)sim_draw(the_sim, 0, MESSAGES_TOPICS), channel = topic < MESSAGES_CHANNELS ? topic : 0;
 
     if (subscriber->cable == NULL || subscriber->request_count > 0 || publisher->request_count > 0 ||
-        !has_level(subscriber->node, FEATURE_TYPES) || !messages_have_room(messages, 1))
+        !has_applied_any(subscriber->node) || !messages_have_room(messages, 1))
         return;
     int number = messages_begin(messages, channel);
 

@@ -217,11 +217,8 @@ static void go_to(struct client *client, raft_id node)
 {
     static const char LISTEN[] = "CLIENT ID\r\nSUBSCRIBE __redis__:invalidate\r\n";
 
-    const struct server *server = sim_server(the_sim, node);
-
     client->node = node;
-    client->reads_own_writes =
-        client->habit <= BCAST && server != NULL && server->configuration.feature_level >= FEATURE_READINGS;
+    client->reads_own_writes = client->habit <= BCAST;
     if (client->habit != REDIRECT) {
         set_up(client);
         return;

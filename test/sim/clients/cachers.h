@@ -8,7 +8,7 @@
  *          expire. The clients have a database of their own, which they flush now and then.
  * Stale:   a cached value is *stale* if a request that was sent after its arrival has read or written another value.
  * Own:     a cacher must lose a value that it has overwritten itself before it gets its next answer. That is not
- *          checked with NOLOOP and REDIRECT, and below FEATURE_READINGS.
+ *          checked with NOLOOP and REDIRECT.
  * Checked: a cacher with a stale value sends nothing more. Once it has its answers, and while its node is not paused,
  *          it must lose the value: soon after the node has applied the change, or when the node has applied nothing for
  *          the time that conf/manual/caching.md states. After the faults, each cache must come to agree with the

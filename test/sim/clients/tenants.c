@@ -24,16 +24,14 @@ enum user { DEFAULT, ALICE, BOB, CAROL, ADMIN };
 
 static const char *const NAMES[] = {"default", "alice", "bob", "carol", "admin"};
 
-/* A *moment* is the number of changes that were acknowledged so far. It is 0 below FEATURE_USERS. */
+/* A *moment* is the number of changes that were acknowledged so far. */
 typedef int moment;
 
 struct era {
     enum user user;
     enum { ERA_UNKNOWN, ERA_BEGUN, ERA_VOID } state;
     bool may_inspect;           /* the user may give local commands */
-    bool deletes;               /* the change deletes the user first, at FEATURE_USERS */
-    bool ends_waiters;          /* the change was sent at FEATURE_OWNERS */
-    bool has_ended_waiters;     /* the era is over, and only such changes can have ended it */
+    bool deletes;               /* the change deletes the user first */
     bool is_used;               /* a client has had success with it */
     moment over_at, deleted_at; /* 0: not yet */
 };
@@ -100,7 +98,7 @@ struct tenants {
 
 static moment now(const struct tenants *tenants)
 {
-    return tenants->sim->lineup.feature_level >= FEATURE_USERS ? tenants->acknowledged : 0;
+    return tenants->acknowledged;
 }
 
 static bool has_come(moment event, moment at)
@@ -178,10 +176,8 @@ static void acknowledge(struct tenants *tenants, struct era *new)
     for (struct era *era = tenants->eras; era < new; era++) {
         if (era->user != new->user || era->state != ERA_BEGUN)
             continue;
-        if (era->over_at == 0) {
+        if (era->over_at == 0)
             era->over_at = tenants->acknowledged;
-            era->has_ended_waiters = era[1].ends_waiters;
-        }
         if (era->deleted_at == 0 && new->deletes)
             era->deleted_at = tenants->acknowledged;
     }
@@ -433,8 +429,7 @@ static void send_change(struct client *admin)
     *era = (struct era){.user = locks ? DEFAULT : draw_user(), .may_inspect = sim_flip_coin()};
     bool deletes = era->user == CAROL && sim_chance(the_sim, 0.7);
 
-    era->ends_waiters = the_sim->lineup.feature_level >= FEATURE_OWNERS;
-    era->deletes = deletes && the_sim->lineup.feature_level >= FEATURE_USERS;
+    era->deletes = deletes;
     if (deletes && sim_chance(the_sim, 0.3)) { /* in this era, nobody has the password */
         era->may_inspect = false;
         ask(admin, change, "ACL DELUSER carol");
@@ -465,7 +460,7 @@ static void stir(struct client *admin, enum user user)
         ask(admin, UNJUDGED, "RPUSH " ERA ":list %d", era, at);
         ask(admin, UNJUDGED, "PEXPIRE " ERA ":list 20", era);
     }
-    if (the_sim->queues == NULL && admin->tenants->eras[era].has_ended_waiters) {
+    if (the_sim->queues == NULL && admin->tenants->eras[era].over_at != 0) {
         ask(admin, UNJUDGED, "RPUSH " ERA ":bait x", era);
         ask(admin, UNJUDGED, "PEXPIRE " ERA ":bait 20", era);
     }

@@ -10,10 +10,10 @@
  * Tenants:   log in at any node, also within a pipeline and with old passwords. *Strangers* do not log in. All read,
  *            write, run scripts, block, give local commands that show data, subscribe, and track with BCAST.
  *
- * Checked:   - From FEATURE_USERS on, no request succeeds if it was sent when its era was over, or its user deleted.
+ * Checked:   - No request succeeds if it was sent when its era was over, or its user deleted.
  *              Nor does any request of a login whose password was old by then. No such client hears a later write
  *              or message.
- *            - From FEATURE_OWNERS on, no blocked BLMOVE takes the *bait* that is pushed when its era is over.
+ *            - No blocked BLMOVE takes the *bait* that is pushed when its era is over.
  *            - In an outage, local commands are exempt. For a stranger, they are so only at a node that may know the
  *              users from before the lock. Tracking that begins then may show keys from before the revocation.
  *            - A change that was aborted or refused gives no right.

@@ -27,8 +27,7 @@ struct worker {
     int number;    /* of its call; 0: it has none */
     enum queue_verb verb;
     bool blocks;
-    uint32_t feature_level; /* in force when the call began */
-    int queued;             /* commands in its transaction; 0: it is none */
+    int queued; /* commands in its transaction; 0: it is none */
     int64_t began_us, timeout_ms;
     int overslept;            /* how many looks in a row have found it asleep, although it should be awake */
     int excused_number;       /* this call has met a full disk, which may delay it ... */
@@ -67,8 +66,6 @@ static bool is_error_allowed(const struct worker *worker, const char *error)
         return false;
     if (!worker->blocks || worker->has_left)
         return true;
-    if (strstr(error, "the leader's answer was lost") != NULL) /* older levels keep no answer that has no room */
-        return worker->feature_level < FEATURE_ANSWERS && the_sim->memory_bytes_max != 0;
     if (strstr(error, "no answer from a leader") != NULL)
         return has_taken(worker, worker->workers->sim->client_timeout_us);
     return strstr(error, "this node stops") != NULL || strstr(error, "this node is not a member") != NULL ||
@@ -244,14 +241,10 @@ static void make_call(struct worker *worker)
     struct queue_call call = draw_call(worker);
     struct mailraft_buffer out = {.bytes = NULL};
 
-    *worker = (struct worker){worker->workers,
-                              worker->cable,
-                              worker->node,
-                              .number = queues_begin(sim->queues, call),
-                              .verb = call.verb,
-                              .blocks = call.verb >= QUEUE_BLPOP,
-                              .began_us = sim->now_us,
-                              .feature_level = sim->lineup.feature_level};
+    *worker = (struct worker){worker->workers,        worker->cable,
+                              worker->node,           .number = queues_begin(sim->queues, call),
+                              .verb = call.verb,      .blocks = call.verb >= QUEUE_BLPOP,
+                              .began_us = sim->now_us};
     if (worker->number == 0)
         return;
     if (worker->blocks)

@@ -154,14 +154,14 @@ Test(queue, a_logged_query_that_the_leader_cannot_read_gets_that_error_and_spare
     cr_assert_str_eq(desk_asked(), "");
 }
 
-static void tell_level(uint32_t level)
+static void act_as_follower(void)
 {
-    desk_tells(&(struct status){.view = 1, .open = true, .has_tags = true, .feature_level = level});
+    desk_tells(&(struct status){.view = 1, .open = true, .has_tags = true});
 }
 
 Test(queue, requests_near_a_script_join_its_trial)
 {
-    tell_level(FEATURE_ANSWERS);
+    act_as_follower();
     client_says(client, "DEL a\r\n");
     desk_applies(0, ":0\r\n");
     client_says(client, "INCR a\r\nEVAL x 0\r\nGET a\r\nINCR a\r\nEVAL x 0\r\nDBSIZE\r\n");
@@ -176,7 +176,7 @@ Test(queue, requests_near_a_script_join_its_trial)
 
 Test(queue, a_command_that_is_dropped_with_a_script_is_sent_again_by_itself)
 {
-    tell_level(FEATURE_ANSWERS);
+    act_as_follower();
     client_says(client, "INCR a\r\nEVAL x 0\r\n");
     cr_assert_str_eq(desk_asked(), "tried incr a; eval x 0");
     desk_reply(0, OUTCOME_DROPPED, 0, "");
