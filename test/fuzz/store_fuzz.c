@@ -123,7 +123,8 @@ static bool is_plain(enum store_op op)
     return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_AWAIT && op != STORE_PEEK &&
            op != STORE_GET_USERS && op != STORE_SET_USERS && op != STORE_CHECK_LEASES && op != STORE_GET_INDEX &&
            op != STORE_CHANGE_USER && op != STORE_DELETE_USERS && op != STORE_GET_SETTINGS &&
-           op != STORE_DECLARE_SETTINGS && op != STORE_DECLARE_POLICIES && op != STORE_CHOOSE_VICTIMS;
+           op != STORE_DECLARE_SETTINGS && op != STORE_DECLARE_POLICIES && op != STORE_CHOOSE_VICTIMS &&
+           op != STORE_TIME_OUT;
 }
 
 static bool runs_no_script(enum store_op op)
