@@ -187,7 +187,8 @@ run-promises:
 freeze:
 	@$(MAKE_ALL) RELEASES=$(RELEASE) release-program
 	@MAILRAFTD=$(call release_program,$(RELEASE)) MAILRAFT_TOOL=.build/releases/$(RELEASE)/mailraft MAILRAFT_MOVE= \
-	    MAILRAFT_PREFIX= CLIENTS= $(ISOLATED_PYTHON) test/cluster/freeze.py all_of_a_release
+	    MAILRAFT_PREFIX= CLIENTS= PYTHONPATH=test/cluster \
+	    $(ISOLATED_PYTHON) test/cluster/releases/freeze.py all_of_a_release
 
 test-failovers:
 	@bin/install-packages $(TEST_PACKAGES)

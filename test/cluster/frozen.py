@@ -1,4 +1,4 @@
-"""frozen.py TEST - opens what freeze.py has archived for each release. It is run as lone.py is."""
+"""frozen.py TEST - opens what releases/freeze.py has archived for each release. It is run as lone.py is."""
 import contextlib
 import shutil
 import subprocess

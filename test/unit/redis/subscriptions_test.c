@@ -127,7 +127,7 @@ static struct client *subscriber(const char *lines)
 
 Test(subscriptions, each_subscription_is_confirmed_with_how_many_there_are)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     cr_assert_str_eq(desk_answers("SUBSCRIBE a b a\r\nPSUBSCRIBE c*\r\n"),
                      "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nb\r\n:2\r\n"
                      "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:2\r\n*3\r\n$10\r\npsubscribe\r\n$2\r\nc*\r\n:3\r\n");
@@ -139,7 +139,7 @@ Test(subscriptions, many_pipelined_subscriptions_share_entries)
 {
     struct mailraft_buffer lines = {.bytes = NULL};
     struct client *client = client_open();
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     for (int i = 0; i < 10000; i++)
         buffer_print(&lines, "PSUBSCRIBE c%d\r\n", i);
     client_says_bytes(client, lines.bytes, lines.size);
@@ -162,7 +162,7 @@ Test(subscriptions, subscribers_are_answered_as_in_redis, NEEDS("Redis 7.0"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     assert_same_as_redis(&redis,
                          "SUBSCRIBE a b a\r\nGET x\r\nPING\r\nPING hi\r\nPING a b\r\nCLIENT INFO\r\n"
                          "PSUBSCRIBE n*\r\nPUNSUBSCRIBE x y\r\nUNSUBSCRIBE a\r\nSUBSCRIBE\r\nNOSUCH\r\nRESET\r\n"
@@ -187,7 +187,7 @@ Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis, NEEDS(
     struct real_redis redis;
     char lines[128];
     real_redis_start(&redis);
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     for (size_t i = 0; i < sizeof VALUES / sizeof *VALUES; i++) {
         snprintf(lines, sizeof lines, "CONFIG SET notify-keyspace-events %s\r\nCONFIG GET notify*\r\n", VALUES[i]);
         assert_same_as_redis(&redis, lines);
@@ -221,7 +221,7 @@ Test(subscriptions, are_registered_again_after_the_store_has_forgotten_them)
 
 Test(subscriptions, a_registration_that_was_overtaken_changes_nothing)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     subscriber("SUBSCRIBE b\r\n");
     subscriber("SUBSCRIBE a\r\n");
     uint64_t head[] = {desk_sessions()->process_id, 1, true, 1};
@@ -240,7 +240,7 @@ Test(subscriptions, a_registration_that_was_overtaken_changes_nothing)
 
 Test(subscriptions, a_message_to_oneself_comes_behind_the_answer_to_exec)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     const char *heard = desk_answers("HELLO 3\r\nSUBSCRIBE a\r\nPSUBSCRIBE ?\r\nSSUBSCRIBE a\r\n"
                                      "MULTI\r\nPUBLISH a x\r\nSPUBLISH a y\r\nEXEC\r\n");
     cr_assert_str_eq(strstr(heard, "*2\r\n"), "*2\r\n:2\r\n:1\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n"
@@ -258,7 +258,7 @@ static void report_message(struct text channel, struct text body)
 Test(subscriptions, messages_pass_a_blocked_command_and_do_not_pile_up_behind_others)
 {
     static const uint8_t BODY[DESK_FLIGHT_MAX / 4];
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *blocked = subscriber("HELLO 3\r\nSUBSCRIBE a\r\nBLPOP list 0\r\n");
     struct client *waiting = subscriber("HELLO 3\r\nSUBSCRIBE a\r\n");
     lead(2, NO_ONE);
@@ -277,7 +277,7 @@ Test(subscriptions, messages_pass_a_blocked_command_and_do_not_pile_up_behind_ot
 Test(subscriptions, a_small_message_may_wait_although_those_of_others_fill_the_room)
 {
     static const uint8_t BODY[5 * DESK_FLIGHT_MAX];
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *full = subscriber("HELLO 3\r\nSUBSCRIBE b\r\n"), *client = subscriber("HELLO 3\r\nSUBSCRIBE a\r\n");
     lead(2, NO_ONE);
     client_says(full, "GET a\r\n");
@@ -319,7 +319,7 @@ static const char *publish_long(size_t size, const char *end)
 
 Test(subscriptions, a_long_channel_is_matched_against_all_patterns, IS_SLOW)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *ends = client_open(), *inner = client_open();
     cr_assert_eq(subscribe_many(ends, "*:user:", 1000, ":in"), 1000);
     cr_assert_eq(subscribe_many(inner, "*:user:", 1000, ":*"), 1000);
@@ -431,7 +431,7 @@ Test(subscriptions, many_messages_at_once_do_not_concern_the_subscribers_of_othe
     static const uint8_t BODY[1024 * 1024];
     struct letter *letter = letter_new(LETTER_NEWS);
     struct news news = {.out = &letter->news};
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *client = subscriber("SUBSCRIBE a\r\n");
     for (int i = 0; i < 130; i++)
         news_put(&news, (struct report){REPORT_MESSAGE, text_from("b"), {BODY, sizeof BODY}});
@@ -460,7 +460,7 @@ Test(subscriptions, subscribers_hear_when_another_member_leads)
 
 Test(subscriptions, at_a_sentinel_they_neither_count_nor_hear_what_clients_publish)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *sentinel = client_open();
     sessions_calls(desk_sessions()).mark_sentinel(client_session(sentinel));
     client_says(sentinel, "SUBSCRIBE a\r\nPSUBSCRIBE *\r\n");
@@ -475,7 +475,7 @@ Test(subscriptions, at_a_sentinel_they_neither_count_nor_hear_what_clients_publi
 
 Test(subscriptions, as_a_cluster_pubsub_counts_only_those_of_this_node)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     desk_sessions()->process_id++; /* these stay in the store, like those of another node */
     struct client *other = subscriber("SUBSCRIBE a b\r\nPSUBSCRIBE p*\r\nSSUBSCRIBE a t\r\n");
     desk_sessions()->process_id--;
@@ -493,7 +493,7 @@ Test(subscriptions, as_a_cluster_pubsub_counts_only_those_of_this_node)
 
 Test(subscriptions, reboot_is_a_channel_of_sentinel_only_behind_switch_master)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *library = subscriber("SUBSCRIBE +switch-master +reboot\r\n");
     struct client *program = subscriber("SUBSCRIBE +reboot\r\n");
     cr_assert_str_eq(desk_answers("PUBLISH +reboot x\r\n"), ":1\r\n");
@@ -505,7 +505,7 @@ Test(subscriptions, reboot_is_a_channel_of_sentinel_only_behind_switch_master)
 
 Test(subscriptions, with_replicas_a_new_route_prompts_stackexchange_redis_for_some_seconds)
 {
-    serve(FEATURE_TYPES);
+    serve(FEATURE_SERVED);
     struct client *client = subscriber("SUBSCRIBE __Booksleeve_MasterChanged\r\n");
     struct client *pattern = subscriber("PSUBSCRIBE __*\r\n");
     lead(2, 3);
