@@ -14,6 +14,7 @@ REASONS = {
     "embedding": "it runs many seeds, and the suite embedded is quick",
     "large_memory": "its subject is a whole gibibyte",
     "long_log": "its subject is a log of millions of entries",
+    "long_work": "its subject is scripts that run for seconds, and the scenarios of the same name are quick",
     "network": "it waits for TCP and name servers, and the unit tests of mail/ are quick",
     "pages": "it runs whole recipes of the manual, with their ports",
     "partitions": "it counts election timeouts, and the scenarios of elections are quick",
