@@ -208,6 +208,18 @@ Test(subscriptions, a_subscription_without_a_leader_ends_the_connection_unless_i
     cr_assert(client_is_closing(client));
 }
 
+Test(subscriptions, a_long_script_timeout_does_not_keep_subscribers_at_a_node_that_is_cut_off)
+{
+    struct sessions *sessions = desk_sessions();
+    sessions->settings.script_timeouts = SCRIPT_TIMEOUTS_ALL(300000000);
+    serve(FEATURE_SERVED);
+    subscriber("SUBSCRIBE a\r\n");
+    int64_t usual_us = clock_now_us() + ERRAND_RENEWAL_US + sessions->settings.leader_timeout_us +
+                       sessions->settings.client_timeout_us;
+    cr_assert_not(census_gives_up(sessions, usual_us + 4000000));
+    cr_assert(census_gives_up(sessions, usual_us + 6000000));
+}
+
 Test(subscriptions, are_registered_again_after_the_store_has_forgotten_them)
 {
     serve(FEATURE_TYPES);
