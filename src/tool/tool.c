@@ -65,16 +65,6 @@ void tool_say(struct tool *tool, const char *format, ...)
     free(line);
 }
 
-void tool_progress(const char *format, ...)
-{
-    va_list values;
-    va_start(values, format);
-    char *line = line_make(format, values);
-    va_end(values);
-    fprintf(stderr, "%s\n", line);
-    free(line);
-}
-
 void tool_warn(struct tool *tool, const char *format, ...)
 {
     va_list values;

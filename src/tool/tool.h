@@ -14,6 +14,7 @@
 
 #include "admin/json_fields.h"
 #include "base/disk.h"
+#include "base/line.h"
 
 #define TOOL_OPTIONS_MAX 64 /* on one command line */
 #define TOOL_QUOTED_MAX  (4 * DISK_PATH_MAX + 8)
@@ -87,8 +88,8 @@ bool tool_option_number(struct tool *tool, const char *name, int64_t least, int6
 /* These print a line, and add its end. Control characters are escaped, but the format of the first may begin with an
  * empty line. */
 void tool_say(struct tool *tool, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void tool_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void tool_warn(struct tool *tool, const char *format, ...) __attribute__((format(printf, 2, 3)));
+#define tool_progress(...) line_print(stderr, __VA_ARGS__)
 
 /* Prints a command for the user to paste, and adds it to the list "next" of the result. */
 void tool_advise(struct tool *tool, const char *format, ...) __attribute__((format(printf, 2, 3)));
