@@ -6,7 +6,7 @@
 
 #include "redis/users/requirepass.h"
 
-/* Adds the command to a transaction's request. Returns false if it is wrong, or the store has no operation for it.
+/* Adds the command to a transaction's request. Returns false if it is invalid or rejected.
  * login: as the transaction's earlier commands have left it. */
 bool acl_change_put_op(const struct session *session, struct default_login *login, const struct text *words,
                        size_t count, struct store_request *request);

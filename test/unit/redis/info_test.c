@@ -44,7 +44,7 @@ static void check_fact(const char *answer, const char *fact)
     cr_assert(strstr(answer, line) != NULL, "%s in %s", fact, answer);
 }
 
-/* Of the answer to STORE_STATE: the keys, the scripts, the times to live, and then the figures about the memory. */
+/* The answer to STORE_STATE has the keys, the scripts, the times to live, and then the figures about the memory. */
 #define TTLS_AT     (8 + 16 * DATABASE_COUNT + 16)
 #define STATE_BYTES (TTLS_AT + 8 * DATABASE_COUNT + MAXMEMORY_RECORD_BYTES + 8 * (4 * POOL_COUNT + DATABASE_COUNT + 2))
 
