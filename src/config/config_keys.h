@@ -61,8 +61,9 @@ enum key_scope {
 enum restart_rule {
     RESTART_NEEDED,     /* CONFIG SET cannot change the setting */
     RESTART_FORGETS,    /* the value holds at one node, until that node restarts */
-    RESTART_OVERWRITES, /* each start sets the config's value, if the config has one */
-    RESTART_IF_CHANGED, /* a start sets the config's value only if the config has changed */
+    RESTART_OVERWRITES, /* each start sets the config's value. Without one, the saved value stays */
+    RESTART_IF_CHANGED, /* the usual rule for saved settings (store/settings.h) */
+    RESTART_REVOKES,    /* likewise, but removing it from a standalone node's config also ends a value of CONFIG SET */
     RESTART_LIMITS      /* the config's value is an upper limit. At a lone node, it replaces the saved value */
 };
 

@@ -79,7 +79,7 @@ def v1_3_answers_config_alike():
     shortest = "client-timeout-ms", "1"
 
     def settings_of(user):
-        return list(user.config_get("*").items())
+        return [pair for pair in user.config_get("*").items() if pair[0] not in ("loglevel", "save")]  # see below
 
     def answers(node):
         user = client()
@@ -101,6 +101,34 @@ def v1_3_answers_config_alike():
     flags += "--list-all-clients", "no"  # its default differs
     for old, new in zip(answers(start_release(*flags)), answers(start_alone(*flags)), strict=True):
         assert old == new, (old, new)
+
+
+def config_get_repeats_what_config_set_has_named_as_redis_does():
+    start_alone()
+    user = client()
+    assert user.config_get("loglevel", "save") == {"loglevel": "notice", "save": "3600 1"}
+    pairs = [("loglevel", level) for level in ("verbose", "debug", "warning", "nothing", "notice")]
+    for name, value in [*pairs, ("save", "900 1 300 10"), ("save", ""), ("script-errors", "keep")]:
+        assert user.config_set(name, value.upper())
+        assert user.config_get(name) == {name: value}
+    limit = user.info("memory")["maxmemory"]
+    assert user.config_get("maxmemory") == {"maxmemory": str(limit)}
+
+
+def v1_3_has_saved_settings_that_keep_their_origin():
+    caches = "--cache-databases", "1=2mb"
+    node = start_release("--maxmemory", "100mb", "--redeliver-pops", "jobs", "--script-errors", "keep", *caches)
+    wait_for("the config", lambda: client().config_get("script-errors") == {"script-errors": "keep"})
+    client().execute_command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "script-errors", "undo")
+    stop(node)
+    node = start("--maxmemory", "100mb")
+    wait_for("the declaration", lambda: "Kept the caches" in log())
+    assert "back at its default name=redeliver-pops" in log()
+    assert client().config_get("script-errors", "maxmemory-policy", "cache-databases") == {
+        "script-errors": "undo", "maxmemory-policy": "allkeys-lru", "cache-databases": "1=2097152"}
+    stop(node)
+    start("--maxmemory", "100mb", "--cache-databases", "")
+    assert client().config_get("cache-databases") == {"cache-databases": ""}
 
 
 # ---- Growing ----

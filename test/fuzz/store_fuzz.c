@@ -124,7 +124,7 @@ static bool is_plain(enum store_op op)
            op != STORE_GET_USERS && op != STORE_SET_USERS && op != STORE_CHECK_LEASES && op != STORE_GET_INDEX &&
            op != STORE_CHANGE_USER && op != STORE_DELETE_USERS && op != STORE_GET_SETTINGS &&
            op != STORE_DECLARE_SETTINGS && op != STORE_DECLARE_POLICIES && op != STORE_CHOOSE_VICTIMS &&
-           op != STORE_TIME_OUT;
+           op != STORE_TIME_OUT && op != STORE_READ_SETTINGS;
 }
 
 static bool runs_no_script(enum store_op op)

@@ -171,10 +171,10 @@ static void end_change(enum change change)
 }
 
 /* Sends a write and a read in turns. Both must answer with the number of the turn, as the first number in the answer.
- * Returns how many commits follow the first answer. */
-static int64_t count_commits(const char *write, const char *read, enum change change)
+ * Returns how many commits follow the first answer, or -1 if a drain has dropped writes that were not yet sent. */
+static int64_t count_commits(uint64_t seed, const char *write, const char *read, enum change change)
 {
-    begin(1, 3);
+    begin(seed, 3);
     if (change == OWN_LEAD_ENDS) {
         caller_close(caller);
         caller = caller_open(sim, leader);
@@ -193,6 +193,14 @@ static int64_t count_commits(const char *write, const char *read, enum change ch
     int64_t began_us = 0;
     for (int i = 0; i < 2 * TURNS - (change == NODE_DRAINS); i++) { /* a drain drops the read behind the last write */
         const char *answer = caller_wait(caller);
+        if (change == NODE_DRAINS && strcmp(answer, "lost") == 0) {
+            caller_close(caller);
+            caller = caller_open(sim, leader);
+            answer = caller_ask(caller, "%s", read);
+            cr_assert_eq(atoi(answer + strcspn(answer, "0123456789")), (i + 1) / 2, "a write has run without a reply");
+            end();
+            return -1;
+        }
         cr_assert_eq(atoi(answer + strcspn(answer, "0123456789")), i / 2 + 1, "change %d: %s", change, answer);
         began_us = i == 0 ? sim->now_us : began_us;
     }
@@ -204,7 +212,11 @@ static int64_t count_commits(const char *write, const char *read, enum change ch
 static void check_few_commits(const char *write, const char *read, int64_t most)
 {
     for (enum change change = 0; change < CHANGE_COUNT; change++) {
-        int64_t commits = count_commits(write, read, change);
+        int64_t commits = -1;
+        for (uint64_t seed = 1; commits < 0; seed++) {
+            cr_assert_leq(seed, 30, "the whole pipeline is never in flight when the drain begins");
+            commits = count_commits(seed, write, read, change);
+        }
         cr_assert_leq(commits, most, "the pipeline takes %d more commits after change %d", (int)commits, change);
     }
 }

@@ -218,7 +218,9 @@ Test(slow_follower, causes_no_election_while_a_snapshot_fills_its_link)
     sim_add_hop(scene.sim, scene.leader, scene.follower, 500000, 0);
     for (int64_t began_us = scene.sim->now_us; !has_snapshot(scene.sim, NULL); sim_run_us(scene.sim, 10 * MS)) {
         cr_assert(leader()->role == LEADER && leader()->current_term == term, "a slow link causes an election");
-        cr_assert_lt(follower()->round_trip_us, leader()->settings.election_timeout_min_us * 2 / 3);
+        int64_t timeout_us = leader()->settings.election_timeout_min_us;
+        bool has_started = scene.sim->now_us - began_us > 2 * timeout_us; /* the first heartbeat meets the startup */
+        cr_assert_lt(follower()->round_trip_us, has_started ? timeout_us / 2 : timeout_us);
         cr_assert_lt(scene.sim->now_us - began_us, 8 * SECOND);
     }
     end();

@@ -431,6 +431,8 @@ void serving_begin(struct life *life)
     settings.sessions.first.has_budgets = the_sim->evictions != NULL && sim_flip_coin();
     if (settings.sessions.first.has_budgets)
         flooder_draw_budgets(the_sim, settings.sessions.first.budgets);
+    if (the_sim->configs != NULL)
+        settings.sessions.first = the_sim->configs[node->id];
     settings.sessions.first.is_alone = the_sim->capacity_max != 0;
     settings.sessions.capacity_max = the_sim->capacity_max;
     life->headroom = (struct headroom){.bytes = HEADROOM_PLENTY, .margin_bytes = 4 << 20, .move = memory_move};

@@ -186,7 +186,7 @@ static enum value_form form_of(const struct config_key *key)
 {
     if (key->kind == KEY_FLAG)
         return VALUE_YES_NO;
-    if (key->kind == KEY_TEXT && key->restart == RESTART_IF_CHANGED) /* cache-databases and redeliver-pops */
+    if (key->kind == KEY_TEXT && key->restart >= RESTART_IF_CHANGED) /* cache-databases and redeliver-pops */
         return VALUE_WORDS;
     return (key->kind == KEY_WHOLE || key->kind == KEY_MILLISECONDS) && !key->is_lenient ? VALUE_NUMBER : VALUE_TEXT;
 }

@@ -37,12 +37,13 @@
 /* The formats of Raft's own entries, requests and files. They are apart from the feature level, because that one
  * belongs to the state machine, and may stay at 1 for ever. A format is used only when its CONFIG entry is
  * committed. */
-#define FORMAT_HEALING 2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
-#define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
-#define FORMAT_SIZES   5 /* members report their memory (repair/growth.h), and may agree on large entries */
-#define FORMAT_SERVED  6 /* every member knows this one. A leader raises the format to it before it serves */
-#define FORMAT_LOCKOUT 7 /* changes nothing in Raft, but makes 1.2 reject a data directory that may have level 10 */
-#define FORMAT_HIGHEST FORMAT_LOCKOUT
+#define FORMAT_HEALING  2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
+#define FORMAT_MARKS    3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
+#define FORMAT_SIZES    5 /* members report their memory (repair/growth.h), and may agree on large entries */
+#define FORMAT_SERVED   6 /* every member knows this one. A leader raises the format to it before it serves */
+#define FORMAT_LOCKOUT  7 /* changes nothing in Raft, but makes 1.2 reject a data directory that may have level 10 */
+#define FORMAT_LEVEL_11 8 /* likewise for 1.3 and level 11 */
+#define FORMAT_HIGHEST  FORMAT_LEVEL_11
 
 enum suffrage {
     VOTER = 0,

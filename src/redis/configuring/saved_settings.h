@@ -1,7 +1,7 @@
 /* saved_settings.h - the settings that CONFIG SET saves for the whole cluster, and how they meet the node's config.
  *
- * At its start, a node gives the store the values of its config, and the store follows each setting's restart rule
- * (config/config_keys.h). evictor.h does that for the settings of memory. The node then asks which values are in force,
+ * A setting is saved if its row in redis/queue/session_keys.def has a restart rule from RESTART_OVERWRITES on. At
+ * startup, a node declares all those settings to the store (store/settings.h). It then asks which values are in effect,
  * and logs each one that its config omits or contradicts.
  *
  * Threads:   the clients' thread. */
@@ -10,19 +10,35 @@
 
 #include "redis/queue/session_state.h"
 
-#define SAVED_TEXT_MAX DISK_PATH_MAX /* bytes of a value, with the final zero */
+#define SAVED_TEXT_MAX  DISK_PATH_MAX /* bytes of a value, with the final zero */
+#define SAVED_COUNT_MAX 16
 
 struct saved_settings {
     struct maxmemory memory;
-    struct text events, patterns; /* borrowed from the answer */
-    enum script_errors script_errors;
+    struct text values[SAVED_COUNT_MAX]; /* in the table's order; borrowed from the reply; bytes NULL: the default */
+};
+
+/* An operation for the store. Its arguments point into the other fields, and into the words of the command. */
+struct stored_part {
+    enum store_op op; /* 0: there is none */
+    struct text arguments[1 + 3 * SAVED_COUNT_MAX];
+    size_t count;
+    uint64_t node[NODE_MEMBERS + MEMBERS_MAX];
+    uint64_t script_errors[2], bytes[3], policy[2], budgets[DATABASE_COUNT]; /* only for legacy_settings.h */
 };
 
 void saved_settings_init(struct sessions *sessions);
 void saved_settings_check(struct sessions *sessions); /* schedules the errands; call it at the end of each round */
 
-/* Reads the answer to STORE_GET_SETTINGS or STORE_GET_EVENTS. If that lacks the settings of memory, the node's own copy
- * stands in for them. An error, or an empty answer, has neither events nor patterns. */
+/* Fills in the store's part of a valid CONFIG SET. */
+void saved_settings_put_set(struct sessions *sessions, const struct text *words, size_t count,
+                            struct stored_part *part);
+
+/* Fills in the query for all saved settings. */
+void saved_settings_put_get(const struct sessions *sessions, struct stored_part *part);
+
+/* Reads the reply to that query. After an error, or for an empty reply, the node's own copy stands in for the settings
+ * of memory, and the others have their defaults. */
 struct saved_settings saved_settings_read(struct sessions *sessions, struct text answer);
 
 /* Returns the value that a client of this database is shown. It may be written into text. key: of SESSIONS_KEYS. */
@@ -31,5 +47,21 @@ const char *saved_settings_text(struct sessions *sessions, const struct saved_se
 
 /* Warns of probable mistakes in a value that the store has taken from CONFIG SET. */
 void saved_settings_note(struct sessions *sessions, const struct config_key *key, struct text value);
+
+/* Stamps a request whose operation also serves CONFIG. Once there is an ACL user, the store rejects such a request as
+ * stale unless it has a stamp (store/users/stored_users.h). */
+void saved_settings_stamp(struct store_request *request);
+
+/* Returns false if the cluster's feature level is known to be lower. */
+static inline bool saved_settings_may_have(const struct sessions *sessions, uint32_t level)
+{
+    return !sessions->status.open || sessions->status.feature_level >= level;
+}
+
+/* Returns whether the store has got this process's values for the settings of a level. */
+static inline bool saved_settings_are_declared(const struct sessions *sessions, uint32_t level)
+{
+    return (sessions->declared_levels >> level & 1) != 0;
+}
 
 #endif

@@ -67,6 +67,7 @@ struct dump_state {
     /* The clients' thread writes these. */
     atomic_bool renews;              /* `save` is not empty */
     _Atomic raft_index wanted_index; /* the next dump should hold this entry */
+    char schedule[200];              /* `save` as CONFIG SET has named it; empty: it has not */
     int64_t held_us;                 /* LASTSAVE at the last request. It holds until a first dump has succeeded */
 
     /* The dumper writes these, and `answers` after the others. */

@@ -1,15 +1,17 @@
 #include "store/eviction/maxmemory.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "base/buffer.h"
+#include "config/config_keys.h"
 #include "store/call.h"
 #include "store/feature.h"
 #include "store/scripts/error_policy.h"
+#include "store/settings.h"
 #include "store/waiting/redelivery.h"
 
-#define RECORD_KEY   "maxmemory"
 #define SCALAR_COUNT 5 /* in the record */
 #define SET_FAILED   "ERR CONFIG SET failed (possibly related to argument '%s') - "
 
@@ -87,8 +89,7 @@ bool maxmemory_take_answer(struct text *answer, struct maxmemory *settings)
 
 struct maxmemory maxmemory_load(const struct databases *databases)
 {
-    const struct key *key = keyspace_find(databases_at(databases, KEYSPACE_SETTINGS), text_from(RECORD_KEY));
-    return maxmemory_read(key != NULL && key_type(key) == TYPE_STRING ? key_value(key) : text_from(""));
+    return maxmemory_read(setting_record(databases, text_from(MAXMEMORY_SETTING)));
 }
 
 /* The limit does not count, because a full store must be able to get a policy. */
@@ -96,18 +97,23 @@ void maxmemory_save(struct databases *databases, const struct maxmemory *setting
 {
     struct mailraft_buffer record = {.bytes = NULL};
     maxmemory_put(settings, &record);
-    keyspace_put(databases_at(databases, KEYSPACE_SETTINGS), text_from(RECORD_KEY), text_from_buffer(&record), false,
-                 index);
+    keyspace_put(databases_at(databases, KEYSPACE_SETTINGS), text_from(MAXMEMORY_SETTING), text_from_buffer(&record),
+                 false, index);
     buffer_fini(&record);
 }
 
 /* ---- The operations ---- */
 
-void store_get_settings(struct store_call *call)
+void maxmemory_put_answer(struct store_call *call)
 {
     struct maxmemory settings = maxmemory_load(call->databases);
     mailraft_buffer_put(call->out, "M", 1);
     maxmemory_put(&settings, call->out);
+}
+
+void store_get_settings(struct store_call *call)
+{
+    maxmemory_put_answer(call);
     store_get_events(call);
     struct text patterns = redelivery_patterns(call->databases);
     if (patterns.size > 0)
@@ -164,12 +170,14 @@ static uint64_t new_limit(const struct maxmemory *settings, struct text bytes, u
     return wanted == 0 && !is_lowered && capacity_max > configured ? capacity_max : wanted;
 }
 
-bool maxmemory_set(struct store_call *call)
+/* Changes all settings or none. The arguments are those of STORE_SET_SETTINGS. Replies only with an error. */
+static bool change(struct store_call *call, struct text bytes, struct text policy, struct text budgets)
 {
-    struct text bytes = call->arguments[0], policy = call->arguments[1], budgets = call->arguments[2];
+    char text[BUDGETS_TEXT_MAX];
     struct maxmemory settings = maxmemory_load(call->databases);
     uint64_t capacity_max = call->feature_level >= FEATURE_RAISED_LIMIT ? text_u64(bytes, 2) : 0;
-    if (settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1))
+    if ((settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1)) ||
+        (call->feature_level >= FEATURE_SETTINGS && text_u64(bytes, 0) == maxmemory_limit(&settings, call->limit)))
         bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
     if (!check_bytes(text_u64(bytes, 0), call->limit, capacity_max, call->out) ||
         (policy.size > 0 && !check_database(call, &settings)))
@@ -181,10 +189,24 @@ bool maxmemory_set(struct store_call *call)
         settings.needs_maxmemory = text_u64(policy, 1) != 0;
     }
     if (budgets.size > 0)
-        read_budgets(&settings, budgets, 0, call->op == STORE_SET_POLICIES);
+        read_budgets(&settings, budgets, 0, call->op != STORE_SET_SETTINGS);
     if (budgets.size > 0 && !check_budgets(&settings, MAX(call->limit, MIN(settings.bytes, capacity_max)), call->out))
         return false;
+    snprintf(text, sizeof text, "%" PRIu64, settings.bytes);
+    if (bytes.size > 0)
+        setting_set(call, MAXMEMORY_SETTING, text_from(text));
+    if (policy.size > 0)
+        setting_set(call, POLICY_SETTING, text_from(POLICY_NAMES[settings.policy]));
+    if (budgets.size > 0)
+        setting_set(call, CACHES_SETTING, text_from(budgets_text(settings.budgets, text)));
     maxmemory_save(call->databases, &settings, call->index);
+    return true;
+}
+
+bool maxmemory_set(struct store_call *call)
+{
+    if (!change(call, call->arguments[0], call->arguments[1], call->arguments[2]))
+        return false;
     struct store_call events = *call;
     events.arguments += 3;
     if (call->count > 3)
@@ -220,6 +242,20 @@ static void declare_budgets(struct maxmemory *settings, struct text numbers, boo
         *settings = declared;
 }
 
+/* Applies a declaration by the rule of store/settings.h. The node repeats it there for what its config omits. */
+static void pass_declaration(struct store_call *call, const struct maxmemory *settings)
+{
+    char text[BUDGETS_TEXT_MAX];
+    struct maxmemory declared = *settings;
+    read_budgets(&declared, call->arguments[1], 0, true);
+    if (text_u64(call->arguments[0], 0) > 0) {
+        setting_declare(call, POLICY_SETTING, text_from(POLICY_NAMES[policy_numbered(settings->declared - 1)]));
+        maxmemory_let_rest(call, settings->needs_maxmemory);
+    }
+    if (call->arguments[1].size > 0)
+        setting_declare(call, CACHES_SETTING, text_from(budgets_text(declared.budgets, text)));
+}
+
 void store_declare_settings(struct store_call *call)
 {
     struct maxmemory settings = maxmemory_load(call->databases);
@@ -227,7 +263,78 @@ void store_declare_settings(struct store_call *call)
         declare_policy(&settings, call->arguments[0]);
     if (call->arguments[1].size > 0)
         declare_budgets(&settings, call->arguments[1], call->op == STORE_DECLARE_POLICIES);
-    maxmemory_save(call->databases, &settings, call->index);
+    if (call->feature_level >= FEATURE_SETTINGS)
+        pass_declaration(call, &settings);
+    else
+        maxmemory_save(call->databases, &settings, call->index);
     call->must_answer = true;
     store_get_settings(call);
+}
+
+/* ---- The part of these settings in store/settings.h ---- */
+
+bool maxmemory_has_setting(struct text name)
+{
+    return text_equals_string(name, MAXMEMORY_SETTING) || text_equals_string(name, POLICY_SETTING) ||
+           text_equals_string(name, CACHES_SETTING);
+}
+
+static uint64_t size_of(struct text value)
+{
+    return (uint64_t)MAX(config_size_of(value.bytes, value.size), 0);
+}
+
+bool maxmemory_configure(struct store_call *call)
+{
+    struct text node = call->arguments[0], bytes = {NULL, 0}, policy = bytes, budgets = bytes;
+    uint64_t sizes[] = {0, text_u64(node, NODE_MEMORY_BYTES), text_u64(node, NODE_CAPACITY_MAX)};
+    uint64_t choice[] = {0, text_u64(node, NODE_NEEDS_MAXMEMORY)}, numbers[DATABASE_COUNT];
+    for (const struct text *name = call->arguments + 2; name < call->arguments + call->count; name += 3) {
+        if (text_equals_string(*name, MAXMEMORY_SETTING) && bytes.size == 0) {
+            sizes[0] = size_of(name[1]);
+            bytes = text_from_u64s(sizes, 3);
+        } else if (text_equals_string(*name, POLICY_SETTING) && policy.size == 0) {
+            choice[0] = policy_named(name[1]);
+            policy = text_from_u64s(choice, 2);
+        } else if (text_equals_string(*name, CACHES_SETTING)) {
+            budgets_read(name[1], numbers);
+            budgets = text_from_u64s(numbers, DATABASE_COUNT);
+        }
+    }
+    return bytes.size + policy.size + budgets.size == 0 || change(call, bytes, policy, budgets);
+}
+
+void maxmemory_follow(struct store_call *call, struct text name, struct setting setting)
+{
+    if (!maxmemory_has_setting(name))
+        return;
+    struct maxmemory settings = maxmemory_load(call->databases);
+    if (text_equals_string(name, MAXMEMORY_SETTING)) {
+        settings.bytes = size_of(setting.value);
+    } else if (text_equals_string(name, CACHES_SETTING)) {
+        budgets_read(setting.value, settings.budgets);
+        settings.declared_budgets = setting.declared != setting_checksum(text_from("")) ? setting.declared : 0;
+    } else {
+        settings.policy = policy_numbered(policy_named(setting.value));
+        settings.declared = POLICY_COUNT;
+        while (settings.declared > 0 &&
+               setting_checksum(text_from(POLICY_NAMES[settings.declared - 1])) != setting.declared)
+            settings.declared--;
+    }
+    maxmemory_save(call->databases, &settings, call->index);
+}
+
+void maxmemory_let_rest(struct store_call *call, bool needs_maxmemory)
+{
+    struct maxmemory settings = maxmemory_load(call->databases);
+    if (settings.policy == POLICY_NOEVICTION || settings.needs_maxmemory == needs_maxmemory)
+        return;
+    settings.needs_maxmemory = needs_maxmemory;
+    maxmemory_save(call->databases, &settings, call->index);
+}
+
+bool maxmemory_must_keep(const struct databases *databases, struct text name)
+{
+    struct maxmemory settings = maxmemory_load(databases);
+    return text_equals_string(name, CACHES_SETTING) && settings.budget_sum > 0 && settings.policy != POLICY_NOEVICTION;
 }

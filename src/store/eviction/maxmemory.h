@@ -3,12 +3,13 @@
  * Limits:    the *capacity* is the least memory that a member has for the data. The leader logs it with each request.
  *            The *limit* is maxmemory, or the capacity if that is less. A lone node's capacity grows with
  *            maxmemory (view.h).
- * Configs:   a node *declares* the policy and the budgets of its config when it starts. A declaration counts only if
- *            it differs from the last one. So a restart does not undo CONFIG SET, but a changed config does. A lone
- *            node whose config has a limit also removes the maxmemory of CONFIG SET at each start, as Redis does.
+ * Configs:   store/settings.h has the rule. The record here mirrors the values and declarations of those records.
  * Time:      a change counts from the end of its entry on.
  * Format:    numbers are u64, little-endian. The *record* is struct maxmemory without its last field. The key
- *            "maxmemory" holds it. An empty argument leaves its setting as it is.
+ *            "maxmemory" holds it.
+ *
+ * These operations are for the levels below FEATURE_SETTINGS. An empty argument leaves its setting as it is. A
+ * declaration counts only if it differs from the last one.
  *
  * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
  *                                                  If redeliver-pops has patterns, they follow as a bulk string.
@@ -23,6 +24,11 @@
 #define STORE_MAXMEMORY_H
 
 #include "store/eviction/budgets.h"
+#include "store/settings.h"
+
+#define MAXMEMORY_SETTING "maxmemory"
+#define POLICY_SETTING    "maxmemory-policy"
+#define CACHES_SETTING    "cache-databases"
 
 /* The numbers are a wire format. */
 enum eviction_policy {
@@ -126,7 +132,22 @@ bool maxmemory_take_answer(struct text *answer, struct maxmemory *settings);
 struct maxmemory maxmemory_load(const struct databases *databases);
 void maxmemory_save(struct databases *databases, const struct maxmemory *settings, uint64_t index);
 
-struct store_call;
-bool maxmemory_set(struct store_call *call); /* runs STORE_SET_SETTINGS, and returns false if that is refused */
+bool maxmemory_set(struct store_call *call);        /* runs STORE_SET_SETTINGS, and returns false if that is refused */
+void maxmemory_put_answer(struct store_call *call); /* for maxmemory_take_answer() */
+
+/* ---- For store/settings.c ---- */
+
+bool maxmemory_has_setting(struct text name);
+
+/* Sets the settings of memory that a CONFIG SET names. Returns false, with an error reply, if one is rejected. */
+bool maxmemory_configure(struct store_call *call);
+
+/* Copies a changed setting into the record, if it is a setting of memory. */
+void maxmemory_follow(struct store_call *call, struct text name, struct setting setting);
+void maxmemory_let_rest(struct store_call *call, bool needs_maxmemory); /* sets that field */
+
+/* Returns whether a setting must not return to its default. Without their budgets, the caches would share the policy
+ * of the other databases, and their growth would evict those. */
+bool maxmemory_must_keep(const struct databases *databases, struct text name);
 
 #endif

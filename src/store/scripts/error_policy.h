@@ -1,7 +1,8 @@
 /* error_policy.h - the setting script-errors, as replicated data. It decides what happens to the writes that a script
  * has made before it raises an error: they are rolled back, or they are kept, as in Redis.
  *
- * Configs:   a node declares the value in its config at startup, by the rule of eviction/maxmemory.h.
+ * The setting is saved as store/settings.h describes. What follows is for the levels below FEATURE_SETTINGS.
+ *
  * Format:    the key "script-errors" in KEYSPACE_SETTINGS holds two u64, little-endian: the policy, and 1 plus the
  *            policy that was declared last (0: none). Without the key, the policy is SCRIPT_ERRORS_UNDO.
  *
@@ -15,6 +16,8 @@
 #define STORE_ERROR_POLICY_H
 
 #include "data/keyspace.h"
+
+#define SCRIPT_ERRORS_SETTING "script-errors"
 
 /* The numbers are a wire format. */
 enum script_errors { SCRIPT_ERRORS_UNDO, SCRIPT_ERRORS_KEEP, SCRIPT_ERRORS_COUNT };

@@ -5,6 +5,7 @@
 #include "resp/glob.h"
 #include "store/call.h"
 #include "store/feature.h"
+#include "store/settings.h"
 #include "store/waiting/leases.h"
 
 #define STEPS_PER_ITEM  16        /* this many steps of glob_match() count as one visited item */
@@ -19,7 +20,6 @@
 #define PREFIX_MAX 255 /* channels_next_pattern() compares this many bytes */
 #define SPECIAL    "*?[\\"
 
-#define EVENTS_KEY    "notify-keyspace-events"
 #define USUAL_EVENTS  "g$lshzxetd" /* the letter A stands for these */
 #define EVENT_LETTERS USUAL_EVENTS "nKEm"
 
@@ -288,29 +288,39 @@ void channels_spell_out(struct text letters, struct news *news)
 
 void channels_load_events(const struct databases *databases, struct news *news)
 {
-    const struct key *key = keyspace_find(databases_at(databases, KEYSPACE_SETTINGS), text_from(EVENTS_KEY));
-    channels_spell_out(key != NULL && key_type(key) == TYPE_STRING ? key_value_at(key, 0) : text_from(""), news);
+    channels_spell_out(setting_load(databases, EVENTS_SETTING).value, news);
+}
+
+void channels_follow_events(const struct store_call *call)
+{
+    if (call->news != NULL && call->news->out != NULL) /* not in a trial, which is undone */
+        channels_load_events(call->databases, call->news);
+}
+
+const char *channels_show_events(struct text value, struct news *shown)
+{
+    channels_spell_out(value, shown);
+    char *letters = shown->events;
+    if (strncmp(letters, USUAL_EVENTS, strlen(USUAL_EVENTS)) == 0) {
+        letters += strspn(letters, USUAL_EVENTS "n") - 1; /* Redis 7.0 does not show n beside A */
+        *letters = 'A';
+    }
+    return letters;
 }
 
 void store_set_events(struct store_call *call)
 {
     struct news wanted = {.out = NULL};
     channels_spell_out(call->arguments[0], &wanted);
-    keyspace_put(databases_at(call->databases, KEYSPACE_SETTINGS), text_from(EVENTS_KEY), text_from(wanted.events),
-                 false, call->index);
-    if (call->news != NULL && call->news->out != NULL) /* not in a trial, which is undone */
-        channels_load_events(call->databases, call->news);
+    if (!setting_set(call, EVENTS_SETTING, text_from(wanted.events)))
+        keyspace_put(databases_at(call->databases, KEYSPACE_SETTINGS), text_from(EVENTS_SETTING),
+                     text_from(wanted.events), false, call->index);
+    channels_follow_events(call);
     reply_put_simple(call->out, "OK");
 }
 
 void store_get_events(struct store_call *call)
 {
-    struct news saved = {.out = NULL};
-    channels_load_events(call->databases, &saved);
-    char *letters = saved.events;
-    if (strncmp(letters, USUAL_EVENTS, strlen(USUAL_EVENTS)) == 0) {
-        letters += strspn(letters, USUAL_EVENTS "n") - 1; /* Redis 7.0 does not show n beside A */
-        *letters = 'A';
-    }
-    reply_put_text(call->out, letters);
+    struct text value = setting_load(call->databases, EVENTS_SETTING).value;
+    reply_put_text(call->out, channels_show_events(value, &(struct news){.out = NULL}));
 }

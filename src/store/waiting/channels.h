@@ -38,6 +38,8 @@ enum {
  * bytes which the string does not begin with. pattern: the item at `rank`. */
 size_t channels_next_pattern(const struct tree *patterns, size_t rank, struct item pattern, struct text string);
 
+#define EVENTS_SETTING "notify-keyspace-events"
+
 bool channels_are_events(struct text letters); /* returns whether notify-keyspace-events may have this value */
 
 /* Writes each class that the letters name into news->events: once, and in a fixed order. */
@@ -45,5 +47,11 @@ void channels_spell_out(struct text letters, struct news *news);
 
 /* Copies the setting from the data to news->events. */
 void channels_load_events(const struct databases *databases, struct news *news);
+
+struct store_call;
+void channels_follow_events(const struct store_call *call); /* does so after the call may have changed the setting */
+
+/* Returns the letters as CONFIG GET shows them. They are written into shown->events. */
+const char *channels_show_events(struct text value, struct news *shown);
 
 #endif

@@ -7,10 +7,9 @@
 #include "resp/glob.h"
 #include "store/call.h"
 #include "store/eviction/maxmemory.h"
+#include "store/settings.h"
 
-#define RECORD_KEY "redeliver-pops"
-#define HEAD_BYTES (2 * sizeof(uint64_t))
-#define STEPS_MAX  100000 /* for matching one key against all patterns */
+#define STEPS_MAX 100000 /* for matching one key against all patterns */
 
 struct redelivery {
     uint64_t count, declared;
@@ -19,11 +18,10 @@ struct redelivery {
 
 static struct redelivery load(const struct databases *databases)
 {
-    const struct key *key = keyspace_find(databases_at(databases, KEYSPACE_SETTINGS), text_from(RECORD_KEY));
-    struct text record = key != NULL && key_type(key) == TYPE_STRING ? key_value_at(key, 0) : text_from("");
-    if (record.size < HEAD_BYTES)
+    struct text record = setting_record(databases, text_from(REDELIVERY_SETTING));
+    if (record.size < REDELIVERY_HEAD_BYTES)
         return (struct redelivery){.patterns = text_from("")};
-    return (struct redelivery){text_u64(record, 0), text_u64(record, 1), text_behind(record, HEAD_BYTES)};
+    return (struct redelivery){text_u64(record, 0), text_u64(record, 1), text_behind(record, REDELIVERY_HEAD_BYTES)};
 }
 
 static void save(struct databases *databases, struct redelivery setting, uint64_t index)
@@ -32,8 +30,8 @@ static void save(struct databases *databases, struct redelivery setting, uint64_
     buffer_put_u64(&record, setting.count);
     buffer_put_u64(&record, setting.declared);
     mailraft_buffer_put(&record, setting.patterns.bytes, setting.patterns.size);
-    keyspace_put(databases_at(databases, KEYSPACE_SETTINGS), text_from(RECORD_KEY), text_from_buffer(&record), false,
-                 index);
+    keyspace_put(databases_at(databases, KEYSPACE_SETTINGS), text_from(REDELIVERY_SETTING), text_from_buffer(&record),
+                 false, index);
     buffer_fini(&record);
 }
 
@@ -63,7 +61,7 @@ bool redelivery_has_comma(struct text patterns)
 
 struct text redelivery_patterns(const struct databases *databases)
 {
-    return load(databases).patterns;
+    return setting_load(databases, REDELIVERY_SETTING).value;
 }
 
 bool redelivery_covers(const struct databases *databases, struct text key)
@@ -111,7 +109,8 @@ bool redelivery_set(struct store_call *call)
         return false;
     struct redelivery setting = load(call->databases);
     setting.patterns = call->arguments[0];
-    save(call->databases, setting, call->index);
+    if (!setting_set(call, REDELIVERY_SETTING, setting.patterns))
+        save(call->databases, setting, call->index);
     return true;
 }
 
@@ -127,7 +126,7 @@ void store_declare_redelivery(struct store_call *call)
     struct text patterns = call->arguments[0];
     struct redelivery setting = load(call->databases);
     uint64_t declared = bytes_checksum(patterns.bytes, patterns.size);
-    if (declared != setting.declared)
+    if (!setting_declare(call, REDELIVERY_SETTING, patterns) && declared != setting.declared)
         save(call->databases, (struct redelivery){setting.count, declared, patterns}, call->index);
     reply_put_integer(call->out, text_equals(redelivery_patterns(call->databases), patterns));
 }

@@ -3,9 +3,11 @@
  *
  * Patterns:  are those of resp/glob.h, with spaces between them. They hold in all databases. If matching a key takes
  *            too long, it does not match. So a doubt never repeats an element.
- * Configs:   a node declares the patterns of its config, by the rule of eviction/maxmemory.h.
  * Format:    the key "redeliver-pops" in KEYSPACE_SETTINGS has two u64, little-endian: the count of returned elements,
- *            and the checksum of the last declaration. The patterns follow.
+ *            and the checksum of the last declaration. The patterns follow. Only the count stays in use once the
+ *            setting has a record of store/settings.h.
+ *
+ * These operations are for the levels below FEATURE_SETTINGS:
  *
  * STORE_SET_REDELIVERY patterns ...   the further arguments are those of STORE_SET_POLICIES. Sets all or nothing.
  * STORE_DECLARE_REDELIVERY patterns   answers 1 if these patterns are in force now, and otherwise 0. */
@@ -14,7 +16,9 @@
 
 #include "data/keyspace.h"
 
-#define REDELIVERY_BYTES_MAX 1000 /* of all patterns */
+#define REDELIVERY_SETTING    "redeliver-pops"
+#define REDELIVERY_HEAD_BYTES (2 * sizeof(uint64_t))
+#define REDELIVERY_BYTES_MAX  1000 /* of all patterns */
 
 const char *redelivery_check(struct text patterns); /* returns NULL, or why they are invalid */
 

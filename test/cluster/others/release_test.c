@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/lib/damage.h"
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
@@ -187,8 +188,39 @@ static void finish(struct cluster *cluster, struct load *load, int id)
     cluster_free(cluster);
 }
 
-static void replace_all_twice(struct cluster *cluster)
+Test(release, v1_3_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
 {
+    struct cluster *cluster = start_old_cluster(&V1_3);
+    struct load *load = start_clients(cluster);
+    for (int id = 1; id <= NODES; id++) {
+        cr_assert_eq(serving_feature_level(cluster, id), old->level);
+        replace(cluster, load, id, NEW);
+    }
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    let_each_lead(cluster);
+    end_waiting(cluster, 3);
+    cluster_stop(cluster, 3);
+    cluster->program = old->program;
+    damage_assert_refused(cluster, 3, "written by a newer mailraft");
+    cluster->program = NEW;
+    cluster_start_node(cluster, 3, NULL);
+    cluster_settle(cluster);
+    begin_waiting(cluster, 3);
+    finish(cluster, load, 1);
+}
+
+/* Gives node 2 a config that keeps the cluster at the level of the old release, or takes that setting out again. */
+static void hold_level(struct cluster *cluster, bool holds)
+{
+    char settings[sizeof SETTINGS + 32];
+    snprintf(settings, sizeof settings, SETTINGS ",\"feature_level_max\":%d", old->level);
+    cluster_write_config_of(cluster, 2, holds ? settings : SETTINGS);
+}
+
+Test(release, v1_3_comes_back_node_by_node_while_one_node_holds_its_level)
+{
+    struct cluster *cluster = start_old_cluster(&V1_3);
+    hold_level(cluster, true);
     struct load *load = start_clients(cluster);
     for (int id = 1; id <= NODES; id++)
         replace(cluster, load, id, NEW);
@@ -197,11 +229,6 @@ static void replace_all_twice(struct cluster *cluster)
         replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
-}
-
-Test(release, v1_3_is_upgraded_and_comes_back_node_by_node_although_no_node_holds_its_level)
-{
-    replace_all_twice(start_old_cluster(&V1_3));
 }
 
 /* A node sends only a few files at once, so each backup must free its place. */
@@ -225,7 +252,7 @@ Test(release, v1_3_makes_backups_in_a_row_from_a_node_of_today)
 
 /* ---- Folders that the programs have laid out ---- */
 
-static const struct release TODAY = {NEW, FEATURE_HIGHEST};
+static const struct release TODAY = {NEW, FEATURE_HIGHEST}, TODAY_AT_LEVEL_10 = {NEW, FEATURE_SCRIPT_ERRORS};
 
 static void carry_between(const struct release *from, const struct release *to, const char *function)
 {
@@ -240,12 +267,17 @@ static void carry_between(const struct release *from, const struct release *to, 
 
 Test(release, v1_3_opens_the_folder_of_a_lone_node_of_today)
 {
-    carry_between(&TODAY, &V1_3, "open_a_lone_node");
+    carry_between(&TODAY_AT_LEVEL_10, &V1_3, "open_a_lone_node");
+}
+
+Test(release, v1_3_has_left_a_lone_node_that_rises_to_the_highest_level)
+{
+    carry_between(&V1_3, &TODAY, "open_a_lone_node");
 }
 
 Test(release, v1_3_runs_and_grows_the_folders_of_todays_init)
 {
-    carry_between(&TODAY, &V1_3, "run_and_grow_the_folders_of_init");
+    carry_between(&TODAY_AT_LEVEL_10, &V1_3, "run_and_grow_the_folders_of_init");
 }
 
 Test(release, v1_3_knows_each_setting_that_todays_init_writes)
@@ -255,7 +287,7 @@ Test(release, v1_3_knows_each_setting_that_todays_init_writes)
 
 Test(release, v1_3_restores_a_backup_of_today)
 {
-    carry_between(&TODAY, &V1_3, "restore_a_backup");
+    carry_between(&TODAY_AT_LEVEL_10, &V1_3, "restore_a_backup");
 }
 
 /* ---- Users ---- */
@@ -381,11 +413,13 @@ static void carry_users(const struct release *release)
     change_users(cluster);
     char *shop = strdup(ask_as(cluster, 1, ADMIN_PASSWORD, "ACL GETUSER shop"));
 
+    hold_level(cluster, true);
     replace_under_users(cluster, NEW);
     int level = old->level;
     cr_assert(has_level_as_admin(cluster, &level));
     replace_under_users(cluster, old->program);
 
+    hold_level(cluster, false);
     replace_under_users(cluster, NEW);
     level = FEATURE_HIGHEST;
     cluster_wait(cluster, "the highest level", has_level_as_admin, &level);
@@ -399,7 +433,7 @@ static void carry_users(const struct release *release)
     cluster_free(cluster);
 }
 
-Test(release, v1_3_has_stored_users_that_survive_the_upgrade_and_the_way_back)
+Test(release, v1_3_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
     carry_users(&V1_3);
 }

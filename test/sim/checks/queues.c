@@ -479,7 +479,8 @@ static void follow_request(struct queues *queues, struct store_contents *request
     for (size_t i = 0, count; i < request->ops; i++) {
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
-        queues->redelivers |= op == STORE_DECLARE_REDELIVERY;
+        queues->redelivers |= op == STORE_DECLARE_REDELIVERY || (op == STORE_SAVE_SETTINGS && queues->sim->redelivers &&
+                                                                 text_u64(arguments[0], NODE_MEMBER_ID) != 0);
         if (count > 0 && text_begins(arguments[0], TWIN_PREFIX))
             continue;
         if (op == STORE_RPUSH)

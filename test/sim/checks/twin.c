@@ -97,7 +97,7 @@ static uint64_t hash_request(struct store_contents contents)
         enum store_op op = store_contents_take_op(&contents, arguments, &count);
 
         hash = twin_hash(hash, op, arguments, count);
-        is_followed = is_followed || op == STORE_DECLARE_SCRIPT_ERRORS;
+        is_followed = is_followed || op == STORE_DECLARE_SCRIPT_ERRORS || op == STORE_SAVE_SETTINGS;
         for (size_t j = 0; j < count; j++)
             is_followed = is_followed || text_begins(arguments[j], TWIN_PREFIX);
     }
@@ -186,7 +186,8 @@ static bool is_spared(const struct mailraft_entry *entry, struct store_contents 
     enum store_op op = store_contents_take_op(&contents, arguments, &count);
 
     return op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_TIME_OUT || op == STORE_REGISTER ||
-           op == STORE_END_LEASE || op == STORE_DECLARE_REDELIVERY || op == STORE_DECLARE_SCRIPT_ERRORS;
+           op == STORE_END_LEASE || op == STORE_DECLARE_REDELIVERY || op == STORE_DECLARE_SCRIPT_ERRORS ||
+           op == STORE_SAVE_SETTINGS;
 }
 
 static bool take_eviction(struct text *news, struct text *name)

@@ -105,7 +105,8 @@ Test(settings_table, the_manual_has_the_restart_rule_of_each_setting)
 {
     static const char *const RULES[] = {[RESTART_FORGETS] = "The change is not saved",
                                         [RESTART_OVERWRITES] = "The config file applies if",
-                                        [RESTART_IF_CHANGED] = "The saved value is kept, unless",
+                                        [RESTART_IF_CHANGED] = "The rule below applies.",
+                                        [RESTART_REVOKES] = "The rule below applies. On a standalone node",
                                         [RESTART_LIMITS] = "The saved value is kept, but"};
     CONFIG_FOR_EACH (row, CONFIG_KEYS) {
         const struct config_key *key = row->key;

@@ -166,8 +166,8 @@ Test(identity, a_file_of_another_size_is_damaged)
 
 Test(identity, each_format_from_the_third_on_has_its_own_version)
 {
-    static const uint32_t FORMATS[] = {[1] = 0, [2] = 3, [3] = 4, [4] = 5, [5] = 6, [6] = 7};
-    for (uint32_t version = 1; version <= 6; version++) {
+    static const uint32_t FORMATS[] = {[1] = 0, [2] = 3, [3] = 4, [4] = 5, [5] = 6, [6] = 7, [7] = 8};
+    for (uint32_t version = 1; version <= 7; version++) {
         struct identity identity = OURS;
         identity.format = FORMATS[version];
         struct sim *sim = machine_with(&identity);
@@ -182,7 +182,7 @@ Test(identity, each_format_from_the_third_on_has_its_own_version)
 Test(identity, a_newer_version_is_refused_and_not_taken_for_damage)
 {
     struct sim *sim = machine_with(&OURS);
-    uint8_t bytes[200] = {'I', 'D', 'N', 'T', 7};
+    uint8_t bytes[200] = {'I', 'D', 'N', 'T', 8};
     bytes_put_u64(bytes + 192, bytes_checksum(bytes, 192));
     sim_disk_put(sim, 1, PATH, 0, bytes, sizeof bytes);
     expect_damaged(sim, "newer mailraft");

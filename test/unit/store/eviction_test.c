@@ -196,6 +196,7 @@ static enum eviction_policy declare(uint64_t declared)
 
 Test(eviction, only_a_changed_config_undoes_config_set)
 {
+    twins.proposal.feature_level = FEATURE_SETTINGS - 1;
     cr_assert_eq(declare(1 + POLICY_ALLKEYS_LRU), POLICY_ALLKEYS_LRU);
     set_policy(POLICY_VOLATILE_TTL);
     cr_assert_eq(declare(1 + POLICY_ALLKEYS_LRU), POLICY_VOLATILE_TTL);

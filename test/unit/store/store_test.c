@@ -424,7 +424,7 @@ Test(store, apply_fails_if_the_feature_level_is_higher_than_this_program_knows)
 {
     buffer_clear(&command);
     feature_level = FEATURE_HIGHEST + 1;
-    assert_unknown("feature level 11, and this program knows only the levels up to 10",
+    assert_unknown("feature level 12, and this program knows only the levels up to 11",
                    "Install a newer version of mailraft");
     store_free(store);
     store = store_new(LIMIT, FEATURE_DATABASES - 1);

@@ -25,7 +25,7 @@ static const char BOUNDED[] =
     " spublish pubsub|numsub pubsub|shardnumsub literal versions state peek register set-events get-events "
     " get-users set-users check-leases end-lease get-index change-user delete-users"
     " get-settings set-settings declare-settings set-policies declare-policies evict tidy reclaim"
-    " set-redelivery declare-redelivery set-script-errors declare-script-errors ";
+    " set-redelivery declare-redelivery set-script-errors declare-script-errors save-settings read-settings ";
 
 /* These have other limits. Scripts have script_timeout_ms. PUBSUB has a limit of steps, and
  * counts each name. The command of each waiter is a request with a count of its own.
