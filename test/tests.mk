@@ -220,7 +220,7 @@ test-laravel:
 	@$(MAKE_ALL) $(JOBS) programs
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_TOOL=$(B)/mailraft MAILRAFT_MOVE=$(B)/mailraft-move CLIENTS=.build/clients \
 	    test/run "Laravel" $(B)/laravel.log $(ISOLATED_PYTHON) test/cluster/level_10.py \
-	    a_malformed_job_blocks_a_laravel_queue_until_script_errors_is_keep
+	    a_malformed_job_blocks_a_laravel_queue_only_if_script_errors_is_undo
 
 FILE_SYSTEMS ?= ext4 xfs
 
@@ -440,8 +440,8 @@ help-tests:
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
 	@echo 'make test-file-systems    cut the power of a real ext4 and XFS, and fill them. Needs root and a loop device.'
 	@echo 'make test-workers         run real workers of job queues through ROUNDS=n restarts and faults (default: 20).'
-	@echo 'make test-laravel         check with the real Laravel that script_errors unblocks its queue.'
 	@echo '                          FILTER=outages selects one test. RELEASE=commit tests the node of a release.'
+	@echo 'make test-laravel         check with the real Laravel that a malformed job does not block its queue.'
 	@echo 'make test-chart           test the image, and the chart with a control plane. Needs root. QUICK=1: a part.'
 	@echo '                          FILTER=word selects the tests with this word in their names.'
 	@echo 'make kubernetes-yaml      render conf/kubernetes.yaml from the chart'

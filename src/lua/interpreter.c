@@ -30,7 +30,8 @@ struct interpreter {
     uint64_t random;
     struct json_settings json;
     bool failed;
-    bool has_raised; /* it has failed because its own code raised an error */
+    bool has_raised;     /* it has failed because its own code raised an error */
+    bool wants_rollback; /* ... which is a table with the field rollback = true */
 };
 
 /* Every function of the table `redis` has the interpreter as its upvalue. */
@@ -429,6 +430,8 @@ static void clear_list(lua_State *lua, const char *name)
 /* Turns a raised value into an error's text. Lua calls this while the place of the error is still known. */
 static int describe_error(lua_State *lua)
 {
+    if (lua_istable(lua, 1) && conversion_push_field(lua, 1, "rollback", LUA_TBOOLEAN))
+        interpreter_of(lua)->wants_rollback = lua_toboolean(lua, -1);
     if (!lua_istable(lua, 1)) {
         lua_pushliteral(lua, "ERR ");
         lua_getglobal(lua, "tostring");
@@ -521,7 +524,7 @@ static enum script_end carry_out(struct interpreter *interpreter, const struct s
     interpreter->script = script;
     interpreter->host = host;
     interpreter->size_before = interpreter->answer.out->size;
-    interpreter->failed = interpreter->has_raised = false;
+    interpreter->failed = interpreter->has_raised = interpreter->wants_rollback = false;
     enum cage_end end = cage_run(interpreter->cage, host, task);
     if (interpreter->scratch.room > KEPT_BYTES_MAX)
         buffer_fini(&interpreter->scratch);
@@ -531,7 +534,7 @@ static enum script_end carry_out(struct interpreter *interpreter, const struct s
     }
     if (end != CAGE_DONE)
         fail(interpreter, "ERR the script ", end == CAGE_NO_MEMORY ? "needs too much memory" : "nests too deeply");
-    else if (interpreter->has_raised)
+    else if (interpreter->has_raised && !interpreter->wants_rollback)
         return SCRIPT_RAISED;
     return interpreter->failed ? SCRIPT_FAILED : SCRIPT_RETURNED;
 }

@@ -53,7 +53,7 @@ struct script {
 enum script_end {
     SCRIPT_RETURNED, /* all went well. The script may still have returned an error as its value */
     SCRIPT_RAISED,   /* it has raised an error while it ran. `out` got that error */
-    SCRIPT_FAILED,   /* it does not compile, or has exceeded a limit on memory, nesting or its reply. Likewise */
+    SCRIPT_FAILED,   /* it does not compile, exceeds a limit on memory, nesting or its reply, or wants a rollback */
     SCRIPT_STOPPED   /* must_stop() said so. `out` is unchanged */
 };
 

@@ -40,7 +40,7 @@ static const char SCRIPT[] =
     "    local reply = redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))\n"
     "    if type(reply) == 'table' and reply.err then\n"
     "        pcall(mark, 'failed')\n" /* again, because a flush may have removed it */
-    "        error({err = reply.err .. '" FAILED_AT "' .. #ARGV - at + 1 .. ' '})\n"
+    "        error({rollback = true, err = reply.err .. '" FAILED_AT "' .. #ARGV - at + 1 .. ' '})\n"
     "    end\n"
     "    at = at + ARGV[at] + 1\n"
     "end\n"

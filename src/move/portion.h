@@ -1,8 +1,8 @@
 /* portion.h - commands of a Redis's stream, on their way to the target as the arguments of a script.
  *
- * The script first checks the bookmark (live/bookmark.h), and moves it on at its end. If a command fails, mailraft
- * undoes the whole script. Other servers cannot, so there the bookmark then says "failed". In a transaction, a failure
- * would be known only from the answer, which can be lost.
+ * The script first checks the bookmark (live/bookmark.h), and moves it on at its end. If a command fails, the script
+ * asks mailraft for a rollback. Other servers have none, so there the bookmark then says "failed". In a transaction, a
+ * failure would be known only from the answer, which can be lost.
  *
  * A large or long command is cut into *pieces*, which together have its effect. Any other command is one piece. All
  * movers cut alike, so one of them can go on where another has stopped. */

@@ -385,7 +385,8 @@ static void take_status(struct sessions *sessions, const struct status *status)
 
 static void take_report(struct sessions *sessions, const struct report *report)
 {
-    if (sessions->settings.is_portless || report->kind == REPORT_MEMORY) /* that one only begins a round */
+    if (sessions->settings.is_portless || report->kind == REPORT_DISCARDED ||
+        report->kind == REPORT_MEMORY) /* that one only begins a round */
         return;
     if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);

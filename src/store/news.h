@@ -22,6 +22,10 @@ enum report_kind {
     REPORT_WAKE,          /* subject: a waiter's id and sequence (waiters.h); body: empty, or a reader's answer */
     REPORT_MEMORY,        /* the settings of the memory have changed, or this leader has to evict or to tidy */
 
+    /* Only after store_report_changes(): a deletion has kept an undelivered element from returning. subject: its key;
+     * body: the index of the deletion and the database, as u64, and then the element. */
+    REPORT_DISCARDED,
+
     /* Only after store_report_changes(). body: a struct change, whose first two bytes are its database and event. */
     REPORT_CHANGED, /* subject: the name of a key */
     REPORT_FLUSHED, /* a database has lost all its keys. subject: how many it had (u64) */

@@ -42,7 +42,7 @@ static bool counts(const struct lost_keys *keys, uint64_t database)
     return (keys->databases & (database == RDB_LIBRARIES ? LOST_LIBRARIES : 1u << database)) != 0;
 }
 
-static bool is_chosen(const struct lost_keys *keys, const struct rdb_key *key)
+bool lost_keys_is_chosen(const struct lost_keys *keys, const struct rdb_key *key)
 {
     return counts(keys, key->database) && (keys->patterns.count == 0 || patterns_match(&keys->patterns, key->name));
 }
@@ -159,7 +159,7 @@ static bool note_key(void *context, struct mailraft_error *err)
     struct hashing *hashing = context;
     uint64_t bits, *word = filter_word(hashing->keys, hashing->key.name, &bits);
     (void)err;
-    if (is_chosen(hashing->keys, &hashing->key))
+    if (lost_keys_is_chosen(hashing->keys, &hashing->key))
         *word |= bits;
     return true;
 }
@@ -237,7 +237,7 @@ static bool judge_key(void *context, struct mailraft_error *err)
     struct lost_key lost = {.fate = FATE_MISSING};
     (void)err;
     keys->buffer_bytes = MAX(keys->buffer_bytes, hashing->bytes * (key->type == RDB_STREAM ? 2 : 1));
-    if (!is_chosen(keys, key))
+    if (!lost_keys_is_chosen(keys, key))
         return true;
     bool is_known = find(keys, key->database, key->name, &lost);
     if (!hashing->lives)
@@ -372,7 +372,7 @@ static bool begin_sending(void *context, const struct rdb_key *key, struct mailr
     enum pass pass = !merger_takes(key->type)                         ? PASS_OTHERS
                      : is_checked(returning->keys, key) && !is_merged ? PASS_UNMARKED
                                                                       : PASS_QUEUES;
-    returning->is_chosen = is_wanted && pass == returning->pass && is_chosen(returning->keys, key);
+    returning->is_chosen = is_wanted && pass == returning->pass && lost_keys_is_chosen(returning->keys, key);
     if (!returning->is_chosen)
         return true;
     if (!is_overtaken)

@@ -74,6 +74,8 @@ struct lost_keys {
 
 void lost_keys_fini(struct lost_keys *keys);
 
+bool lost_keys_is_chosen(const struct lost_keys *keys, const struct rdb_key *key); /* by database and patterns */
+
 bool lost_keys_note(struct lost_keys *keys, struct rewinding *before);
 void lost_keys_see(struct lost_keys *keys, struct text news);
 const struct rdb_sink *lost_keys_restores(struct lost_keys *keys); /* for the observer of step 2; call it once */

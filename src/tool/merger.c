@@ -10,7 +10,7 @@
 #define WORD        text_from
 
 /* KEYS: the key, and the hash. ARGV: the type, the position of the batch, the expiry or 0, and the elements. HINCRBY
- * comes first, so that a user without that right adds nothing. */
+ * and PEXPIREAT are tried first, so that a user without those rights adds nothing. */
 static const char SCRIPT[] =
     "local key, kind, found = KEYS[1], ARGV[1], redis.call('TYPE', KEYS[1]).ok\n"
     "if found ~= kind and found ~= 'none' then return 0 end\n"
@@ -18,6 +18,7 @@ static const char SCRIPT[] =
     "if counted < 0 then return 0 end\n"
     "local from = 4 + counted * width\n"
     "if from > #ARGV then return 1 end\n"
+    "if found == 'none' and ARGV[3] ~= '0' then redis.call('PEXPIREAT', key, ARGV[3]) end\n"
     "if kind == 'zset' then redis.call('ZADD', key, 'NX', unpack(ARGV, from))\n"
     "else redis.call(kind == 'set' and 'SADD' or 'RPUSH', key, unpack(ARGV, from)) end\n"
     "redis.call('HINCRBY', KEYS[2], key, (#ARGV + 1 - from) / width)\n"

@@ -45,6 +45,7 @@ struct undo {
     bool replaces;
     uint64_t sent, overtaken; /* keys; the second are those of the first that a client has written meanwhile */
     struct json_object *changed;
+    struct json_object *discarded; /* popped elements that the flush has kept from returning */
 };
 
 static const char *time_of(struct rewind_moment moment, char text[DATE_TEXT_MAX])
@@ -242,6 +243,36 @@ static int list_flushes(struct undo *undo)
 
 /* ---- The plan ---- */
 
+/* JSON has no place for bytes that are not UTF-8. */
+static void add_name(struct json_object *object, const char *field, const char *hex_field, struct text name)
+{
+    size_t at = 0;
+    for (size_t length; at < name.size && bytes_get_utf8(name.bytes + at, name.size - at, &length) >= 0;)
+        at += length;
+    struct mailraft_buffer digits = {.bytes = NULL};
+    for (size_t i = 0; at < name.size && i < name.size; i++)
+        buffer_print(&digits, "%02x", name.bytes[i]);
+    struct text shown = at < name.size ? (struct text){digits.bytes, digits.size} : name;
+    json_object_object_add(
+        object, at < name.size ? hex_field : field,
+        json_object_new_string_len(shown.size > 0 ? (const char *)shown.bytes : "", (int)shown.size));
+    buffer_fini(&digits);
+}
+
+static void note_discarded(struct undo *undo, struct text news)
+{
+    for (struct report report; news_take(&news, &report);) {
+        struct rdb_key key = {.database = text_u64(report.body, 1), .name = report.subject};
+        if (report.kind != REPORT_DISCARDED || text_u64(report.body, 0) != undo->flush.moment.index ||
+            !lost_keys_is_chosen(&undo->keys, &key))
+            continue;
+        struct json_object *item = add_item(undo->discarded);
+        add_number(item, "db", key.database);
+        add_name(item, "key", "key_hex", key.name);
+        add_name(item, "element", "element_hex", text_behind(report.body, 2 * sizeof(uint64_t)));
+    }
+}
+
 static void plan_beginning(void *context, struct rewind_moment moment)
 {
     struct undo *undo = context;
@@ -257,6 +288,7 @@ static void plan_entry(void *context, struct rewind_moment moment, struct text n
         undo->flush = flush_in(moment, news);
     else
         lost_keys_see(&undo->keys, news);
+    note_discarded(undo, news);
 }
 
 static bool seek_flush(struct undo *undo)
@@ -280,6 +312,7 @@ static bool seek_flush(struct undo *undo)
 
 static bool make_plan(struct undo *undo)
 {
+    undo->discarded = add_list(undo->tool->result, "discarded");
     if (!seek_flush(undo) || !lost_keys_note(&undo->keys, undo->history) ||
         !play_to_present(undo,
                          &(struct rewind_observer){plan_beginning, plan_entry, undo, lost_keys_restores(&undo->keys)}))
@@ -295,22 +328,6 @@ static bool make_plan(struct undo *undo)
            lost_keys_judge(&undo->keys, undo->history);
 }
 
-/* JSON has no place for bytes that are not UTF-8. */
-static void add_name(struct json_object *object, struct text name)
-{
-    size_t at = 0;
-    for (size_t length; at < name.size && bytes_get_utf8(name.bytes + at, name.size - at, &length) >= 0;)
-        at += length;
-    struct mailraft_buffer digits = {.bytes = NULL};
-    for (size_t i = 0; at < name.size && i < name.size; i++)
-        buffer_print(&digits, "%02x", name.bytes[i]);
-    struct text shown = at < name.size ? (struct text){digits.bytes, digits.size} : name;
-    json_object_object_add(
-        object, at < name.size ? "key_hex" : "key",
-        json_object_new_string_len(shown.size > 0 ? (const char *)shown.bytes : "", (int)shown.size));
-    buffer_fini(&digits);
-}
-
 static void report_change(struct undo *undo, const struct rdb_key *key, const char *change)
 {
     char name[REPORT_NAME_MAX];
@@ -320,7 +337,7 @@ static void report_change(struct undo *undo, const struct rdb_key *key, const ch
     struct json_object *item = add_item(undo->changed);
     if (key->database != RDB_LIBRARIES)
         add_number(item, "db", key->database);
-    add_name(item, key->name);
+    add_name(item, "key", "key_hex", key->name);
     add_text(item, "change", change);
 }
 
@@ -368,6 +385,12 @@ static void show_plan(struct undo *undo)
         tool_say(tool, "Progress is recorded in the key %s, so that each element is added only once.",
                  undo->keys.progress);
     tool_say(tool, "No other keys will be changed.");
+    for (size_t i = 0; i < json_object_array_length(undo->discarded); i++)
+        tool_warn(tool,
+                  "this element was popped before the flush, but reached no client. It will NOT be restored, so "
+                  "push it again if you need it: %s",
+                  json_object_to_json_string_ext(json_object_array_get_idx(undo->discarded, i),
+                                                 JSON_C_TO_STRING_NOSLASHESCAPE));
     if (undo->keys.counts[FATE_BULL] > 0)
         tool_warn(
             tool,

@@ -10,7 +10,7 @@ from lib.nodes import member, run_nodes
 from lib.tool import tool
 from processes import end, kill, spawn, wait_for
 
-HIGHEST_LEVEL = 10
+HIGHEST_LEVEL = 11
 
 
 def unpacked(kind, least):

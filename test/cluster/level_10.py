@@ -43,11 +43,12 @@ def warnings_of(id):
 # ---- Scripts ----
 
 def a_rollback_is_counted_once_per_request_and_logged_without_data():
-    configure(3)
+    configure(3, script_errors="undo")
     run_nodes(1, 2, 3)
-    await_level(10)
+    await_level(11)
     id, other = follower(), leader()
     user = member(id)
+    wait_for("the setting", lambda: policy_of(user) == "undo")
     assert not keeps_pop(user) and metric(id, ROLLBACKS) == 1
     replies = user.pipeline().eval(POP_AND_RAISE, 1, "jobs").eval(POP_AND_RAISE, 1, "jobs").execute(False)
     assert all("cannot decode" in str(reply) for reply in replies) and metric(id, ROLLBACKS) == 2
@@ -80,10 +81,10 @@ def a_rollback_is_counted_once_per_request_and_logged_without_data():
 def keep_holds_on_every_node_also_for_noperm_and_after_restarts():
     configure(3, election_timeout_ms=None)
     run_nodes(1, 2, 3)
-    await_level(10)
+    await_level(11)
     assert "undo, keep" in error_of(member(1), "CONFIG", "SET", "script-errors", "yes")
-    assert "failed" in error_of(member(1), "CONFIG", "SET", "script-errors", "keep", "cache-databases", "1=1gb")
-    assert policy_of(member(2)) == "undo"
+    assert "failed" in error_of(member(1), "CONFIG", "SET", "script-errors", "undo", "cache-databases", "1=1gb")
+    assert policy_of(member(2)) == "keep" and member(2).config_set("script-errors", "undo")
     wanted = {"script-errors": "keep", "redeliver-pops": "+keep", "notify-keyspace-events": "lK",
               "maxmemory-policy": "volatile-lru"}
     member(1).execute_command("CONFIG", "SET", *itertools.chain(*wanted.items()))
@@ -143,27 +144,23 @@ def a_new_cluster_serves_at_level_9_while_a_member_is_absent():
     assert keeps_pop(member(3))
 
 
-def init_recommends_keep_for_queues_but_does_not_set_it():
-    text = str(tool("init", "--dir", "queues", "--queues", "127.0.0.1")["text"])
-    assert "CONFIG SET script-errors keep" in text and "x0a" not in text, text
-    assert "script_errors" not in Path("queues/node1/mailraft.json").read_text()
-    assert "script-errors" not in str(tool("init", "--dir", "plain", "127.0.0.1")["text"])
-
-
-def a_malformed_job_blocks_a_laravel_queue_until_script_errors_is_keep():
+def a_malformed_job_blocks_a_laravel_queue_only_if_script_errors_is_undo():
     def run(*words):
         command = ["php", SOURCE / "test/cluster/clients/laravel.php", "my cluster/client", str(port_of(6379)), *words]
         return subprocess.run(command, check=True, capture_output=True, text=True, timeout=WAIT_S).stdout.split()
 
-    init("--queues", "127.0.0.1", "127.0.0.2", "127.0.0.3")
+    init("127.0.0.1", "127.0.0.2", "127.0.0.3")
     run_nodes_of_init(1, 2, 3)
     tool("status", "--wait", "100", *config(1))
+    run("push", "1", "2", "malformed", "3", "4")
+    assert run("work") == ["1", "2", "3", "4"]
+    user = client(password=Path("my cluster/client/password").read_text().strip(), ssl=True,
+                  ssl_ca_certs="my cluster/ca.crt")
+    assert user.config_set("script-errors", "undo")
     run("push", "1", "2", "malformed", "3", "4")
     assert run("work") == ["1", "2"] and run("work") == []
     wait_for("the warning", lambda: warnings_of(1))
     assert "All is well" in str(tool("status", *config(1)))
-    user = client(password=Path("my cluster/client/password").read_text().strip(), ssl=True,
-                  ssl_ca_certs="my cluster/ca.crt")
     assert user.config_set("script-errors", "keep")
     assert run("work") == ["3", "4"] and user.llen("queues:default") == user.zcard("queues:default:reserved") == 0
 
@@ -198,7 +195,7 @@ def scans_change_nodes_at_each_step_through_a_failover_and_the_rise_of_the_level
         kill(id)
         run_nodes(id)
         step_all(5)
-    await_level(10)
+    await_level(11)
     short = step_all(20)
     kill(leader())
     short += step_all(100)

@@ -47,7 +47,7 @@ def only_a_job_that_has_not_arrived_returns():
     configure(1, redeliver_pops="queue:* celery", listen={"unix": "socket"})
     run_nodes(1)
     user = member(1)
-    wait_for("the setting", lambda: user.config_get("redeliver-pops")["redeliver-pops"])
+    wait_for("the setting", lambda: "celery" in user.config_get("redeliver-pops")["redeliver-pops"])
     pop_and_leave(user, lambda: connect(7001))
     pop_and_leave(user, connect_locally)
     pop_in_vain(user, connect(7001))
@@ -66,7 +66,7 @@ def that_holds_with_tls_after_init_for_queues():
     tool("init", "--dir", "my cluster", "--add", "--queues", "127.0.0.2", status=2)
     authority, password = "my cluster/client/ca.crt", Path("my cluster/client/password").read_text().strip()
     user = client(ssl=True, ssl_ca_certs=authority, password=password)
-    wait_for("the setting", lambda: user.config_get("redeliver-pops")["redeliver-pops"])
+    wait_for("the setting", lambda: "celery" in user.config_get("redeliver-pops")["redeliver-pops"])
     pop_and_leave(user, log_in)
     pop_in_vain(user, log_in())
     assert user.info()["returned_elements"] == 1

@@ -33,6 +33,22 @@ END
     undo "$index" --keep --json | grep '"key_hex":"00ff"'
 }
 
+# Node 3 is paused, so its waiter is served, but cannot fetch the element before its lease ends.
+names_a_popped_element_that_the_flush_has_discarded() {
+    local node
+    await says OK cli RAFT TRANSFER 1
+    node=$(redis-cli -p "${PORT[3]}" INFO server | sed -n 's/^process_id:\([0-9]*\).*/\1/p')
+    redis-cli -p "${PORT[3]}" BRPOP jobs 1000 &
+    await says blocked_clients:1 redis-cli -p "${PORT[3]}" INFO clients
+    redis-cli -p "${PORT[3]}" SET other 1
+    kill -STOP "$node"
+    cli LPUSH jobs first second
+    flush FLUSHDB
+    await says '"key":"jobs","element":"first"' undo "$index" --yes --json
+    [[ $(cli LRANGE jobs 0 -1) == second && $(undo "$index" --match other 2>&1) != *first* ]]
+    kill -CONT "$node"
+}
+
 leaves_what_has_changed_since_alone_unless_it_is_told_to_replace_it() {
     cli MSET written old deleted old job old
     cli SET expired old PX 1500

@@ -11,6 +11,7 @@ TestSuite(undo, .timeout = 240);
 
 SHELL_TEST(undo, brings_back_every_kind_of_key_with_its_expiry, serving_start_upgraded(3, HISTORY), IS_SLOW)
 SHELL_TEST(undo, brings_back_only_what_that_entry_has_removed, serving_start_upgraded(1, HISTORY))
+SHELL_TEST(undo, names_a_popped_element_that_the_flush_has_discarded, serving_start_upgraded(3, HISTORY), IS_SLOW)
 SHELL_TEST(undo, asks_first_and_keeps_a_key_that_is_written_while_it_asks, serving_start_upgraded(1, HISTORY))
 
 /* This node has no history_ms, so its disk does not say that the last entry is committed. */

@@ -132,7 +132,7 @@ def outages():
 
 def faults():
     """The leader fails, at which the Sentinels have put the workers. Planned restarts before that repeat no job."""
-    applications = start_cluster("--queues", with_debian=True)
+    applications = start_cluster(with_debian=True)
     restart_under(applications, restart_each_node, 1 + ROUNDS // 10)
     for round in range(ROUNDS):
         applications.make_busy()

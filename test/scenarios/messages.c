@@ -86,7 +86,7 @@ Test(messages, scripts_publish_once_and_count_all_subscribers)
     struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, a_follower(sim));
     caller_ask(publisher, "EVAL \"%s\" 0", SCRIPT);
     caller_ask(publisher, "EVAL \"redis.call('publish', 'c', 2) redis.call('incr', 'n')\" 0");
-    caller_ask(publisher, "EVAL \"redis.call('publish', 'c', 0) error('undone')\" 0");
+    caller_ask(publisher, "EVAL \"redis.call('publish', 'c', 0) error({err = 'ERR undone', rollback = true})\" 0");
     caller_ask(publisher, "PUBLISH c 3");
     for (int i = 1; i <= 3; i++)
         cr_assert_eq(hear(subscriber), i);

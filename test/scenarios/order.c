@@ -31,7 +31,7 @@ static const struct kind {
     {PUSH("return n"), true, true, NULL},
     {"LLEN list", false, false, NULL},
     {"EVAL \"return redis.call('LLEN', 'list')\" 0", false, false, NULL},
-    {PUSH("error('on purpose')"), true, false, "on purpose"},
+    {PUSH("error({err = 'ERR on purpose', rollback = true})"), true, false, "on purpose"},
     {PUSH("redis.call('SET', 'large', string.rep('x', 9000))"), true, false, "too large"},
     {PUSH("return {n, string.rep('x', 9000)}"), true, false, "too large"}, /* only if the answer must be logged */
     {PUSH("redis.pcall('SETRANGE', 'large', 9e5, 'x')"), true, true, "-OOM"},

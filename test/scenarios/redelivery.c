@@ -106,6 +106,32 @@ Test(redelivery, returns_a_member_with_its_score_to_which_a_waiter_was_served)
     cr_assert_eq(count_returned(), 1);
 }
 
+Test(redelivery, returns_a_job_of_sidekiq_by_the_built_in_rule)
+{
+    assert_answer("CONFIG SET redeliver-pops @default", "OK");
+    assert_answer("LPUSH queue:default job", "1");
+    ask_slowly("BRPOP queue:default 0", 60 * SECOND);
+    cut_power();
+    assert_answer("LLEN queue:default", "1");
+}
+
+/* The restart makes a node rebuild its index of the pending elements from a snapshot. */
+Test(redelivery, returns_no_element_into_a_key_that_was_deleted_meanwhile)
+{
+    raft_id other = node % 3 + 1;
+    ask_slowly("BLPOP jobs 0", 60 * SECOND);
+    struct caller *admin = caller_open(sim, other);
+    cr_assert_str_eq(caller_ask(admin, "SAVE"), "OK");
+    caller_close(admin);
+    sim_kill(sim, other);
+    sim_restart(sim, other);
+    served_settle(sim);
+    assert_answer("DEL jobs", "1");
+    cut_power();
+    assert_jobs("[]");
+    cr_assert_eq(count_returned(), 0);
+}
+
 Test(redelivery, returns_no_token_of_another_key_and_undoes_no_move)
 {
     assert_answer("RPUSH tokens t", "1");

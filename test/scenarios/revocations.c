@@ -31,6 +31,7 @@ static void begin(uint64_t seed)
     sim = served_cluster_patient(seed, 3, 5 * (int64_t)SECOND);
     follower = sim_leader(sim) % 3 + 1;
     admin = connect_to(sim_leader(sim));
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET script-errors undo"), "OK"); /* a rejected script has no effect */
     cr_assert_str_eq(caller_ask(admin, BOB), "OK");
     cr_assert_str_eq(caller_ask(admin, "XGROUP CREATE stream g $ MKSTREAM"), "OK");
 }

@@ -425,8 +425,8 @@ void serving_begin(struct life *life)
         settings.sessions.first = (struct first_settings){.has_policy = true, .policy = flooder_draw_policy(the_sim)};
     settings.sessions.first.has_patterns = the_sim->redelivers;
     strcpy(settings.sessions.first.patterns, QUEUES_PATTERN);
-    settings.sessions.first.has_script_errors = the_sim->varies_script_errors;
-    if (the_sim->varies_script_errors && sim_chance(the_sim, 0.7))
+    settings.sessions.first.has_script_errors = the_sim->varies_script_errors && sim_chance(the_sim, 0.6);
+    if (the_sim->varies_script_errors && sim_flip_coin())
         settings.sessions.first.script_errors = SCRIPT_ERRORS_KEEP;
     settings.sessions.first.has_budgets = the_sim->evictions != NULL && sim_flip_coin();
     if (settings.sessions.first.has_budgets)

@@ -14,7 +14,7 @@ missing, and has its default in the templates, too. */}}
 {{- $_ = set $config.listen "sentinel" (print $any ":26379") }}
 {{- $_ = set $config "present_as" (.Values.settings.present_as | default "replicas") }}
 {{- end }}
-{{- $forQueues := dict "redeliver_pops" "queue:* rq:queue:* celery celery??[369]" "disconnect_without_leader" true }}
+{{- $forQueues := dict "redeliver_pops" "@default queue:* rq:queue:* celery celery??[369]" "disconnect_without_leader" true }}
 {{- range $key, $value := $forQueues }}
 {{- if and $.Values.queues (not (hasKey ($.Values.settings | default dict) $key)) }}
 {{- $_ = set $config $key $value }}

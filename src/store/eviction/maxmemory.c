@@ -115,10 +115,10 @@ void store_get_settings(struct store_call *call)
 {
     maxmemory_put_answer(call);
     store_get_events(call);
-    struct text patterns = redelivery_patterns(call->databases);
+    struct text patterns = redelivery_patterns(call);
     if (patterns.size > 0)
         reply_put_bulk(call->out, patterns.bytes, patterns.size);
-    enum script_errors script_errors = error_policy_load(call->databases);
+    enum script_errors script_errors = error_policy_load(call->databases, call->feature_level);
     if (script_errors != SCRIPT_ERRORS_UNDO)
         reply_put_simple(call->out, SCRIPT_ERRORS_NAMES[script_errors]);
 }

@@ -2,6 +2,7 @@
 
 #include "store/call.h"
 #include "store/eviction/maxmemory.h"
+#include "store/feature.h"
 #include "store/operations.h"
 #include "store/settings.h"
 #include "store/waiting/redelivery.h"
@@ -22,9 +23,11 @@ static enum script_errors policy_in(struct text numbers)
     return text_u64(numbers, 0) == SCRIPT_ERRORS_KEEP ? SCRIPT_ERRORS_KEEP : SCRIPT_ERRORS_UNDO;
 }
 
-enum script_errors error_policy_load(const struct databases *databases)
+enum script_errors error_policy_load(const struct databases *databases, uint32_t level)
 {
     struct setting setting = setting_load(databases, SCRIPT_ERRORS_SETTING);
+    if (setting.origin == ORIGIN_DEFAULT && level >= FEATURE_SAFE_JOBS)
+        setting.value = text_from(SCRIPT_ERRORS_DEFAULT);
     return error_policy_named(setting.value) == SCRIPT_ERRORS_KEEP ? SCRIPT_ERRORS_KEEP : SCRIPT_ERRORS_UNDO;
 }
 

@@ -18,6 +18,7 @@
 #include "data/keyspace.h"
 
 #define SCRIPT_ERRORS_SETTING "script-errors"
+#define SCRIPT_ERRORS_DEFAULT "keep" /* from FEATURE_SAFE_JOBS on; below, it is "undo" */
 
 /* The numbers are a wire format. */
 enum script_errors { SCRIPT_ERRORS_UNDO, SCRIPT_ERRORS_KEEP, SCRIPT_ERRORS_COUNT };
@@ -28,6 +29,6 @@ extern const char *const SCRIPT_ERRORS_NAMES[SCRIPT_ERRORS_COUNT + 1]; /* ends w
 enum script_errors error_policy_named(struct text name);
 
 /* Returns the policy in effect. A trial that calls this watches the setting like any key that it reads. */
-enum script_errors error_policy_load(const struct databases *databases);
+enum script_errors error_policy_load(const struct databases *databases, uint32_t level);
 
 #endif

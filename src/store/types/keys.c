@@ -14,6 +14,7 @@
 #include "store/scripts/functions.h"
 #include "store/types/hashes.h"
 #include "store/types/dump.h"
+#include "store/waiting/waiters.h"
 
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */
@@ -34,6 +35,7 @@ void store_del(struct store_call *call)
         if (i % MAILRAFT_PREFETCH_MAX == 0 && i + 1 < call->count)
             prefetch_names(call->keyspace, call->arguments + i, call->count - i);
         removed += store_remove(call, call->arguments[i]);
+        waiters_see_deletion(call, call->arguments[i]);
     }
     reply_put_integer(call->out, removed);
 }
@@ -240,6 +242,7 @@ void store_flushdb(struct store_call *call)
     if (!check_flush(call))
         return;
     keyspace_clear(call->keyspace);
+    waiters_see_flush(call);
     news_put_change(call->news, REPORT_FLUSH, keyspace_number(call->keyspace), KEYS_CLEARED, text_from(""));
     reply_put_simple(call->out, "OK");
 }
@@ -248,8 +251,12 @@ void store_flushall(struct store_call *call)
 {
     if (!check_flush(call))
         return;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
-        keyspace_clear(databases_at(call->databases, i));
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        struct store_call each = *call;
+        each.keyspace = databases_at(call->databases, i);
+        keyspace_clear(each.keyspace);
+        waiters_see_flush(&each);
+    }
     news_put_change(call->news, REPORT_FLUSH, 0, KEYS_CLEARED, text_from(""));
     reply_put_simple(call->out, "OK");
 }

@@ -41,6 +41,7 @@ struct line_index {
     size_t bytes;
     const uint8_t *secret;
     struct forest *forest;
+    struct line_index *holders; /* NULL until it is asked for */
 };
 
 /* ---- One line ---- */
@@ -354,6 +355,7 @@ void line_index_free(struct line_index *index)
 {
     if (index == NULL)
         return;
+    line_index_free(index->holders);
     uint64_t hash = 0;
     for (void **at; (at = table_first(&index->lines, &hash)) != NULL;)
         remove_line(index, twins_in(at).links[0]);
@@ -364,6 +366,15 @@ void line_index_free(struct line_index *index)
         remove_waiter(index, hash, twins_in(at).links);
     }
     memory_free(index);
+}
+
+struct line_index *line_index_holders(struct line_index *index)
+{
+    if (index->holders == NULL) {
+        index->holders = memory_new(sizeof *index);
+        *index->holders = (struct line_index){.secret = index->secret, .forest = index->forest};
+    }
+    return index->holders;
 }
 
 size_t line_index_bytes(const struct line_index *index)

@@ -17,6 +17,10 @@ struct line_index;
 struct line_index *line_index_new(struct databases *databases); /* borrows their secret and their forest */
 void line_index_free(struct line_index *index);                 /* NULL is fine */
 
+/* Returns a second index, which the first one owns. It lists the waiters that hold elements of each key, with the
+ * database as the kind. Its memory is not counted. */
+struct line_index *line_index_holders(struct line_index *index);
+
 /* Returns the memory of the index. It is counted, not measured, so it is the same on all nodes. */
 size_t line_index_bytes(const struct line_index *index);
 

@@ -81,14 +81,25 @@ void lines_remove_stored(struct databases *databases)
 
 /* ---- The index ---- */
 
+void lines_forget_holder(struct line_index *lines, const struct key *key)
+{
+    if (lines != NULL && key_name(key).size == ID_BYTES && line_index_bytes(line_index_holders(lines)) > 0)
+        line_index_remove(line_index_holders(lines), key_name(key));
+}
+
 /* A key without trees stands for an absent waiter (KEY_RESTORED). */
 void lines_reindex(struct line_index *lines, const struct key *key)
 {
     if (lines == NULL || key_name(key).size != ID_BYTES)
         return;
     line_index_remove(lines, key_name(key));
+    lines_forget_holder(lines, key);
     const struct collection *stored = key_trees(key);
     struct text head = stored != NULL ? tree_at(&stored->side, 0).name : text_from("");
+    if (stored != NULL && undo_is_pending(text_u64(head, UNDO_OP)) && stored->side.tally.count > 1)
+        line_index_add(line_index_holders(lines), key_name(key),
+                       &(struct wait){text_u64(head, TICKET), text_u64(head, DATABASE), PARTY_UNKNOWN, &stored->side,
+                                      .first_key = 1, .key_count = 1});
     if (stored == NULL || text_u64(head, STATE) != WAITING)
         return;
     size_t first = text_u64(head, FIRST_KEY), count = text_u64(head, KEY_COUNT);

@@ -22,6 +22,7 @@ struct line_index *lines_new_index(struct databases *databases); /* with all wai
 
 /* Lets the index follow a key of KEYSPACE_WAITERS that was saved or restored. lines: may be NULL. */
 void lines_reindex(struct line_index *lines, const struct key *key);
+void lines_forget_holder(struct line_index *lines, const struct key *key); /* likewise for one that is removed */
 
 /* These two take an item of store_wake(). The first returns its key, or NULL. The second visits that key's waiters. */
 const struct key *lines_ready_key(const struct store_call *call, struct item ready);

@@ -7,9 +7,11 @@
 #include "resp/glob.h"
 #include "store/call.h"
 #include "store/eviction/maxmemory.h"
+#include "store/feature.h"
 #include "store/settings.h"
 
-#define STEPS_MAX 100000 /* for matching one key against all patterns */
+#define CELERY_SEPARATOR "\x06\x16" /* between the name of a queue and a priority */
+#define STEPS_MAX        100000     /* for matching one key against all patterns */
 
 struct redelivery {
     uint64_t count, declared;
@@ -59,17 +61,45 @@ bool redelivery_has_comma(struct text patterns)
     return false;
 }
 
-struct text redelivery_patterns(const struct databases *databases)
+struct text redelivery_patterns(const struct store_call *call)
 {
-    return setting_load(databases, REDELIVERY_SETTING).value;
+    struct setting setting = setting_load(call->databases, REDELIVERY_SETTING);
+    bool is_default = setting.origin == ORIGIN_DEFAULT && call->feature_level >= FEATURE_SAFE_JOBS;
+    return is_default ? text_from(REDELIVERY_DEFAULT) : setting.value;
 }
 
-bool redelivery_covers(const struct databases *databases, struct text key)
+/* Returns whether a key holds one priority of a Celery queue. */
+static bool is_priority_of(struct text key, struct text queue)
+{
+    return key.size == queue.size + sizeof CELERY_SEPARATOR &&
+           text_equals((struct text){key.bytes, queue.size}, queue) &&
+           text_begins(text_behind(key, queue.size), CELERY_SEPARATOR) && key.bytes[key.size - 1] >= '0' &&
+           key.bytes[key.size - 1] <= '9';
+}
+
+/* Returns whether a pop has taken a job of Sidekiq, RQ or Celery. */
+static bool is_job(struct blocking_pop pop)
+{
+    if (pop.op != STORE_BRPOP)
+        return pop.op == STORE_BLPOP && text_contains(pop.key, "rq:queue:");
+    if (text_begins(pop.key, "queue:") || text_contains(pop.key, ":queue:"))
+        return true;
+    struct tree_reader reader = {.tree = &pop.arguments->items};
+    for (size_t i = 0; i + 1 < collection_count(pop.arguments); i++) { /* the last one is the timeout */
+        struct text other = tree_read(&reader, i).name;
+        if (is_priority_of(other, pop.key) || is_priority_of(pop.key, other))
+            return true;
+    }
+    return false;
+}
+
+bool redelivery_covers(const struct store_call *call, struct blocking_pop pop)
 {
     size_t steps = STEPS_MAX;
-    for (struct text rest = redelivery_patterns(databases); rest.size > 0 && steps > 0;) {
+    for (struct text rest = redelivery_patterns(call); rest.size > 0 && steps > 0;) {
         struct text pattern = text_take_until(&rest, ' ');
-        if (pattern.size > 0 && glob_match(pattern, key, &steps))
+        bool is_rule = call->feature_level >= FEATURE_SAFE_JOBS && text_equals_string(pattern, REDELIVERY_DEFAULT);
+        if (is_rule ? is_job(pop) : pattern.size > 0 && glob_match(pattern, pop.key, &steps))
             return true;
     }
     return false;
@@ -128,5 +158,5 @@ void store_declare_redelivery(struct store_call *call)
     uint64_t declared = bytes_checksum(patterns.bytes, patterns.size);
     if (!setting_declare(call, REDELIVERY_SETTING, patterns) && declared != setting.declared)
         save(call->databases, (struct redelivery){setting.count, declared, patterns}, call->index);
-    reply_put_integer(call->out, text_equals(redelivery_patterns(call->databases), patterns));
+    reply_put_integer(call->out, text_equals(redelivery_patterns(call), patterns));
 }

@@ -3,6 +3,8 @@
  *
  * Patterns:  are those of resp/glob.h, with spaces between them. They hold in all databases. If matching a key takes
  *            too long, it does not match. So a doubt never repeats an element.
+ * Default:   from FEATURE_SAFE_JOBS on, the word @default stands for the pops of Sidekiq, RQ and Celery, by their
+ *            commands and keys. It covers no other list, because a semaphore must not get a token twice.
  * Format:    the key "redeliver-pops" in KEYSPACE_SETTINGS has two u64, little-endian: the count of returned elements,
  *            and the checksum of the last declaration. The patterns follow. Only the count stays in use once the
  *            setting has a record of store/settings.h.
@@ -17,6 +19,7 @@
 #include "data/keyspace.h"
 
 #define REDELIVERY_SETTING    "redeliver-pops"
+#define REDELIVERY_DEFAULT    "@default"
 #define REDELIVERY_HEAD_BYTES (2 * sizeof(uint64_t))
 #define REDELIVERY_BYTES_MAX  1000 /* of all patterns */
 
@@ -28,13 +31,20 @@ bool redelivery_has_comma(struct text patterns);
 
 #define REDELIVERY_COMMA "redeliver-pops has a comma, which only matches a comma: write spaces between the patterns"
 
-struct text redelivery_patterns(const struct databases *databases); /* valid until the data change */
-bool redelivery_covers(const struct databases *databases, struct text key);
+struct store_call;
+struct text redelivery_patterns(const struct store_call *call); /* valid until the data change */
+
+struct blocking_pop {
+    uint64_t op;
+    const struct collection *arguments;
+    struct text key; /* from which it has taken elements */
+};
+
+bool redelivery_covers(const struct store_call *call, struct blocking_pop pop);
 
 uint64_t redelivery_count(const struct databases *databases);
 void redelivery_add(struct databases *databases, uint64_t elements, uint64_t index); /* to that count */
 
-struct store_call;
 bool redelivery_set(struct store_call *call); /* runs STORE_SET_REDELIVERY, and returns false if that is rejected */
 
 #endif

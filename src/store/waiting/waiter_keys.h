@@ -32,10 +32,18 @@ enum field {
     KEY_COUNT,
     TIMEOUT_MS,
     KEPT_MS,
-    UNDO_OP,
-    LIMIT, /* of the data, from the last AWAIT. The entry that serves the waiter may have none */
+    UNDO_OP, /* a deletion cancels the undo by adding the index of its entry, shifted by UNDO_OP_BITS */
+    LIMIT,   /* of the data, from the last AWAIT. The entry that serves the waiter may have none */
     FIELD_COUNT
 };
+
+#define UNDO_OP_BITS 16
+
+/* Returns whether a waiter holds elements that may still be put back. */
+static inline bool undo_is_pending(uint64_t undo_op)
+{
+    return undo_op != 0 && undo_op >> UNDO_OP_BITS == 0;
+}
 
 /* Returns a copy of a lease, a waiter or a line. It is empty if the key is absent. */
 static inline struct collection waiters_get(const struct store_call *call, struct text name)

@@ -3,6 +3,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "data/candidates.h"
 #include "store/waiting/excerpt.h"
 #include "store/feature.h"
 #include "store/waiting/leases.h"
@@ -14,6 +15,7 @@
 
 #define PROCESS_BYTES 8
 #define CLOSED_MS     10000
+#define HOLDING_MS    (24 * 60 * 60 * 1000) /* replaces KEPT_MS while a waiter holds an element */
 
 /* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. Their own
  * limit is a quarter of the data's limit. Below FEATURE_LINE_INDEX, it is at most this constant. An element that was
@@ -58,6 +60,32 @@ static uint64_t room_bytes(const struct store_call *call, uint64_t limit)
 static bool has_room(const struct store_call *call, size_t bytes)
 {
     return used_bytes(call) + bytes <= room_bytes(call, call->limit);
+}
+
+struct room_making {
+    const struct store_call *call;
+    size_t bytes;
+};
+
+static bool drop_if_old(void *context, struct candidate candidate)
+{
+    const struct room_making *making = context;
+    const struct store_call *call = making->call;
+    const struct collection *stored = key_trees(candidate.key);
+    struct text head = stored != NULL ? tree_at(&stored->side, 0).name : text_from("");
+    int64_t age_ms = call->time_us / 1000 - (key_expiry_ms(candidate.key) - HOLDING_MS);
+    if (key_name(candidate.key).size == ID_BYTES && undo_is_pending(text_u64(head, UNDO_OP)) &&
+        age_ms > (uint32_t)text_u64(head, KEPT_MS))
+        keyspace_remove(waiters_keyspace(call), key_name(candidate.key));
+    return !has_room(call, making->bytes);
+}
+
+/* Works like has_room(), but first drops the oldest of the waiters that are only kept because they hold elements. */
+static bool make_room(const struct store_call *call, size_t bytes)
+{
+    if (!has_room(call, bytes) && call->feature_level >= FEATURE_SAFE_JOBS)
+        candidates_walk(waiters_keyspace(call), true, 0, drop_if_old, &(struct room_making){call, bytes});
+    return has_room(call, bytes);
 }
 
 bool waiters_have_room(const struct store_call *call)
@@ -128,6 +156,8 @@ static void save(struct waiter *waiter)
         keyspace_put_collection(waiters_keyspace(call), waiter->id, &waiter->arguments, false, call->index);
     lines_reindex(call->lines, key);
     int64_t kept_ms = state == CLOSED ? CLOSED_MS : (uint32_t)waiter->fields[KEPT_MS];
+    if (undo_is_pending(waiter->fields[UNDO_OP]) && call->feature_level >= FEATURE_SAFE_JOBS)
+        kept_ms = HOLDING_MS;
     if (!is_leased(state))
         keyspace_set_expiry(waiters_keyspace(call), key, call->time_us / 1000 + kept_ms, call->index);
     discard(waiter);
@@ -219,12 +249,32 @@ static bool is_redelivered(const struct waiter *waiter)
 {
     if (waiter->fields[UNDO_OP] == 0 || waiter->fields[STATE] == ANSWERED)
         return false;
-    return waiter->fields[STATE] == UNACKED ||
-           redelivery_covers(waiter->call->databases, tree_at(&waiter->undo.items, 0).name);
+    struct blocking_pop pop = {waiter->fields[OP], &waiter->arguments, tree_at(&waiter->undo.items, 0).name};
+    return waiter->fields[STATE] == UNACKED || redelivery_covers(waiter->call, pop);
+}
+
+/* Tells `mailraft undo` of the elements that a deletion has kept from returning. */
+static void report_discarded(const struct waiter *waiter)
+{
+    const struct news *news = waiter->call->news;
+    uint64_t deletion = waiter->fields[UNDO_OP] >> UNDO_OP_BITS;
+    bool has_scores = (uint16_t)waiter->fields[UNDO_OP] == STORE_ZADD; /* key NX score member... */
+    if (deletion == 0 || news == NULL || !news->has_changes)
+        return;
+    for (size_t i = has_scores ? 3 : 1; i < collection_count(&waiter->undo); i += has_scores ? 2 : 1) {
+        struct text element = tree_at(&waiter->undo.items, i).name;
+        struct mailraft_buffer body = {.bytes = NULL};
+        text_put_u64s(&body, (uint64_t[]){deletion, waiter->fields[DATABASE]}, 2);
+        mailraft_buffer_put(&body, element.bytes, element.size);
+        news_put(news,
+                 (struct report){REPORT_DISCARDED, tree_at(&waiter->undo.items, 0).name, text_from_buffer(&body)});
+        buffer_fini(&body);
+    }
 }
 
 static void give_back(struct waiter *waiter)
 {
+    report_discarded(waiter);
     buffer_clear(&waiter->answer);
     run(waiter, waiter->fields[UNDO_OP], &waiter->undo, NULL);
     if (is_redelivered(waiter) && text_begins(text_from_buffer(&waiter->answer), ":")) {
@@ -297,7 +347,7 @@ static bool has_room_for_answer(const struct waiter *waiter)
     if (call->feature_level < FEATURE_ANSWERS ||
         (op != STORE_BLMOVE && op != STORE_BRPOPLPUSH && op != STORE_XREADGROUP))
         return true;
-    return has_room(call, 0) || databases_bytes(call->databases) <= store_ceiling(call);
+    return databases_bytes(call->databases) <= store_ceiling(call) || make_room(call, 0);
 }
 
 /* Returns whether the waiter goes on waiting. Otherwise it has its answer. */
@@ -313,7 +363,7 @@ static bool must_wait(struct waiter *waiter, bool is_last)
     if (is_last)
         reply_put_null_array(&waiter->answer, waiter->call->resp3);
     else if (is_lapsed &&
-             !has_room(waiter->call, 2 * waiter->arguments.items.tally.bytes + LINE_BYTES * waiter->fields[KEY_COUNT]))
+             !make_room(waiter->call, 2 * waiter->arguments.items.tally.bytes + LINE_BYTES * waiter->fields[KEY_COUNT]))
         reply_put_error(&waiter->answer, NO_ROOM);
     return waiter->answer.size == 0;
 }
@@ -453,6 +503,53 @@ void store_attend(struct store_call *call)
         take_receipt(call, process, (struct text){call->arguments[1].bytes + (i - 1) * size, size});
     leases_extend(call, KEYSPACE_WAITERS, text_from_u64s(&process, 1));
     reply_put_simple(call->out, "OK");
+}
+
+/* ---- Deletions ---- */
+
+static enum visit cancel_undo(void *context, struct text id)
+{
+    struct waiter waiter = load(context, id);
+    if (undo_is_pending(waiter.fields[UNDO_OP]) && waiter.fields[DATABASE] == keyspace_number(waiter.call->keyspace)) {
+        waiter.fields[UNDO_OP] |= waiter.call->index << UNDO_OP_BITS;
+        save(&waiter);
+    } else {
+        discard(&waiter);
+    }
+    return VISIT_SERVED;
+}
+
+static bool has_holders(const struct store_call *call)
+{
+    return call->feature_level >= FEATURE_SAFE_JOBS && call->lines != NULL &&
+           line_index_bytes(line_index_holders(call->lines)) > 0;
+}
+
+void waiters_see_deletion(struct store_call *call, struct text name)
+{
+    if (has_holders(call))
+        line_index_visit(line_index_holders(call->lines), keyspace_number(call->keyspace), name, 0,
+                         (struct visitor){cancel_undo, call});
+}
+
+static bool note_holder(void *ids, struct key *key)
+{
+    const struct collection *stored = key_trees(key);
+    if (key_name(key).size == ID_BYTES && stored != NULL &&
+        undo_is_pending(text_u64(tree_at(&stored->side, 0).name, UNDO_OP)))
+        collection_splice(ids, SIZE_MAX, 0, &(struct item){.name = key_name(key)});
+    return true;
+}
+
+void waiters_see_flush(struct store_call *call)
+{
+    if (!has_holders(call) || keyspace_number(call->keyspace) >= DATABASE_COUNT)
+        return;
+    struct collection ids = databases_collection(call->databases, TYPE_LIST, NULL);
+    keyspace_walk(waiters_keyspace(call), 0, note_holder, &ids);
+    for (size_t i = 0; i < collection_count(&ids); i++)
+        cancel_undo(call, tree_at(&ids.items, i).name);
+    collection_clear(&ids);
 }
 
 /* ---- Changes of users ---- */

@@ -23,6 +23,10 @@
  *            is always in its key, in a lease, or at the client's machine. It comes twice if its receipt was lost.
  * CLOSED:    a late AWAIT does nothing.
  *
+ * Holding:   from FEATURE_SAFE_JOBS on, an ANSWERED waiter that can still give an element back is kept for a day,
+ *            because its node may be cut off. After its usual time, it gives way to new waiters that need the room.
+ *            DEL, UNLINK and the flushes cancel the undo of such waiters, and of SERVED and UNACKED ones.
+ *
  * Users:     from FEATURE_OWNERS on, a WAITING waiter lapses in the entry that takes its right away, before that entry
  *            serves anybody. Its next AWAIT is stale (stored_users.h). The other waiters of that user stay in line.
  *
@@ -92,6 +96,10 @@ void waiters_see_lease_end(struct databases *databases, struct collection *ready
 /* Notes in call->ready that those waiters of a user must lapse which its new rules forbid. line: as in acl_user.h;
  * empty if the user was deleted. Visits all waiters, because users change far more rarely than clients block. */
 void waiters_see_user(struct store_call *call, struct text name, struct text line);
+
+/* These two cancel the put-backs into one key, or all keys, of call->keyspace. Only the second visits all waiters. */
+void waiters_see_deletion(struct store_call *call, struct text name);
+void waiters_see_flush(struct store_call *call);
 
 /* Handles the events that are noted in call->ready. The store calls this at the end of an entry. */
 void waiters_serve(struct store_call *call);

@@ -139,13 +139,6 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
                  "Clients will NO LONGER need a certificate. To keep requiring one, set tls.client_certificates.");
 }
 
-static void advise_queues(struct tool *tool)
-{
-    tool_say(tool, "\nFor job queues, we recommend that you run CONFIG SET script-errors keep once the cluster is up.");
-    tool_say(tool, "Otherwise a script that raises an error is rolled back, so one malformed job can block a queue.");
-    tool_say(tool, "With keep, that job is lost, as in Redis. See job-queues.md in the manual.");
-}
-
 static void advise_renewal(struct advice *advice)
 {
     const struct layout *layout = &advice->setup->layout;
@@ -250,8 +243,6 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
         advise_renewal(advice);
         return;
     }
-    if (tool_flag(tool, "queues"))
-        advise_queues(tool);
     tool_say(tool,
              "\nKeep the directory %s for --renew and --add. Keep its " SETUP_CA_KEY
              " secret: that key can issue node certificates.",

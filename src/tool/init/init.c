@@ -8,7 +8,7 @@
 #include "tool/init/advice.h"
 
 /* The default names of the queues of Sidekiq, of RQ, and of Celery with its priorities. BullMQ pops no job. */
-#define QUEUE_PATTERNS "queue:* rq:queue:* celery celery??[369]"
+#define QUEUE_PATTERNS "@default queue:* rq:queue:* celery celery??[369]"
 
 #define DEFAULT_FOLDER "mailraft-cluster"
 #define DEFAULT_NAME   "mailraft"

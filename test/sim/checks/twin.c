@@ -97,7 +97,8 @@ static uint64_t hash_request(struct store_contents contents)
         enum store_op op = store_contents_take_op(&contents, arguments, &count);
 
         hash = twin_hash(hash, op, arguments, count);
-        is_followed = is_followed || op == STORE_DECLARE_SCRIPT_ERRORS || op == STORE_SAVE_SETTINGS;
+        is_followed = is_followed || op == STORE_DECLARE_SCRIPT_ERRORS ||
+                      (op == STORE_SAVE_SETTINGS && text_u64(arguments[0], NODE_MEMBER_ID) != 0);
         for (size_t j = 0; j < count; j++)
             is_followed = is_followed || text_begins(arguments[j], TWIN_PREFIX);
     }
@@ -467,7 +468,7 @@ static void run_script(struct replay *replay, const struct text *arguments, size
     if (text_equals_string(arguments[3], "fail")) {
         replay->has_no_replies = cable_begins(replay->rest, "-UNDONE on purpose") &&
                                  replay->feature_level >= FEATURE_SCRIPT_ERRORS &&
-                                 error_policy_load(replay->databases) == SCRIPT_ERRORS_KEEP;
+                                 error_policy_load(replay->databases, replay->feature_level) == SCRIPT_ERRORS_KEEP;
         for (const struct text *at = first; replay->has_no_replies && at < end; at += 1 + count_words(*at))
             run_op(replay, command_of(at + 1, count_words(*at), &replay->out)->op, at + 2, count_words(*at) - 1, true);
         replay->has_no_replies = false;

@@ -386,9 +386,7 @@ static struct asked put_publishing(struct client *client, enum verb verb, struct
                                         [TRANSACT] = "MULTI\r\nPUBLISH",
                                         [EVALUATE] = ("EVAL \"" SCRIPT "return n\" 0"),
                                         [EVALUATE_AND_FAIL] =
-                                            ("EVAL \"" SCRIPT "error({err = 'UNDONE on purpose'})\" 0")};
-    if (verb == EVALUATE_AND_FAIL && the_sim->varies_script_errors)
-        verb = EVALUATE;
+                                            ("EVAL \"" SCRIPT "error{err = 'UNDONE on purpose', rollback = true}\" 0")};
     struct asked request = {.verb = verb, .sent_us = the_sim->now_us};
 
     put_message(client, &request, HEADS[verb], out);

@@ -36,7 +36,8 @@ enum script_kind {
 static const char *const SCRIPTS[SCRIPT_COUNT] = {
     [PASS_ON] = "return redis.pcall(unpack(ARGV))",
     [SEE_ALL] = "redis.call('DBSIZE') return redis.pcall(unpack(ARGV))", /* conflicts with every other entry */
-    [FAIL] = "redis.pcall(unpack(ARGV)) redis.pcall('DEL', KEYS[2]) error({err = 'UNDONE on purpose'})",
+    [FAIL] =
+        "redis.pcall(unpack(ARGV)) redis.pcall('DEL', KEYS[2]) error({err = 'UNDONE on purpose', rollback = true})",
     [IF_OTHER_ODD] = "return (redis.call('GET', KEYS[2]) or '0'):byte(-1) % 2 == 1 and redis.pcall(unpack(ARGV))",
     [DELETE_IF_EQUAL] = "return redis.call('GET', KEYS[1]) == ARGV[3] and redis.pcall('DEL', KEYS[1])",
     [READ_AND_COUNT] = ("local v = redis.call('GET', KEYS[1]) or '0' "
@@ -181,7 +182,7 @@ static bool draw_has_script(const struct users *users)
 /* Chooses a script for a deed, and notes in the deed what the script adds to it. */
 static enum script_kind draw_script(const struct users *users, int group, struct model_deed *deed)
 {
-    if (sim_chance(users->sim, 0.1) && !users->sim->varies_script_errors) {
+    if (sim_chance(users->sim, 0.1)) {
         deed->fails = true;
         return FAIL;
     }

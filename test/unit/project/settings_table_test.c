@@ -50,7 +50,9 @@ static bool shows_default(const struct config_key *key, const char *cell)
 {
     char text[40];
     int64_t initial = key->initial;
-    if (key->kind == KEY_FLAG)
+    if (key->new_default != NULL)
+        snprintf(text, sizeof text, "`\"%s\"`", key->new_default);
+    else if (key->kind == KEY_FLAG)
         snprintf(text, sizeof text, "`%s`", initial ? "true" : "false");
     else if (key->kind == KEY_CHOICE || key->kind == KEY_LEVEL)
         snprintf(text, sizeof text, "`\"%s\"`", (key->choices != NULL ? key->choices : LOG_LEVEL_NAMES)[initial]);

@@ -47,8 +47,16 @@ static bool keeps_pop(const char *request, const char *reply)
     return strcmp(twins_ask("llen|jobs"), ":0") == 0;
 }
 
-Test(error_policy, an_error_rolls_a_script_back_by_default_and_with_undo)
+Test(error_policy, the_writes_are_kept_by_default_unless_the_error_asks_for_a_rollback)
 {
+    cr_assert(keeps_pop(AFTER_POP(RAISE), "-ERR"));
+    cr_assert_not(keeps_pop(AFTER_POP("error({err = 'NO job', rollback = true})"), "-NO job"));
+    cr_assert(keeps_pop(AFTER_POP("error({err = 'NO job', rollback = false})"), "-NO job"));
+}
+
+Test(error_policy, an_error_rolls_a_script_back_by_default_at_level_10_and_with_undo)
+{
+    twins.proposal.feature_level = FEATURE_SAFE_JOBS - 1;
     cr_assert_not(keeps_pop(AFTER_POP(RAISE), "-ERR user_script:1: bad job"));
     set_policy(SCRIPT_ERRORS_KEEP);
     set_policy(SCRIPT_ERRORS_UNDO);
@@ -95,6 +103,7 @@ Test(error_policy, a_limit_on_memory_or_disks_rolls_back_despite_keep)
 Test(error_policy, a_nearly_full_disk_reports_a_rollback_only_with_a_short_reply)
 {
     twins_enable_transcripts();
+    set_policy(SCRIPT_ERRORS_UNDO);
     ask("rpush|jobs|job", ":1");
     twins.proposal.room = MAILRAFT_ROOM_SHORT;
     twins_try((const char *[]){AFTER_POP(RAISE), NULL});

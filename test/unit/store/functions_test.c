@@ -42,7 +42,7 @@ Test(functions, a_library_outlasts_flushes_and_the_leader)
     ask("fcall|add|1|n|5", "-ERR Function not found");
 }
 
-Test(functions, a_load_or_a_call_that_fails_changes_nothing)
+Test(functions, a_load_that_fails_changes_nothing_and_a_call_that_fails_keeps_its_writes)
 {
     ask(LOAD("a", FUNCTION("f", "redis.call('set', 'k', 1) error('no')")), "$1 a");
     ask(LOAD("b", FUNCTION("g", "return 1")), "$1 b");
@@ -50,7 +50,7 @@ Test(functions, a_load_or_a_call_that_fails_changes_nothing)
     ask(LOAD("b", FUNCTION("h", "return 2") FUNCTION("H", "return 3")), "-ERR Error registering functions");
     ask("fcall|g|0\tfcall|h|0", "*2 :1 -ERR Function not found");
     ask("fcall|f|0", "-ERR user_function:2: no script: f, on @user_function:2.");
-    ask("exists|k", ":0");
+    ask("exists|k", ":1");
 }
 
 Test(functions, a_call_does_not_hold_if_its_library_was_replaced_meanwhile)

@@ -70,7 +70,8 @@ Test(inspection, avg_ttl_is_the_mean_of_the_keys_that_expire)
     cr_assert_eq(mean_ttl_ms(), 20000);
     twins_pass_time(4000000);
     cr_assert_eq(mean_ttl_ms(), 16000);
-    twins_ask("eval|redis.call('pexpire', 'c', 5) redis.call('flushdb') error('undone')|0");
+    twins_ask(
+        "eval|redis.call('pexpire', 'c', 5) redis.call('flushdb') error({err = 'ERR undone', rollback = true})|0");
     cr_assert_eq(mean_ttl_ms(), 16000);
     twins_ask("persist|a\trename|b|d");
     cr_assert_eq(mean_ttl_ms(), 26000);

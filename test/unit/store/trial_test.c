@@ -37,8 +37,9 @@ Test(trial, changes_of_a_large_collection_are_undone)
 
 Test(trial, scripts_see_each_other_and_one_that_fails_is_undone)
 {
-    const char *answers = TRY(CALL("incr|n"), EVAL("redis.call('incr','n') redis.call('flushall') error()"),
-                              "incr|n\t" EVAL("redis.call('del','n') error()") "\t" CALL("incr|n"));
+    const char *answers =
+        TRY(CALL("incr|n"), EVAL("redis.call('incr','n') redis.call('flushall') error{rollback=true}"),
+            "incr|n\t" EVAL("redis.call('del','n') error{rollback=true}") "\t" CALL("incr|n"));
     cr_assert(strncmp(answers, ":1 -", 4) == 0 && strstr(answers, " *3 :2 -") && strstr(answers, " :3"), "%s", answers);
     ask("get|n", "$-1");
     cr_assert_str_eq(TRY(CALL("incr|n"), CALL("incr|n")), ":1 :2");
@@ -188,7 +189,8 @@ Test(trial, a_transaction_of_many_small_scripts_keeps_little_for_undoing, IS_SLO
     store_request_begin(&building, &request, STORE_TRANSACTION);
     store_request_ops(&building);
     for (int i = 0; i < 10000; i++) {
-        const char *body = i == 5000 ? "redis.call('del', 'z') error()" : "redis.call('zincrby', 'z', 1, 77)";
+        const char *body =
+            i == 5000 ? "redis.call('del', 'z') error{rollback=true}" : "redis.call('zincrby', 'z', 1, 77)";
         store_request_op(&building, STORE_EVAL, (struct text[]){text_from(body), text_from("0")}, 2);
     }
     twins_run(&request);

@@ -830,3 +830,120 @@ Test(waiters, only_a_changed_config_replaces_the_patterns_of_config_set)
     cr_assert_str_eq(declare("a\nb"), "-ERR syntax error");
     twins_close();
 }
+
+Test(waiters, the_default_covers_only_the_pops_of_sidekiq_rq_and_celery)
+{
+    static const struct {
+        enum store_op op;
+        const char *key, *words;
+        char state;
+    } POPS[] = {{STORE_BRPOP, "queue:default", "queue:default 2", 'U'},
+                {STORE_BRPOP, "shop:queue:mail", "shop:queue:mail 2", 'U'},
+                {STORE_BLPOP, "shop-rq:queue:a", "shop-rq:queue:a 2", 'U'},
+                {STORE_BRPOP, "mail",
+                 "mail mail\x06\x16"
+                 "3 1",
+                 'U'},
+                {STORE_BRPOP,
+                 "mail\x06\x16"
+                 "9",
+                 "other mail mail\x06\x16"
+                 "9 1",
+                 'U'},
+                {STORE_BRPOP, "other",
+                 "other mail mail\x06\x16"
+                 "9 1",
+                 'A'},
+                {STORE_BRPOP, "mail", "mail mail\x06\x16x 1", 'A'},
+                {STORE_BRPOP,
+                 "1\x06\x16"
+                 "3",
+                 "1\x06\x16"
+                 "3 1",
+                 'A'},
+                {STORE_BRPOP, "myqueue:a", "myqueue:a 2", 'A'},
+                {STORE_BLPOP, "queue:tokens", "queue:tokens 2", 'A'},
+                {STORE_BLMOVE, "rq:queue:a", "rq:queue:a taken LEFT RIGHT 2", 'A'}};
+    for (uint32_t level = FEATURE_SAFE_JOBS - 1; level <= FEATURE_SAFE_JOBS; level++) {
+        twins_open(SECOND);
+        twins.proposal.feature_level = level;
+        for (size_t i = 0; i < sizeof POPS / sizeof *POPS; i++) {
+            run_op(STORE_RPUSH, (struct text[]){text_from(POPS[i].key), text_from("job")}, 2);
+            char state = ask(1 + i, 1, POPS[i].op, POPS[i].words)[0];
+            cr_expect_eq(state, level < FEATURE_SAFE_JOBS ? 'A' : POPS[i].state, "pop %zu", i);
+        }
+        twins_close();
+    }
+}
+
+/* ---- Elements that a node has not delivered ---- */
+
+#define MINUTE (60 * (int64_t)SECOND)
+
+static void report_undelivered(uint64_t number)
+{
+    struct text arguments[] = {text_from_u64s(&(uint64_t){1}, 1), text_from_u64s((uint64_t[]){number, 1, false}, 3)};
+    cr_assert_str_eq(run_op(STORE_ATTEND, arguments, 2), "+OK");
+}
+
+Test(waiters, an_undelivered_element_returns_within_a_day)
+{
+    twins_open(SECOND);
+    twins_ask("rpush|q|a|b");
+    ask(1, 1, STORE_BLPOP, "q 0");
+    ask(2, 1, STORE_BLPOP, "q 0");
+    twins_pass_time((24 * 60 - 1) * MINUTE);
+    report_undelivered(1);
+    twins_pass_time(2 * MINUTE);
+    report_undelivered(2);
+    cr_assert_str_eq(twins_ask("lrange|q|0|-1"), "*1 $1 a");
+    twins_close();
+}
+
+Test(waiters, the_oldest_undelivered_element_gives_way_to_a_new_waiter_after_ten_minutes)
+{
+    twins_open(SECOND);
+    twins_ask("eval|for _, c in ipairs{'a', 'b', 'c'} do redis.call('rpush', 'q', c:rep(10000)) end|0");
+    for (uint64_t number = 1; number <= 3; number++) {
+        ask(number, 1, STORE_BLPOP, "q 0");
+        twins_pass_time(SECOND);
+    }
+    twins.proposal.memory_bytes_max = 4 * 55000;
+    cr_assert_str_eq(ask(4, 1, STORE_BLPOP, "empty 0"), "A-OOM blocked clients take too much memory");
+    twins_pass_time(11 * MINUTE);
+    cr_assert_eq(ask(5, 1, STORE_BLPOP, "empty 0")[0], 'W');
+    for (uint64_t number = 1; number <= 3; number++)
+        report_undelivered(number);
+    cr_assert_str_eq(twins_ask("eval|return redis.call('rpop', 'q'):sub(1, 1)|0\tllen|q"), "*2 $1 b :1");
+    twins_close();
+}
+
+Test(waiters, a_deletion_cancels_the_put_backs_of_its_keys_from_level_11_on)
+{
+    static const struct {
+        const char *command;
+        bool cancels;
+    } CASES[] = {{"del|q", true},
+                 {"unlink|other|q", true},
+                 {"flushdb", true},
+                 {"flushall", true},
+                 {"eval|return redis.call('del', 'q')|0", true},
+                 {"eval|return redis.call('del', 'q', 'other')|0", true},
+                 {"eval|return redis.call('del', 'other', 'q')|0", true},
+                 {"eval|redis.call('del', 'q') error({err = 'no', rollback = true})|0", false},
+                 {"eval|redis.call('select', 1) redis.call('del', 'q') redis.call('flushdb')|0", false},
+                 {"del|other", false},
+                 {"ltrim|q|1|0", false}};
+    for (uint32_t level = FEATURE_SAFE_JOBS - 1; level <= FEATURE_SAFE_JOBS; level++)
+        for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+            twins_open(SECOND);
+            twins.proposal.feature_level = level;
+            twins_ask("rpush|q|a\tset|other|1");
+            ask(1, 1, STORE_BLPOP, "q 0");
+            twins_ask(CASES[i].command);
+            report_undelivered(1);
+            cr_expect_str_eq(twins_ask("llen|q"), CASES[i].cancels && level == FEATURE_SAFE_JOBS ? ":0" : ":1", "%s",
+                             CASES[i].command);
+            twins_close();
+        }
+}
