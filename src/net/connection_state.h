@@ -47,6 +47,7 @@ struct connection {
     size_t sent_bytes;    /* since the output was last empty */
     bool gets_messages;   /* connection_push() was called */
     bool has_reads;       /* the output holds an answer that connection_admit() has allowed */
+    bool was_aborted;     /* the client has reset the connection without closing it first */
     int64_t waiting_us;   /* when it came to the blocked or leaving list, or to its end again */
     int64_t read_us;      /* when it came to such a list, or was found to have read there */
     int unread_bytes;     /* what the other machine had not acknowledged then */

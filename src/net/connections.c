@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "net/connection_state.h"
+#include "net/outflow.h"
 
 #define LEAVING_US 1000000 /* how long a client may take to close its end, after it has got its last bytes */
 #define UNREAD_US  3000000 /* how long a client may take to read the reply to a write */
@@ -95,10 +96,15 @@ static int count_unread(const struct connection *connection)
 }
 
 /* With TLS, the socket holds more bytes than the session has given. So the result is a little too low, until all are
- * acknowledged. The kernel keeps its count after a reset. */
+ * acknowledged. The kernel keeps its count after a reset. A client that closes with SO_LINGER 0, as Jedis does, never
+ * sends its delayed acknowledgement. So its reset counts for all bytes that have left, unless packets were lost. */
 uint64_t connection_acknowledged(const struct connection *connection)
 {
     uint64_t unread = is_unix(&connection->peer) ? 0 : (uint64_t)count_unread(connection);
+    int unsent;
+    if (unread > 0 && connection->was_aborted && outflow_measure(connection->socket).retransmitted_bytes == 0 &&
+        ioctl(connection->socket, SIOCOUTQNSD, &unsent) == 0)
+        unread = (uint64_t)unsent;
     return connection->written_bytes - MIN(connection->written_bytes, unread);
 }
 

@@ -155,6 +155,7 @@ static ssize_t receive(struct connection *connection, uint8_t *bytes, size_t roo
 {
     if (connection->tls == NULL) {
         ssize_t got = recv(connection->socket, bytes, room, MSG_DONTWAIT);
+        connection->was_aborted |= got < 0 && errno == ECONNRESET;
         if (got < 0 && errno != EAGAIN && errno != EINTR)
             connection_lose(connection, strerror(errno));
         return got;
@@ -169,6 +170,7 @@ static ssize_t receive(struct connection *connection, uint8_t *bytes, size_t roo
     connection_set_midway(connection, result == TLS_WAITS && tls_is_midway(connection->tls));
     if (connection->set->midway_count > CONNECTIONS_MIDWAY_MAX)
         connection_throw_out_stranger(TAILQ_FIRST(&connection->set->midway));
+    connection->was_aborted |= result == TLS_FAILED && err.os_errno == ECONNRESET;
     if (result == TLS_FAILED && error_is(&err, &PROTOCOL_ERROR))
         connection_throw_out(connection, &err);
     else if (result == TLS_FAILED)

@@ -98,7 +98,7 @@ def v1_3_answers_config_alike():
         return result
 
     flags = "--maxmemory", "100mb", "--notify-keyspace-events", "KEA", "--cache-databases", "1=2mb", "--timeout", "300"
-    flags += "--list-all-clients", "no"  # its default differs
+    flags += "--list-all-clients", "no", "--script-errors", "keep", "--redeliver-pops", "jobs"  # their defaults differ
     for old, new in zip(answers(start_release(*flags)), answers(start_alone(*flags)), strict=True):
         assert old == new, (old, new)
 
@@ -243,6 +243,14 @@ def growing_leaves_room_for_caches_and_protects_queues():
     assert client().config_set("cache-databases", "1=20mb") and client().config_set("maxmemory", "100mb")
     for each in grow("--queues")[1]:
         assert each["max_memory_bytes"] >> 20 == 1200 and "celery" in each["redeliver_pops"], each
+
+
+def growing_keeps_a_policy_that_config_set_has_activated():
+    start_alone("--maxmemory-policy", "allkeys-lru")
+    for folder, policy in ("resting", None), ("evicting", "allkeys-lru"):
+        tool("init", "--dir", folder, "--grow", "mailraft-data", "localhost", "127.0.0.2")
+        assert json.loads(Path(f"{folder}/node1/mailraft.json").read_text()).get("max_memory_policy") == policy
+        assert client().config_set("maxmemory", "8mb")
 
 
 def growing_needs_the_nodes_settings():

@@ -23,7 +23,7 @@ def pop_in_vain(user, worker):
     subprocess.run(["iptables", "-A", "INPUT", "-p", "tcp", "--dport", port, "-j", "DROP"], check=True)
     user.rpush("celery", "job")
     worker.sendall(POP)
-    wait_for("the answer", lambda: int(subprocess.check_output(["ss", "-tnH", "dport", port]).split()[2]) > 0)
+    wait_for("the answer's second try", lambda: b"bytes_retrans" in subprocess.check_output(["ss", "-tni", "dport", port]))
     assert user.llen("celery") == 0
     worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     worker.close()
@@ -70,6 +70,20 @@ def that_holds_with_tls_after_init_for_queues():
     pop_and_leave(user, log_in)
     pop_in_vain(user, log_in())
     assert user.info()["returned_elements"] == 1
+
+
+def a_worker_that_resets_its_connection_after_each_job_gets_each_once():
+    start()
+    client().lpush("queue:mail", *range(10, 30))
+    for job in range(10, 30):
+        with connect(6379) as worker, worker.makefile("rb") as replies:
+            worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            for _ in range(20):  # the kernel begins to delay its acknowledgements
+                worker.sendall(b"PING\r\n")
+                assert replies.readline() == b"+PONG\r\n"
+            worker.sendall(b"BRPOP queue:mail 0\r\n")
+            assert [replies.readline() for _ in range(5)][-1] == b"%d\r\n" % job
+    assert client().brpop("queue:mail", 1) is None
 
 
 def a_worker_that_stalls_never_gets_the_job_that_has_returned():

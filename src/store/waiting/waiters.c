@@ -73,10 +73,12 @@ static bool drop_if_old(void *context, struct candidate candidate)
     const struct store_call *call = making->call;
     const struct collection *stored = key_trees(candidate.key);
     struct text head = stored != NULL ? tree_at(&stored->side, 0).name : text_from("");
-    int64_t age_ms = call->time_us / 1000 - (key_expiry_ms(candidate.key) - HOLDING_MS);
-    if (key_name(candidate.key).size == ID_BYTES && undo_is_pending(text_u64(head, UNDO_OP)) &&
-        age_ms > (uint32_t)text_u64(head, KEPT_MS))
-        keyspace_remove(waiters_keyspace(call), key_name(candidate.key));
+    int64_t left_ms = key_expiry_ms(candidate.key) - call->time_us / 1000, kept_ms = (uint32_t)text_u64(head, KEPT_MS);
+    if (key_name(candidate.key).size != ID_BYTES || !undo_is_pending(text_u64(head, UNDO_OP)) || left_ms <= kept_ms)
+        return true; /* it ends within its usual time anyway */
+    if (HOLDING_MS - left_ms <= kept_ms)
+        return false; /* the later ones are younger still */
+    keyspace_remove(waiters_keyspace(call), key_name(candidate.key));
     return !has_room(call, making->bytes);
 }
 
