@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "resp/number.h"
 #include "resp/reply.h"
 
 #define DEPTH_MAX   128  /* of tables in a reply */
@@ -157,8 +158,8 @@ static void put_line(lua_State *lua, const struct conversion *to, char type)
 
 static void put_double(lua_State *lua, const struct conversion *to)
 {
-    char digits[32];
-    snprintf(digits, sizeof digits, "%.17g", lua_tonumber(lua, -1));
+    char digits[NUMBER_DOUBLE_MAX];
+    (to->is_shortest ? number_write_shortest : number_write_double)(digits, lua_tonumber(lua, -1));
     lua_pushstring(lua, digits);
     put_line(lua, to, to->client_resp3 ? ',' : '$');
 }

@@ -27,7 +27,7 @@ struct interpreter {
     const struct library_listener *listener; /* NULL, unless a library is new */
     struct conversion answer;
     size_t size_before; /* of answer.out */
-    uint64_t random;
+    struct random_state random;
     struct json_settings json;
     bool failed;
     bool has_raised;     /* it has failed because its own code raised an error */
@@ -60,7 +60,11 @@ static const char *collect_words(lua_State *lua, struct mailraft_buffer *words)
     for (int i = 1; i <= lua_gettop(lua); i++) {
         if (lua_type(lua, i) == LUA_TNUMBER) { /* Lua itself would keep only 14 digits */
             char digits[NUMBER_DOUBLE_MAX];
-            number_write_double(digits, lua_tonumber(lua, i));
+            double number = lua_tonumber(lua, i);
+            if (interpreter_of(lua)->answer.is_shortest)
+                number_write_shortest(digits, number == 0 ? 0 : number);
+            else
+                number_write_double(digits, number);
             lua_pushstring(lua, digits);
             lua_replace(lua, i);
         }
@@ -560,9 +564,11 @@ enum script_end interpreter_load_library(struct interpreter *interpreter, const 
 enum script_end interpreter_run(struct interpreter *interpreter, const struct script *script,
                                 const struct script_host *host, struct mailraft_buffer *out)
 {
-    interpreter->answer =
-        (struct conversion){.out = out, .bytes_max = script->answer_bytes_max, .client_resp3 = script->resp3};
-    interpreter->random = script->random;
+    interpreter->answer = (struct conversion){.out = out,
+                                              .bytes_max = script->answer_bytes_max,
+                                              .client_resp3 = script->resp3,
+                                              .is_shortest = script->is_like_7_4};
+    interpreter->random = (struct random_state){script->random, .seeds_rand48 = script->is_like_7_4};
     json_reset(&interpreter->json);
     return carry_out(interpreter, script, host, script->function.size > 0 ? run_function : run);
 }

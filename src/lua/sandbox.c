@@ -200,11 +200,20 @@ static int repeat_string(lua_State *lua)
     return 1;
 }
 
+/* Returns a number from 0 to below 1. POSIX defines the constants of rand48. */
+static double next_fraction(struct random_state *state)
+{
+    if (state->is_rand48) {
+        state->bits = (state->bits * UINT64_C(0x5DEECE66D) + 0xB) % (UINT64_C(1) << 48);
+        return (double)((state->bits >> 17) % INT32_MAX) / INT32_MAX;
+    }
+    state->bits = XXH64(&state->bits, sizeof state->bits, 0);
+    return (double)(state->bits >> 11) * 0x1p-53;
+}
+
 static int draw_random(lua_State *lua)
 {
-    uint64_t *state = lua_touserdata(lua, lua_upvalueindex(2));
-    *state = XXH64(state, sizeof *state, 0);
-    double number = (double)(*state >> 11) * 0x1p-53;
+    double number = next_fraction(lua_touserdata(lua, lua_upvalueindex(2)));
     int count = lua_gettop(lua);
     if (count > 2)
         return luaL_error(lua, "wrong number of arguments");
@@ -220,8 +229,10 @@ static int draw_random(lua_State *lua)
 
 static int seed_random(lua_State *lua)
 {
-    uint64_t *state = lua_touserdata(lua, lua_upvalueindex(2));
-    *state = (uint64_t)luaL_checkinteger(lua, 1);
+    struct random_state *state = lua_touserdata(lua, lua_upvalueindex(2));
+    uint64_t seed = (uint64_t)luaL_checkinteger(lua, 1);
+    state->is_rand48 = state->seeds_rand48;
+    state->bits = state->is_rand48 ? (uint64_t)(uint32_t)seed << 16 | 0x330E : seed;
     return 0;
 }
 
@@ -262,7 +273,7 @@ static const struct replacement {
     {"table", "sort", guard_sort},
 };
 
-static void replace_functions(lua_State *lua, uint64_t *random)
+static void replace_functions(lua_State *lua, struct random_state *random)
 {
     for (size_t i = 0; i < sizeof REPLACEMENTS / sizeof *REPLACEMENTS; i++) {
         lua_getglobal(lua, REPLACEMENTS[i].library);
@@ -360,7 +371,7 @@ static void seal_metatable_of_strings(lua_State *lua)
     lua_pop(lua, 2);
 }
 
-void sandbox_open(lua_State *lua, uint64_t *random, struct json_settings *json)
+void sandbox_open(lua_State *lua, struct random_state *random, struct json_settings *json)
 {
     open_libraries(lua);
     json_open(lua, json);

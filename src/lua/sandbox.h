@@ -7,9 +7,15 @@
 
 #include "lua/json.h"
 
+struct random_state {
+    uint64_t bits;
+    bool seeds_rand48; /* math.randomseed switches to Redis's generator, which is that of lrand48(3) ... */
+    bool is_rand48;    /* ... and has done so */
+};
+
 /* Opens the libraries. Then seals them, the globals, and the global table `redis`, which the caller has made.
  * random: the state of math.random. It and `json` must live as long as the Lua state. */
-void sandbox_open(lua_State *lua, uint64_t *random, struct json_settings *json);
+void sandbox_open(lua_State *lua, struct random_state *random, struct json_settings *json);
 
 /* Replaces the table on top of the stack by a proxy, which also refuses to read a field that the table lacks. */
 void sandbox_seal_as_globals(lua_State *lua);

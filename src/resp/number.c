@@ -3,7 +3,9 @@
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
+#include <float.h>
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -111,4 +113,46 @@ struct text number_write_double(char text[NUMBER_DOUBLE_MAX], double number)
     int size = is_whole ? snprintf(text, NUMBER_DOUBLE_MAX, "%" PRId64, (int64_t)number)
                         : snprintf(text, NUMBER_DOUBLE_MAX, "%.17g", number);
     return (struct text){(const uint8_t *)text, (size_t)size};
+}
+
+/* Writes the fewest digits that read back as a finite number above 0, and returns the first digit's power of ten. If a
+ * normal number needs at most DBL_DIG digits, then rounding to that many gives them, followed by zeros. */
+static int write_digits(char digits[NUMBER_DOUBLE_MAX], double number)
+{
+    char text[NUMBER_DOUBLE_MAX];
+    int count = number < DBL_MIN ? 1 : DBL_DIG;
+    for (;; count++) {
+        snprintf(text, sizeof text, "%#.*e", count - 1, number);
+        if (count == DBL_DECIMAL_DIG || strtod(text, NULL) == number)
+            break;
+    }
+    int exponent = (int)strtol(text + count + strlen(".e"), NULL, 10);
+    text[1] = text[0]; /* in place of the point */
+    while (text[count] == '0')
+        count--;
+    *(char *)mempcpy(digits, text + 1, (size_t)count) = '\0';
+    return exponent;
+}
+
+/* Redis writes an exponent if the number would otherwise end in more than seven zeros, or if it has more than six
+ * decimals while the exponent is at least 4 or at most -4. */
+struct text number_write_shortest(char text[NUMBER_DOUBLE_MAX], double number)
+{
+    if (number == 0 || !isfinite(number))
+        return number_write_double(text, isnan(number) ? NAN : number);
+    if (fabs(number) <= 0x1p62 && (double)(int64_t)number == number)
+        return (struct text){(const uint8_t *)text, (size_t)sprintf(text, "%" PRId64, (int64_t)number)};
+    char digits[NUMBER_DOUBLE_MAX], *end = stpcpy(text, number < 0 ? "-" : "");
+    int exponent = write_digits(digits, fabs(number)), count = (int)strlen(digits), decimals = count - 1 - exponent;
+    if (decimals < -7 || (decimals > 6 && abs(exponent) >= 4)) {
+        end += sprintf(end, "%c%s%.16se%+d", digits[0], count > 1 ? "." : "", digits + 1, exponent);
+    } else { /* one character for each power of ten */
+        for (int power = exponent > 0 ? exponent : 0; power >= 0 || power >= -decimals; power--) {
+            if (power == -1)
+                *end++ = '.';
+            *end++ = power <= exponent && power >= -decimals ? digits[exponent - power] : (char)'0';
+        }
+        *end = '\0';
+    }
+    return (struct text){(const uint8_t *)text, (size_t)(end - text)};
 }

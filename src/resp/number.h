@@ -44,4 +44,8 @@ size_t number_write_float(char text[NUMBER_FLOAT_MAX], number_float number);
 /* Writes a double as the format %.17g does, which keeps all its bits. A zero byte follows the text. */
 struct text number_write_double(char text[NUMBER_DOUBLE_MAX], double number);
 
+/* Writes a double as Redis 7.4 does: a whole number up to 2^62 with all its digits, and any other with the fewest that
+ * read back as the same double. The C library rounds exactly, so all processors agree. A zero byte follows the text. */
+struct text number_write_shortest(char text[NUMBER_DOUBLE_MAX], double number);
+
 #endif

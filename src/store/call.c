@@ -447,12 +447,17 @@ void store_put_names(struct store_call *call, const struct collection *collectio
             return;
 }
 
+struct text store_write_double(const struct store_call *call, char text[NUMBER_DOUBLE_MAX], double number)
+{
+    return (call->feature_level >= FEATURE_REDIS_7_4 ? number_write_shortest : number_write_double)(text, number);
+}
+
 void store_put_double(struct store_call *call, double number)
 {
     char text[NUMBER_DOUBLE_MAX];
     if (!store_may_put(call, 0))
         return;
-    number_write_double(text, number);
+    store_write_double(call, text, number);
     if (call->resp3)
         buffer_print(call->out, ",%s\r\n", text);
     else

@@ -9,6 +9,7 @@
 #ifndef STORE_CALL_H
 #define STORE_CALL_H
 
+#include "resp/number.h"
 #include "resp/reply.h"
 #include "store/news.h"
 #include "store/store.h"
@@ -110,6 +111,7 @@ struct store_call {
     struct use_tracker *uses;           /* NULL: the uses of keys are not counted */
     struct use_tracker *followers_uses; /* gets the leader's uses from an entry; NULL: this node leads */
     struct leases *leases;              /* NULL except in a query, and in an entry that is applied for good */
+    int64_t *last_time_us;              /* the last reply to TIME on this node; may be NULL */
     struct line_index *lines;           /* NULL below FEATURE_LINE_INDEX */
 };
 
@@ -249,7 +251,9 @@ bool store_may_put(struct store_call *call, size_t size);
 bool store_put_bulk(struct store_call *call, struct text text);
 void store_put_names(struct store_call *call, const struct collection *collection); /* without an array's head */
 
-void store_put_double(struct store_call *call, double number); /* as Redis writes a score */
+/* These two write a score as Redis does. */
+struct text store_write_double(const struct store_call *call, char text[NUMBER_DOUBLE_MAX], double number);
+void store_put_double(struct store_call *call, double number);
 
 void store_put_value(struct store_call *call, const struct key *key); /* NULL: the key is absent, which is a null */
 

@@ -147,6 +147,7 @@ struct store_call store_call_for(struct store *store, const struct store_content
         .out = out,
         .news = &store->news,
         .ready = !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
+        .last_time_us = &store->last_time_us,
         .lines = store_lines(store),
         .awaited = out != &store->scratch,
         .answer_bytes_max = store_answer_bytes_max(memory_capacity(&store->memory, store->memory_bytes_max)),

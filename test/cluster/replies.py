@@ -351,6 +351,38 @@ def newer_commands_give_the_replies_and_the_events_of_redis():
         assert ours == real, (words, ours, real)
 
 
+def draw_result_commands(chance):
+    number = chance.choice([chance.randint(-999999, 999999) / 10 ** chance.randint(0, 9), float(chance.getrandbits(64)),
+                            float(f"{chance.randint(1, 999)}e{chance.randint(-12, 17)}")])
+    members = [str(chance.randint(-9999, 9999)) for _ in range(chance.choice([3, 200, 500]))]
+    text = "x" * chance.choice([1, 64, 65, 9000])
+    return [["DEL", "k", "set", "z"], ["ZINCRBY", "z", repr(number), "m"], ["ZRANGE", "z", "0", "-1", "WITHSCORES"],
+            ["EVAL", "redis.call('SET', 'k', ARGV[1] + 0) return {redis.call('GETDEL', 'k'), {double = ARGV[1] + 0}}",
+             "0", repr(number)],
+            ["EVAL", "redis.call('SET', 'k', -tonumber(0)) return redis.call('GETDEL', 'k')", "0"],
+            ["EVAL", "math.randomseed(ARGV[1]) return {math.random(1000), math.random(-5, 5), tostring(math.random())}",
+             "0", members[0]],
+            ["SADD", "set", *members], ["SMEMBERS", "set"], ["SSCAN", "set", "0"], ["OBJECT", "ENCODING", "set"],
+            chance.choice([["RPUSH", "k", text], ["SADD", "k", text], ["HSET", "k", "f", text], ["ZADD", "k", "1", text]]),
+            ["OBJECT", "ENCODING", "k"], ["DEL", "k"], ["HSET", "k", "f", "v"],
+            ["HPEXPIREAT", "k", str(4 * 10 ** 12 + chance.randint(0, 2)), "FIELDS", "1", "f"],
+            ["HEXPIRETIME", "k", "FIELDS", "1", "f"], ["DEL", "k"],
+            ["XADD", "k", "5", "f", "v"], ["XDEL", "k", "5"], ["XSETID", "k", str(chance.randint(4, 6))]]
+
+
+def numbers_orders_and_encodings_are_those_of_redis():
+    start("--port", "7001")
+    start_redis("--save", "", program=REDIS)
+    talkers, chance = (Talker(7001), Talker(6379)), random.Random(1)
+    for _ in range(150):
+        commands = draw_result_commands(chance)
+        for talker in talkers:
+            talker.send(*commands)
+        for words in commands:
+            ours, real = (talker.read() for talker in talkers)
+            assert ours == real, (words[:4], ours, real)
+
+
 def a_library_may_say_server():
     library = "#!lua name=v\nserver.register_function('f', function() return server.call('PING') end)"
     start()

@@ -7,6 +7,7 @@
 
 #include "base/memory.h"
 #include "store/types/builder.h"
+#include "store/types/intset.h"
 #include "store/types/zsets.h"
 
 struct source {
@@ -236,8 +237,7 @@ static void put_result(struct store_call *call, const struct combining *job)
     } else if (job->is_sorted) {
         zset_put_all(call, job->result, job->with_scores);
     } else {
-        reply_put_set(call->out, collection_count(job->result), call->resp3);
-        store_put_names(call, job->result);
+        intset_put_members(call, job->result);
     }
 }
 

@@ -178,8 +178,7 @@ void store_hpersist(struct store_call *call)
         change_expiries(&named);
 }
 
-/* HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. HTTL rounds up. HEXPIRETIME rounds to the nearest second, as in Valkey,
- * because a date moves a little with the wall clock. */
+/* HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. Seconds are rounded up. */
 void store_httl(struct store_call *call)
 {
     struct fields_call named = {.call = call};
@@ -195,7 +194,7 @@ void store_httl(struct store_call *call)
         if (expiry_ms == KEY_STAYS)
             reply_put_integer(call->out, found ? HAS_NO_EXPIRY : ABSENT);
         else
-            reply_put_integer(call->out, ms / unit_ms + (ms % unit_ms > (is_date ? unit_ms / 2 : 0)));
+            reply_put_integer(call->out, ms / unit_ms + (ms % unit_ms > 0));
     }
 }
 

@@ -1,19 +1,21 @@
 /* keys.c - operations that work on keys with any value: DEL, RENAME, FLUSHALL, OBJECT and their like. The last three
  * are not for clients: sessions use them for their own work (operations.def says how).
  *
- * Reads are not recorded, because a read must not change the store. So OBJECT IDLETIME always returns 0. */
+ * Reads are not recorded, because a read must not change the store. So OBJECT IDLETIME gets an error. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "data/candidates.h"
 #include "base/bytes.h"
+#include "data/fields.h"
 #include "resp/number.h"
 #include "store/eviction/use_tracker.h"
 #include "store/feature.h"
 #include "store/scripts/functions.h"
 #include "store/types/hashes.h"
 #include "store/types/dump.h"
+#include "store/types/intset.h"
 #include "store/waiting/waiters.h"
 
 #define US_PER_S           1000000
@@ -22,8 +24,7 @@
 #define PIECES_PER_WORK 16 /* a copy shares the pieces of a large value, but its first change goes through all */
 
 /* Redis's default limits for its compact encodings. */
-#define COMPACT_COUNT_MAX      512
-#define COMPACT_ZSET_COUNT_MAX 128
+#define COMPACT_LIST_BYTES_MAX 8192
 #define COMPACT_TEXT_BYTES_MAX 64
 
 /* ---- Any number of keys ---- */
@@ -263,27 +264,49 @@ void store_flushall(struct store_call *call)
 
 /* ---- OBJECT ---- */
 
+static bool is_short_list(const struct collection *list)
+{
+    struct tree_reader reader = {.tree = &list->items};
+    size_t bytes = 7; /* the head and the end of a listpack */
+    for (size_t i = 0; i < collection_count(list) && bytes <= COMPACT_LIST_BYTES_MAX; i++)
+        bytes += 2 + tree_read(&reader, i).name.size;
+    return bytes <= COMPACT_LIST_BYTES_MAX;
+}
+
+/* Returns whether a collection is small, and has the order of a listpack. That is the order of arrival, but fields that
+ * expire come first, the earliest first. Our small sets sort their integers, so they may have only one. */
 static bool is_compact(const struct collection *members)
 {
     struct tree_reader reader = {.tree = &members->items};
-    bool fits = collection_count(members) <= (members->type == TYPE_ZSET ? COMPACT_ZSET_COUNT_MAX : COMPACT_COUNT_MAX);
-    for (size_t i = 0; fits && i < collection_count(members); i++) {
+    int64_t number, expiry_ms = INT64_MIN;
+    size_t integers = 0;
+    if (collection_by_hash(members) != NULL)
+        return false;
+    for (size_t i = 0; i < collection_count(members); i++) {
         struct item member = tree_read(&reader, i);
-        int64_t number;
-        fits = member.name.size <= COMPACT_TEXT_BYTES_MAX && member.value.size <= COMPACT_TEXT_BYTES_MAX &&
-               (members->type != TYPE_SET || number_read(member.name, &number));
+        int64_t earlier_ms = expiry_ms;
+        expiry_ms = members->type == TYPE_HASH ? fields_expiry_ms(members, member.name) : KEY_STAYS;
+        integers += members->type == TYPE_SET && number_read(member.name, &number);
+        if (member.name.size > COMPACT_TEXT_BYTES_MAX || member.value.size > COMPACT_TEXT_BYTES_MAX || integers > 1 ||
+            expiry_ms < earlier_ms)
+            return false;
     }
-    return fits;
+    return true;
 }
 
-/* Returns the encoding that Redis would choose for a new key with the same contents. */
+/* Returns the encoding of Redis 7.4 for such contents, except that a compact one also needs its order. */
 static const char *collection_encoding(struct store_call *call, const struct key *key)
 {
     enum value_type type = key_type(key);
-    if (type == TYPE_LIST || type == TYPE_STREAM)
-        return type == TYPE_LIST ? "quicklist" : "stream";
-    if (is_compact(store_open(call, key_name(key), type)))
-        return type == TYPE_SET ? "intset" : "listpack";
+    if (type == TYPE_STREAM)
+        return "stream";
+    const struct collection *collection = store_open(call, key_name(key), type);
+    if (type == TYPE_LIST)
+        return is_short_list(collection) ? "listpack" : "quicklist";
+    if (intset_sort(collection, (uint16_t[INTSET_COUNT_MAX]){0}))
+        return "intset";
+    if (is_compact(collection))
+        return fields_expiring(collection) > 0 ? "listpackex" : "listpack";
     return type == TYPE_ZSET ? "skiplist" : "hashtable";
 }
 
@@ -316,7 +339,8 @@ static void put_frequency(struct store_call *call, const struct key *key)
 static void put_idle_time(struct store_call *call, const struct key *key)
 {
     (void)key;
-    reply_put_integer(call->out, 0);
+    reply_put_error(call->out, "ERR idle time not tracked: mailraft does not record when a key was last used. Use "
+                               "expiry times instead");
 }
 
 static void put_references(struct store_call *call, const struct key *key)
@@ -332,9 +356,9 @@ static void put_help(struct store_call *call)
         "ENCODING <key>",
         "    Show how Redis would store the value, such as int, raw, listpack or hashtable.",
         "FREQ <key>",
-        "    Show how often the key is used. This server does not count that, and returns an error.",
+        "    Show how often the key is used, from 0 to 15. This needs an LFU eviction policy.",
         "IDLETIME <key>",
-        "    Show for how many seconds the key has not been used. Always 0, because reads are not recorded.",
+        "    Returns an error, because this server does not track how long a key has been unused.",
         "REFCOUNT <key>",
         "    Show how many keys share the value. Always 1.",
         "HELP",
@@ -396,11 +420,18 @@ static void put_decimal(struct store_call *call, int64_t number)
     reply_put_text(call->out, text);
 }
 
+/* The reads of a batch share one time, but clients use the microseconds as unique names. So each reply is later than
+ * the last one, unless the clock was set back by over a second. */
 void store_time(struct store_call *call)
 {
     int64_t wall_us;
     if (__builtin_add_overflow(call->time_us, call->wall_offset_us, &wall_us) || wall_us < 0)
         wall_us = 0; /* before 1970: Redis's answer has no sign */
+    int64_t *last_us = call->last_time_us;
+    if (last_us != NULL) {
+        bool is_behind = wall_us <= *last_us && *last_us - wall_us <= US_PER_S && *last_us < INT64_MAX;
+        wall_us = *last_us = is_behind ? *last_us + 1 : wall_us;
+    }
     reply_put_array(call->out, 2);
     put_decimal(call, wall_us / US_PER_S);
     put_decimal(call, wall_us % US_PER_S);

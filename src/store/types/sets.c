@@ -2,6 +2,7 @@
  * keys.c, scan.c and combine.c. */
 #include "store/call.h"
 #include "store/types/builder.h"
+#include "store/types/intset.h"
 
 static struct collection *open_set(struct store_call *call)
 {
@@ -27,8 +28,7 @@ void store_smembers(struct store_call *call)
     const struct collection *set = open_set(call);
     if (set == NULL || !store_may_work(call, collection_count(set)))
         return;
-    reply_put_set(call->out, collection_count(set), call->resp3);
-    store_put_names(call, set);
+    intset_put_members(call, set);
 }
 
 /* ---- Adding and moving ---- */

@@ -369,6 +369,8 @@ static bool check_head(struct store_call *call, const struct xstream *stream, co
     size_t length = collection_count(stream->data);
     if (!stream->exists)
         return store_refuse(call, "no such key");
+    if (head->last_id < stream->deleted_id_max && call->feature_level >= FEATURE_REDIS_7_4)
+        return store_refuse(call, "The ID specified in XSETID is smaller than current max_deleted_entry_id");
     if (head->last_id < xstream_id_at(stream, length - 1))
         return store_refuse(call, "The ID specified in XSETID is smaller than the target stream top item");
     return head->added < 0 || (size_t)head->added >= length ||

@@ -213,8 +213,15 @@ void store_set(struct store_call *call)
     if (!wanted)
         return;
     struct key *key = set(call, name, value, keeps_expiry);
-    if ((options.set & TIMES) != 0)
+    if ((options.set & TIMES) == 0)
+        return;
+    if (call->feature_level < FEATURE_REDIS_7_4 || !store_is_due(call, expiry_ms)) {
         store_set_expiry(call, name, key, expiry_ms);
+        return;
+    }
+    keyspace_remove(call->keyspace, name); /* Redis 7.4 stores the key, which then expires */
+    store_notify(call, EVENT_GENERIC, "expire", name);
+    store_notify(call, EVENT_EXPIRED, "expired", name);
 }
 
 void store_setnx(struct store_call *call)

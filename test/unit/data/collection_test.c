@@ -29,16 +29,3 @@ Test(collection, drawn_commands_on_keys_of_all_types_answer_as_in_redis, NEEDS("
     };
     drawn_compare(GRAMMAR, CHECK_MANY(10000));
 }
-
-/* The keys only grow, because Redis never goes back to a compact encoding. */
-Test(collection, encodings_are_those_of_redis, NEEDS("Redis 7.0"))
-{
-    static const char *const GRAMMAR[] = {
-        "c=sadd s #9999;@o s;hset h #9999 v;@o h;zadd z 1 #999;@o z;@w;@o t;del t",
-        "w=rpush t @e|sadd t @e @e|hset t @e @e|zadd t 1 @e",
-        "e=#9|-1|01|^64|^65",
-        "o=object encoding",
-        NULL,
-    };
-    drawn_compare(GRAMMAR, 600);
-}

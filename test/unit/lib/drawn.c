@@ -8,6 +8,7 @@
 #include "data/snapshot_codec.h"
 #include "redis/commands/commands.h"
 #include "sockets.h"
+#include "store/feature.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/real_redis.h"
 
@@ -174,6 +175,7 @@ void drawn_compare(const char *const *grammar, int count)
     tell(commands, "CONFIG SET notify-keyspace-events Eg$lshzt");
     tell(events, "PSUBSCRIBE *");
     bare.news = &news;
+    bare.feature_level = FEATURE_REDIS_7_4 - 1; /* test/cluster/replies.py compares the newer results */
     for (int i = 1; i <= count; i++) {
         buffer_clear(&line);
         draw(grammar, grammar[0][0], &line);

@@ -46,7 +46,8 @@ static void make_configs(void)
     node_settings.heartbeat_us = 5000;
     node_settings.disk_stall_us = 1000000;
     node_settings.machine_stall_us = 10000000;
-    node_settings.feature_highest = node_settings.feature_allowed = FEATURE_HIGHEST;
+    node_settings.feature_highest = FEATURE_HIGHEST;
+    node_settings.feature_allowed = FEATURE_REDIS_7_4 - 1; /* numbers are compared with those of Redis 7.0 */
     node_settings.segment_bytes = 1024 * 1024;
     node_settings.log_cache_bytes = 1024 * 1024;
     node_settings.entry_bytes_max = 64 * 1024;

@@ -2,6 +2,7 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -191,5 +192,37 @@ Test(number, a_double_is_written_as_printf_writes_17_digits)
         snprintf(expected, sizeof expected, "%.17g", number);
         cr_assert_eq(number_write_double(text, number).size, strlen(expected));
         cr_assert_str_eq(text, expected);
+    }
+}
+
+/* Redis 7.4.7 has given these texts. */
+Test(number, a_double_is_written_with_the_fewest_digits_in_the_notation_of_redis)
+{
+    static const char *const TEXTS[] = {"0",
+                                        "-0",
+                                        "19.99",
+                                        "-0.1",
+                                        "0.30000000000000004",
+                                        "1700000000000000000",
+                                        "4611686018427387904",
+                                        "4611686018427389000",
+                                        "1e+19",
+                                        "1.5e+22",
+                                        "123456789012345690000000",
+                                        "0.000001",
+                                        "1e-7",
+                                        "1.234e-5",
+                                        "0.0012345678",
+                                        "1.2345678901234567e-4",
+                                        "1234567890123.5",
+                                        "1.23456789012345e+4",
+                                        "5e-324",
+                                        "1.7e+308",
+                                        "inf",
+                                        "-inf"};
+    char written[NUMBER_DOUBLE_MAX];
+    for (size_t i = 0; i < sizeof TEXTS / sizeof *TEXTS; i++) {
+        cr_expect_eq(number_write_shortest(written, strtod(TEXTS[i], NULL)).size, strlen(TEXTS[i]));
+        cr_expect_str_eq(written, TEXTS[i]);
     }
 }

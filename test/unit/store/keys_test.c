@@ -267,11 +267,54 @@ Test(keys, the_encoding_is_that_of_redis)
     assert_answer("object encoding b", "$3 int");
 }
 
+Test(keys, a_compact_encoding_is_reported_only_with_its_order)
+{
+    char command[40];
+    bare_ask("sadd mixed a 3 1");
+    assert_answer("object encoding mixed", "$9 hashtable");
+    for (int i = 0; i < 129; i++) {
+        snprintf(command, sizeof command, "hset hash %d v", i);
+        assert_answer(command, ":1");
+        assert_answer("object encoding hash", i < 128 ? "$8 listpack" : "$9 hashtable");
+    }
+    bare_ask("hset fields a 1 b 2");
+    bare_ask("hexpire fields 100 fields 1 b");
+    assert_answer("object encoding fields", "$9 hashtable");
+    bare_ask("hexpire fields 50 fields 1 a");
+    assert_answer("object encoding fields", "$10 listpackex");
+}
+
+Test(keys, each_time_is_later_than_the_last_unless_the_clock_was_set_back)
+{
+    bare.last_time_us = &(int64_t){0};
+    bare.wall_offset_us = 100000000 - bare.time_us;
+    assert_answer("time", "*2 $3 100 $1 0");
+    assert_answer("time", "*2 $3 100 $1 1");
+    bare.wall_offset_us -= 900000;
+    assert_answer("time", "*2 $3 100 $1 2");
+    bare.wall_offset_us -= 1100000;
+    assert_answer("time", "*2 $2 98 $1 0");
+}
+
+Test(keys, a_set_with_a_past_expiry_lets_the_key_expire)
+{
+    struct mailraft_buffer reports = {.bytes = NULL};
+    bare.news = &(struct news){.out = &reports, .events = "Eg$x"};
+    assert_answer("set a 1 pxat 1", "+OK");
+    assert_answer("exists a", ":0");
+    struct text row = text_from_buffer(&reports);
+    struct report report;
+    for (const char *const *event = (const char *[]){"set", "expire", "expired", NULL}; *event != NULL; event++)
+        cr_assert(news_take(&row, &report) && text_equals_string(text_behind(report.subject, 15), *event));
+    cr_assert_eq(row.size, 0);
+    buffer_fini(&reports);
+}
+
 Test(keys, object_answers_questions_about_a_key)
 {
     assert_answer("set a 1", "+OK");
     assert_answer("object refcount a", ":1");
-    assert_answer("object idletime a", ":0");
+    cr_assert_not_null(strstr(bare_ask("object idletime a"), "-ERR idle time not tracked"));
     cr_assert_not_null(strstr(bare_ask("object freq a"), "-ERR An LFU maxmemory policy is not selected"));
     cr_assert_not_null(strstr(bare_ask("object help"), "+ENCODING <key> "));
     assert_answer("object encoding none", "$-1");

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "check.h"
 #include "sockets.h"
+#include "store/feature.h"
 #include "unit/lib/real_redis.h"
 #include "unit/lib/bare_store.h"
 
@@ -116,7 +117,7 @@ static const char *const TEMPLATES[] = {
     "RENAME k k", "RENAMENX k k", "COPY k k", "COPY k k REPLACE", "COPY k k DB n", "COPY k k x x",
     "MOVE k n", "MOVE k n",
     "RANDOMKEY", "DBSIZE", "DBSIZE", "FLUSHDB", "FLUSHALL x", "FLUSHDB x x",
-    "OBJECT ENCODING k", "OBJECT ENCODING k", "OBJECT FREQ k", "OBJECT IDLETIME k", "OBJECT REFCOUNT k", "OBJECT HELP",
+    "OBJECT ENCODING k", "OBJECT ENCODING k", "OBJECT FREQ k", "OBJECT REFCOUNT k", "OBJECT HELP",
     "OBJECT v k", "OBJECT",
 };
 
@@ -525,6 +526,7 @@ static void redis_tell(const char *command, const char *argument)
 static void open_both(void)
 {
     bare_open();
+    bare.feature_level = FEATURE_REDIS_7_4 - 1;
     real_redis_start(&redis.server);
     redis.fd = real_redis_connect(&redis.server);
 }
