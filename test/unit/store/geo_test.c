@@ -51,5 +51,5 @@ Test(geo, a_stored_distance_has_the_same_bits_on_every_machine)
 {
     assert_answer("geoadd g 13.4 52.5 near 151.2 -33.9 far", ":2");
     assert_answer("georadius g 2.35 48.85 20000 km storedist t", ":2");
-    assert_answer("zmscore t near far", "*2 $17 877.0466205767574 $18 16967.408245599745");
+    assert_answer("zmscore t near far", "*2 $17 877.0466205767574 $21 1.6967408245599745e+4");
 }
