@@ -268,6 +268,7 @@ struct letter {
             int64_t time_us;     /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
                                * time, the command has waited too long for a trial */
             int64_t patience_us; /* LETTER_PROPOSE: how long the proposer waits without progress; 0: for ever */
+            int64_t doubt_us;    /* ... or this long, if that is more, and this node can still learn the outcome */
             int64_t awaited_us;  /* the query waits for an entry with this time; 0: for none */
             int64_t due_us;      /* LETTER_BARRIER: the server notes here when it stops waiting for the index */
             uint64_t client;     /* the queries with the same number from the same node are answered in their order */

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/operating/saving.h"
+#include "redis/queue/doubt.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/acl.h"
 #include "redis/waiting/blocked.h"
@@ -407,6 +408,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
     size_t done = 0, prefetched = 0, used;
     *wanted = 0;
     session->active_us = clock_now_us();
+    doubt_note_input(session);
     resp_limit(session->reader, session->sessions->settings.request_bytes_max);
     while (state != RESP_MORE && done < size && may_read(session, (struct text){bytes + done, size - done})) {
         if (session->took_shortcut && done >= prefetched)
@@ -430,5 +432,6 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
     queue_send(session); /* only now, because the path of a query depends on what follows it */
     resp_forget(session->reader);
     session->has_turn = false;
+    session->doubt.has_input = done < size || state == RESP_MORE;
     return session->closing ? size : done;
 }

@@ -55,6 +55,6 @@ size_t resp_wanted(const struct resp_reader *reader);
  * inline or a single word. *count: the room in `words`, and then how many there are. Returns the requests' size. */
 size_t resp_peek(const uint8_t *bytes, size_t size, struct text *words, size_t *count);
 
-#define RESP_TOOL_NAME "mailraft-tool" /* a connection with this name is never closed for being idle */
+#define RESP_TOOL_NAME "mailraft-tool" /* such a connection may stay idle, and gets the errors of an outage */
 
 #endif

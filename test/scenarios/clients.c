@@ -411,7 +411,11 @@ static const char *ask_node(struct sim *sim, raft_id node, const char *question)
 
 static bool says_masterdown(struct sim *sim, raft_id node)
 {
-    return strncmp(ask_node(sim, node, "PING"), "-MASTERDOWN ", 12) == 0;
+    struct caller *tool = caller_open(sim, node);
+    caller_ask(tool, "CLIENT SETNAME mailraft-tool");
+    bool says = strncmp(caller_ask(tool, "PING"), "-MASTERDOWN ", 12) == 0;
+    caller_close(tool);
+    return says && strcmp(ask_node(sim, node, "PING"), "lost") == 0;
 }
 
 static void assert_nobody_is_named(struct sim *sim, raft_id node)
@@ -420,7 +424,7 @@ static void assert_nobody_is_named(struct sim *sim, raft_id node)
     cr_assert_str_eq(ask_node(sim, node, "SENTINEL GET-MASTER-ADDR-BY-NAME simulated"), "nil");
     cr_assert_str_eq(ask_node(sim, node, "SENTINEL MASTERS"), "[]");
     cr_assert_str_eq(ask_node(sim, node, "SENTINEL REPLICAS simulated"), "[]");
-    cr_assert_eq(strncmp(ask_node(sim, node, "SENTINEL MASTER simulated"), "-MASTERDOWN ", 12), 0);
+    cr_assert_str_eq(ask_node(sim, node, "SENTINEL MASTER simulated"), "lost");
     cr_assert_eq(strncmp(ask_node(sim, node, "SENTINEL CKQUORUM simulated"), "-NOQUORUM 1 ", 12), 0);
     cr_assert_eq(strncmp(ask_node(sim, node, "ROLE"), "[\"slave\", \"\", 0, ", 17), 0);
     cr_assert_not_null(strstr(ask_node(sim, node, "INFO raft"), "raft_leader_id:-1"));
@@ -447,7 +451,8 @@ static void lose_leader(uint64_t seed, size_t which)
     cr_assert(caller_is_lost(idle));
     cr_assert(caller_is_lost(subscriber));
     const char *answer = caller_wait(busy);
-    cr_assert(is_clusterdown(answer) || is_uncertain(answer), "%s", answer);
+    bool was_in_doubt = is_uncertain(answer); /* otherwise its timeout has closed it before the others */
+    cr_assert(was_in_doubt || strcmp(answer, "lost") == 0, "%s", answer);
     cr_assert(caller_is_lost(busy));
     sim_heal(sim);
     for (raft_id id = 1; id <= 3; id++)
@@ -456,7 +461,7 @@ static void lose_leader(uint64_t seed, size_t which)
     served_settle(sim);
     cr_assert_str_eq(ask_node(sim, node, "PING"), "PONG");
     cr_assert_str_eq(ask_node(sim, node, "SET a 1"), "OK");
-    cr_assert(sim_log_has(sim, node, "clients_closed=3\n"));
+    cr_assert(sim_log_has(sim, node, was_in_doubt ? "clients_closed=3\n" : "clients_closed=2\n"));
     caller_close(idle);
     caller_close(subscriber);
     caller_close(busy);

@@ -571,7 +571,7 @@ Test(drain, gives_up_at_a_second_signal_and_without_a_leader)
             sim_stop(sim, follower);
         await_end(follower, signals == 1 ? 5700 * MS : 50 * MS);
         cr_assert(is_uncertain(caller_wait(writer)));
-        cr_assert(is_uncertain(caller_wait(popper)));
+        assert_next(popper, "lost");
         assert_next(idle, "lost");
         finish();
     }

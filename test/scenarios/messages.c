@@ -394,8 +394,7 @@ Test(messages, a_snapshot_that_skips_the_beginning_of_a_subscription_disconnects
     outgrow_log(sim, publisher);
     sim->lets_pass = NULL;
     sim_break_channel(sim, sim_leader(sim), starved, CHANNEL_BULK);
-    cr_assert(is_clusterdown(caller_wait(subscriber)), "a counted message is skipped in silence");
-    cr_assert_str_eq(caller_listen(subscriber), "lost");
+    cr_assert_str_eq(caller_wait(subscriber), "lost", "a counted message is skipped in silence");
     finish(sim, publisher, subscriber);
 }
 

@@ -40,6 +40,7 @@ static struct scene scene_open_after(const char *refused)
     struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
     raft_id leader = sim_leader(sim), node = leader % 3 + 1;
     struct caller *caller = caller_open(sim, node);
+    caller_ask(caller, "CLIENT SETNAME mailraft-tool"); /* so that errors tell what was not executed */
     cr_assert_str_eq(caller_ask(caller, "INCR n"), "1");
     if (refused != NULL)
         cr_assert_eq(caller_ask(caller, "%s", refused)[0], '-');

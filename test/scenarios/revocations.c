@@ -155,7 +155,7 @@ Test(revocations, a_node_without_a_leader_calls_no_password_wrong)
         sim_run_us(sim, i % 2 == 0 ? 0 : SECOND); /* before the outage, or in it */
         struct caller *library = connect_to(follower);
         cr_assert(is_clusterdown(caller_ask(library, "%s", LOGINS[i / 2])));
-        cr_assert(is_clusterdown(caller_ask(library, i < 2 ? "HELLO 3" : "GET a")));
+        cr_assert(i >= 2 || is_clusterdown(caller_ask(library, "HELLO 3")));
         cr_assert_str_eq(caller_ask(library, "GET a"), "lost");
         struct caller *tool = connect_to(follower); /* it tries one password after the other */
         cr_assert(is_clusterdown(caller_ask(tool, "AUTH bob new")));

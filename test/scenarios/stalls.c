@@ -442,8 +442,8 @@ Test(stalls, reject_a_held_write_as_not_executed_when_its_time_is_over)
     hang(1, true);
     struct caller *writer = flood(node_at(1), 0);
     read_for(3, 2 * STALL_US);
-    cr_assert_str_eq(ask(node_at(2), "INCR count"),
-                     "-CLUSTERDOWN earlier writes were not saved within 33000 ms; not executed");
+    cr_assert_str_eq(ask(node_at(2), "INCR count"), "lost");
+    cr_assert(sim_log_has(sim, node_at(2), "CLUSTERDOWN earlier writes were not saved within 33000 ms; not executed"));
     hang(1, false);
     cr_assert_str_eq(ask(node_at(2), "INCR count"), "1");
     caller_close(writer);

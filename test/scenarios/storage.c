@@ -460,7 +460,7 @@ static void lose_folder(uint64_t seed, bool rejoin)
     if (rejoin)
         cr_assert_str_eq(answer, "2");
     else
-        cr_assert(is_clusterdown(answer) || is_uncertain(answer), "%s", answer);
+        cr_assert(strcmp(answer, "lost") == 0 || is_uncertain(answer), "%s", answer);
     caller_close(caller);
     sim_free(sim);
 }

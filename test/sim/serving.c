@@ -420,6 +420,7 @@ void serving_begin(struct life *life)
         guide_clients(node);
     configure(&settings, node);
     settings.data_dir = node->data_dir;
+    settings.sessions.doubt_timeout_us = settings.sessions.refuse_without_leader ? 0 : the_sim->doubt_timeout_us;
     settings.sessions.start = the_sim->machine_count == 1 ? START_WITH_DATA : START_AS_MEMBER;
     if (the_sim->evictions != NULL && sim_flip_coin())
         settings.sessions.first = (struct first_settings){.has_policy = true, .policy = flooder_draw_policy(the_sim)};

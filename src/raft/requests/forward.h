@@ -39,6 +39,7 @@ struct forwarding {
     size_t awaiting_log;        /* how many of them have awaits_log */
     int64_t log_moved_us;       /* the last sign of progress for those */
     int64_t patience_us;        /* how long they wait for the next sign, as the latest command says; 0: for ever */
+    int64_t doubt_us;           /* ... or this long, if that is more, and our disk has room for the log */
     raft_index committed_index; /* the newest entry that a reply of this term has named for a proposer who awaits it */
     struct mailraft_buffer gathered;  /* requests that leave with the next forward_flush() ... */
     struct route gathered_route;      /* ... over this route */

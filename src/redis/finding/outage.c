@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "redis/commands/commands.h"
+#include "redis/queue/doubt.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/accounts.h"
 #include "redis/waiting/tracking.h"
@@ -22,7 +23,7 @@ static void log_begin(const struct sessions *sessions)
 static void end(struct sessions *sessions)
 {
     struct outage *outage = &sessions->outage;
-    outage->lasts = false;
+    outage->lasts = outage->has_logged_closing = false;
     if (sessions->startup.lasts)
         return;
     log_info(sessions->log, "A leader answers again lasted_ms=%" PRId64 " clients_closed=%zu",
@@ -126,7 +127,8 @@ static void close_clients(struct sessions *sessions, int64_t now_us)
             outage->checked_us = session->opened_us;
             return;
         }
-        send_away(session, NO_LEADER);
+        if (!doubt_lasts(session, now_us))
+            send_away(session, NO_LEADER);
     }
 }
 
@@ -141,6 +143,9 @@ void outage_go_on(struct sessions *sessions, int64_t now_us)
 bool outage_may_abort(const struct session *session, const struct command *command)
 {
     bool is_at_operator_port = session->is_operator && !session_is_unix(session);
+    if (command != NULL && (command->flags & CMD_NO_AUTH) != 0 &&
+        !session->sessions->settings.disconnect_without_leader)
+        return false; /* a tool can name itself only after its login */
     return !is_at_operator_port && (command == NULL || !text_begins(text_from(command->name), "raft|"));
 }
 

@@ -4,6 +4,7 @@
  * Meanwhile: PING is answered with -MASTERDOWN, as by a replica of Redis that has lost its master. SENTINEL names no
  *            master, so its clients ask the next node. Other commands wait for a leader as usual. Each client may stay
  *            for client_timeout_us and is then disconnected, because most look for another node only when they connect.
+ *            queue/doubt.h lets some stay longer, and closes connections in place of most errors.
  *            New clients are accepted, so that operators can ask for the state of this node.
  * End:       there is a route to a leader.
  * Refusing:  with refuse_without_leader, the port for clients takes no connections while this node cannot serve: in an
@@ -26,8 +27,8 @@ void outage_decide_refusal(struct sessions *sessions);
 int64_t outage_due_us(const struct sessions *sessions);
 void outage_go_on(struct sessions *sessions, int64_t now_us);
 
-/* Returns whether disconnect_without_leader applies. It spares the port for operators, and RAFT, whose errors our tools
- * need. Workers may use the Unix socket, SENTINEL and CONFIG, so these are not spared. command: may be NULL. */
+/* Returns whether a connection may close in place of an error. This spares the port for operators, and RAFT, whose
+ * errors our tools need. Workers may use the Unix socket, SENTINEL and CONFIG. command: may be NULL. */
 bool outage_may_abort(const struct session *session, const struct command *command);
 
 /* Both put the error -MASTERDOWN. */

@@ -1,11 +1,9 @@
 #include "redis/queue/idle.h"
 
-#include <string.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
 #include "redis/queue/queue.h"
-#include "resp/resp.h"
 
 #define SWEEP_US 1000000
 
@@ -21,8 +19,7 @@ static bool take_traffic(struct session *session)
 static bool may_stay(const struct session *session)
 {
     return session->queue.exchange_count > 0 || session->paused || session->closing || session->subscriptions != NULL ||
-           session->monitor.login != NULL ||
-           (!session->must_log_in && session->name != NULL && strcmp(session->name, RESP_TOOL_NAME) == 0);
+           session->monitor.login != NULL || (!session->must_log_in && session_is_tool(session));
 }
 
 int64_t idle_due_us(const struct sessions *sessions)

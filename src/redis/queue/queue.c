@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/queue/doubt.h"
 #include "redis/queue/hooks.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/throttle.h"
@@ -324,21 +325,18 @@ bool queue_admit(struct session *session, size_t answer_bytes)
     return !session->choked;
 }
 
-/* Applies disconnect_without_leader to an answer that is about to leave. command: NULL if it is not known. The queue is
- * cleared at the end of the round, because the caller may be walking through the exchanges. */
-static void abort_at_failure(struct session *session, const struct command *command,
+/* Closes the connection in place of an answer that is about to leave, if doubt.h says so. command: NULL if it is not
+ * known. The queue is cleared at the end of the round, because the caller may be walking through the exchanges. */
+static void abort_at_failure(struct session *session, const struct exchange *first, const struct command *command,
                              const struct mailraft_buffer *answer)
 {
-    if (!session->sessions->settings.disconnect_without_leader ||
-        !session->sessions->hooks->may_abort(session, command))
+    if (answer->size == 0 || answer->bytes[0] != '-' ||
+        !doubt_closes(session, first, command, text_from_buffer(answer)))
         return;
-    struct text text = text_from_buffer(answer);
-    if (text_begins(text, "-CLUSTERDOWN ") || text_begins(text, "-UNCERTAIN ") || text_begins(text, "-MASTERDOWN ")) {
-        log_debug(session->sessions->log, "Client %s is closed: %.*s", session->peer, (int)text.size - 3,
-                  text.bytes + 1);
-        session->is_aborted = true;
-        queue_dismiss(session);
-    }
+    log_debug(session->sessions->log, "Client %s is closed: %.*s", session->peer, (int)answer->size - 3,
+              answer->bytes + 1);
+    session->is_aborted = true;
+    queue_dismiss(session);
 }
 
 static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
@@ -363,7 +361,8 @@ static void leave(struct exchange *first, struct mailraft_buffer *answer)
     struct session *session = first->session;
     bool is_from_script = first->has_script && !first->is_given_up; /* the text of such an error is the user's */
     if (!first->silent && !is_from_script)
-        abort_at_failure(session, first->command, answer);
+        abort_at_failure(session, first, first->command, answer);
+    session->doubt.has_written |= first->has_written;
     send_answer(session, first->silent, answer);
     if (first->has_written && !first->silent && !session->is_aborted) {
         session->queue.written_us = clock_now_us();
@@ -568,7 +567,7 @@ void queue_end_step(struct session *session)
     if (exchange == NULL && STAILQ_EMPTY(&session->queue.exchanges) && session->tracker == NULL) {
         count_error(session->sessions, &reply);
         if (session->reply_mode == REPLY_ON)
-            abort_at_failure(session, session->command, &reply);
+            abort_at_failure(session, NULL, session->command, &reply);
         send_answer(session, session->reply_mode != REPLY_ON, &reply);
     } else if (exchange == NULL) {
         queue_answer(queue_put(session), &reply);

@@ -24,9 +24,9 @@
  * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
  *            into the reply of its own session, and changes no other session's queue. So the caller of a step may be
  *            walking through a list of exchanges or sessions.
- * Failures:  with disconnect_without_leader, the connection ends in place of -CLUSTERDOWN, -UNCERTAIN and -MASTERDOWN.
- *            Earlier answers have left by then. Later ones are dropped, because the client would mistake the next
- *            answer for the missing one. Operators keep their errors (outage_may_abort).
+ * Failures:  the connection may end in place of -CLUSTERDOWN, -UNCERTAIN and -MASTERDOWN (doubt.h), and always does
+ *            with disconnect_without_leader. Earlier answers have left by then. Later ones are dropped, because the
+ *            client would mistake the next answer for the missing one.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */
 #ifndef REDIS_QUEUE_H
 #define REDIS_QUEUE_H

@@ -32,6 +32,7 @@ enum start_kind { START_AS_MEMBER, START_EMPTY, START_WITH_DATA, START_BY_TAKEOV
 #define TRACKING_KEYS_USUAL 1000000
 #define LUA_LIMIT_MS_USUAL  5000
 
+#define DOUBT_MS_USUAL   30000
 #define CLIENT_MS_MAX    3600000
 #define SCRIPT_MS_MAX    300000 /* half the time for which the store keeps a blocked client's answer */
 #define EVENTS_BYTES_MAX 63
@@ -101,8 +102,9 @@ struct sessions_settings {
     bool disconnect_without_leader; /* see Failures in queue.h */
     bool list_all_clients;          /* see operating/other_clients.h */
     int64_t client_timeout_us;
-    int64_t idle_timeout_s;  /* see idle.h; 0: none */
-    int64_t client_stall_us; /* as in struct clients_settings */
+    int64_t doubt_timeout_us; /* replaces that for a write in doubt (doubt.h); 0: it does not */
+    int64_t idle_timeout_s;   /* see idle.h; 0: none */
+    int64_t client_stall_us;  /* as in struct clients_settings */
     struct script_timeouts script_timeouts;
     int64_t lua_limit_ms;          /* stops no script: in Redis, other clients get -BUSY after this time */
     int64_t heartbeat_us;          /* how long a follower waits for its own copy (local_reads.h) */

@@ -377,6 +377,7 @@ static bool connect_all(struct workload *workload, struct mailraft_error *err)
         struct workload_client *client = client_at(workload, i);
         client->workload = workload;
         client->node = &workload->nodes[i % workload->count];
+        client->node->settings.may_idle = true; /* so that errors tell which requests were not executed */
         remote_open(&client->remote, &client->node->settings, &client->err);
         ask_for_policy(client);
         is_reached |= !client->remote.failed;

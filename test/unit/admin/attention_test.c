@@ -10,6 +10,7 @@
 #define VIEWS(Second, Third) "views:[{id:1,state:'ok'},{id:2,state:'" Second "'},{id:3,state:'" Third "'}]"
 #define LEADING              "role:'LEADER',leads:true,"
 #define FOLLOWING            "role:'FOLLOWER',leader_id:1"
+#define CLOSES               "|Until it has a leader again, this node lets its clients wait, and then disconnects them."
 #define UNKNOWN              "|It is not known how many node failures the cluster can tolerate."
 
 /* Puts quotes around each word before a colon, so that the tests need none. */
@@ -133,12 +134,13 @@ Test(attention, a_leader_without_a_majority_is_bad)
 
 Test(attention, without_a_leader_it_tells_what_the_members_hear)
 {
-    cr_assert_str_eq(
-        summary_of("role:'CANDIDATE'", NULL, NULL),
-        "bad|Node 1 cannot reach a leader|1 of 3 voters is responding, and an election needs 2.|Node 2 is not "
-        "responding.|Node 3 is not responding." UNKNOWN);
+    cr_assert_str_eq(summary_of("role:'CANDIDATE'", NULL, NULL),
+                     "bad|Node 1 cannot reach a leader|1 of 3 voters is responding, and an election needs 2." CLOSES
+                     "|Node 2 is not "
+                     "responding.|Node 3 is not responding." UNKNOWN);
     cr_assert_str_eq(summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
-                     "bad|Node 1 cannot reach a leader|Node 2 is still in contact with node 3 as its leader.|Node 3 is "
+                     "bad|Node 1 cannot reach a leader|Node 2 is still in contact with node 3 as its leader." CLOSES
+                     "|Node 3 is "
                      "not responding." UNKNOWN);
     cr_assert_str_eq(
         summary_of("role:'FOLLOWER',leader_id:3", "role:'FOLLOWER'", NULL),
@@ -148,6 +150,7 @@ Test(attention, without_a_leader_it_tells_what_the_members_hear)
 Test(attention, figures_of_the_wrong_types_do_no_harm)
 {
     const char *odd = "role:7,views:'x',failures:[1],stuck:[3,{channels:{a:1}},null],memory_bytes:{}";
-    cr_assert_str_eq(summary_of(odd, odd, odd),
-                     "bad|Node 1 cannot reach a leader|3 of 3 voters are responding, and an election needs 2." UNKNOWN);
+    cr_assert_str_eq(
+        summary_of(odd, odd, odd),
+        "bad|Node 1 cannot reach a leader|3 of 3 voters are responding, and an election needs 2." CLOSES UNKNOWN);
 }

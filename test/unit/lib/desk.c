@@ -362,6 +362,18 @@ void desk_waits(int64_t us)
 
 /* ---- Clients ---- */
 
+static bool serves_tools;
+
+void desk_serve_tools(void)
+{
+    serves_tools = true;
+    for (size_t i = 0; i < desk.client_count; i++) {
+        struct session *session = desk.clients[i].session;
+        if (desk.clients[i].open && session->name == NULL)
+            session->name = strcpy(memory_new(sizeof RESP_TOOL_NAME), RESP_TOOL_NAME);
+    }
+}
+
 struct client *client_open(void)
 {
     cr_assert_lt(desk.client_count, (size_t)CLIENTS_MAX);
@@ -370,6 +382,8 @@ struct client *client_open(void)
     client->room = SIZE_MAX;
     client->session =
         desk.calls.opened(desk.calls.context, (struct connection *)client, "127.0.0.1:50322", "127.0.0.1:6401");
+    if (serves_tools)
+        desk_serve_tools();
     return client;
 }
 

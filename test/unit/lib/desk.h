@@ -25,6 +25,7 @@ int desk_count_lines(const char *part); /* how often this is in the log. Ends th
 /* ---- Clients ---- */
 
 struct client *client_open(void);
+void desk_serve_tools(void); /* all present and future clients are our tools, which get the errors of an outage */
 void client_close(struct client *client);
 void client_says(struct client *client, const char *text);
 void client_says_bytes(struct client *client, const void *bytes, size_t size);

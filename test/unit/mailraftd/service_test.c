@@ -348,7 +348,7 @@ Test(service, a_stop_answers_commands_that_wait_for_a_leader)
 {
     cr_assert(make(), "%s", err.message); /* the node never runs */
     int fd = client();
-    ask(fd, "PING\r\nSET a 1\r\n", "+PONG\r\n");
+    ask(fd, "CLIENT SETNAME mailraft-tool\r\nSET a 1\r\n", "+OK\r\n");
     stop();
     char line[200];
     cr_assert(hear_line(fd, line, sizeof line));

@@ -141,6 +141,7 @@ Test(cluster_commands, replicas_takes_only_the_id_of_the_master)
 
 Test(cluster_commands, questions_wait_through_an_election_and_fail_in_an_outage)
 {
+    desk_serve_tools();
     change_leader(NO_ONE);
     check("CLUSTER SLOTS", "");
     status.term = 8;

@@ -120,6 +120,7 @@ Test(errand, a_renewal_without_an_entry_proves_nothing)
 
 Test(errand, a_subscribe_waits_for_a_busy_leader_but_not_for_a_node_without_entries)
 {
+    desk_serve_tools();
     struct client *client = says("SUBSCRIBE a\r\n");
     pass_busily(2 * DESK_TIMEOUT_US);
     cr_assert_str_eq(client_hears(client), "");

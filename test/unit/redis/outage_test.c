@@ -36,6 +36,7 @@ static void begin(void)
 
 Test(outage, begins_when_no_leader_has_answered_for_a_while)
 {
+    desk_serve_tools();
     struct client *client = client_open();
     struct status status = {.view = 2, .role = "CANDIDATE", .leader_id = NO_ONE, .answered_us = clock_now_us()};
     desk_tells(&status);
@@ -60,6 +61,7 @@ Test(outage, is_measured_from_the_last_answer_though_the_status_changes)
 
 Test(outage, is_not_logged_by_a_node_that_stops)
 {
+    desk_serve_tools();
     struct client *client = client_open();
     desk_tells(&(struct status){.view = 2, .role = "LEADER", .leader_id = 1, .stops = true});
     desk_pass(3 * (int64_t)SECOND);
@@ -69,6 +71,7 @@ Test(outage, is_not_logged_by_a_node_that_stops)
 
 Test(outage, ends_when_there_is_a_route_to_a_leader)
 {
+    desk_serve_tools();
     struct client *client = client_open();
     begin();
     cr_assert_str_eq(ask(client, "PING\r\n"), DOWN);
@@ -82,6 +85,7 @@ Test(outage, ends_when_there_is_a_route_to_a_leader)
 
 Test(outage, is_not_logged_before_the_node_knows_its_term)
 {
+    desk_serve_tools();
     desk_sessions()->status = (struct status){.leader_id = NO_ONE};
     desk_pass(3 * SECOND);
     cr_assert_str_eq(ask(client_open(), "PING\r\n"), DOWN);
@@ -105,6 +109,7 @@ Test(outage, is_logged_with_the_number_of_closed_clients)
 
 Test(outage, closes_each_client_after_the_client_timeout)
 {
+    desk_serve_tools();
     struct client *idle = client_open(), *subscriber = client_open(), *blocked = client_open();
     client_says(subscriber, "SUBSCRIBE +switch-master\r\n");
     client_says(blocked, "WAIT 2 0\r\n");
@@ -120,6 +125,7 @@ Test(outage, closes_each_client_after_the_client_timeout)
 
 Test(outage, answers_every_request_before_it_closes_a_client)
 {
+    desk_serve_tools();
     struct client *client = client_open();
     begin();
     client_says(client, "SET a 1\r\nPING\r\nGET a\r\n");
@@ -150,6 +156,7 @@ Test(outage, accepts_new_clients_which_may_stay_as_long)
 
 Test(outage, begins_at_once_on_a_node_that_is_not_a_member)
 {
+    desk_serve_tools();
     struct client *old = client_open();
     desk_tells(&(struct status){.view = 2, .answered_us = clock_now_us(), .excluded = true, .configured.count = 1});
     desk_pass(0);
@@ -180,6 +187,7 @@ Test(outage, refuses_nobody_by_default)
 
 Test(outage, refuses_and_disconnects_clients_at_once_but_never_an_operator)
 {
+    desk_serve_tools();
     allow_refusing();
     struct client *client = client_open(), *owner = client_open();
     sessions_calls(desk_sessions()).mark_operator(client_session(owner));

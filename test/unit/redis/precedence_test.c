@@ -89,6 +89,7 @@ static void assert_has_failed(struct client *subscriber)
 
 Test(precedence, a_subscribe_fails_if_a_refusal_lets_a_publish_overtake_it)
 {
+    desk_serve_tools();
     struct client *first = says("SUBSCRIBE a\r\n"), *second = says("MULTI\r\nSUBSCRIBE b\r\nEXEC\r\n");
     says("PUBLISH a x\r\n");
     says("PUBLISH b x\r\n");
@@ -110,6 +111,7 @@ static void report(uint64_t ticket)
 
 Test(precedence, a_refusal_spares_a_subscribe_that_the_store_has_accepted)
 {
+    desk_serve_tools();
     struct client *accepted = says("SUBSCRIBE a\r\n"), *refused = says("SUBSCRIBE b\r\n");
     desk_applies(0, ":1\r\n");
     desk_reply(1, OUTCOME_REFUSED, 0, FULL);

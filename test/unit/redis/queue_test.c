@@ -80,6 +80,7 @@ static void answer_second_of_three(const char *requests, enum outcome outcome, c
 
 Test(queue, a_command_is_not_repeated_after_the_answer_to_a_later_query_was_kept)
 {
+    desk_serve_tools();
     answer_second_of_three("SET a 1\r\nGET a\r\nSET b 1\r\n", OUTCOME_APPLIED, "$-1\r\n");
     cr_assert_str_eq(desk_asked(), "set b 1");
     cr_assert_str_eq(client_hears(client), REFUSAL_LOST "$-1\r\n");
@@ -87,6 +88,7 @@ Test(queue, a_command_is_not_repeated_after_the_answer_to_a_later_query_was_kept
 
 Test(queue, a_query_is_not_repeated_after_the_answer_to_a_later_query_was_kept)
 {
+    desk_serve_tools();
     answer_second_of_three("GET a\r\nGET a\r\nSET b 1\r\n", OUTCOME_APPLIED, "$-1\r\n");
     cr_assert_str_eq(desk_asked(), "set b 1");
     cr_assert_str_eq(client_hears(client), ANSWER_LOST "$-1\r\n");
@@ -570,6 +572,7 @@ Test(queue, a_request_does_not_time_out_while_its_client_does_not_read)
 
 Test(queue, a_request_that_was_held_for_too_long_is_answered_as_not_executed)
 {
+    desk_serve_tools();
     desk_status(1, false);
     client_says(client, "SET a 1\r\nGET a\r\n");
     desk_pass(DESK_TIMEOUT_US / 2);
@@ -583,6 +586,7 @@ Test(queue, a_request_that_was_held_for_too_long_is_answered_as_not_executed)
 
 Test(queue, a_request_that_came_back_unexecuted_times_out_as_not_executed)
 {
+    desk_serve_tools();
     client_says(client, "SET a 1\r\n");
     desk_status(1, false);
     desk_reply(0, NOT_EXECUTED);
@@ -640,6 +644,7 @@ Test(queue, a_late_reply_is_ignored)
 
 Test(queue, a_command_goes_on_when_the_query_before_it_has_timed_out)
 {
+    desk_serve_tools();
     client_says(client, "GET a\r\n");
     desk_pass(DESK_TIMEOUT_US);
     client_says(client, "SET a 1\r\n");

@@ -89,6 +89,7 @@ Test(saving, save_waits_until_the_snapshot_is_durable_or_given_up)
 
 Test(saving, a_snapshot_without_the_read_index_is_no_success)
 {
+    desk_serve_tools();
     static const char OLD[] = "-CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old\r\n";
     client_says(client, "SAVE\r\n");
     name_index(0, 41);

@@ -108,6 +108,7 @@ Test(sentinel, questions_about_the_master_are_held_until_there_is_a_leader)
 
 Test(sentinel, questions_about_the_master_time_out_without_a_leader)
 {
+    desk_serve_tools();
     client_says(client, "SENTINEL MASTERS\r\n");
     desk_pass(5001 * 1000);
     cr_assert_eq(strncmp(client_hears(client), "-CLUSTERDOWN ", 13), 0);
@@ -215,6 +216,7 @@ Test(sentinel, a_leader_that_does_not_answer_has_no_quorum)
 
 Test(sentinel, an_outage_has_no_master_so_that_clients_ask_another_sentinel)
 {
+    desk_serve_tools();
     client_says(client, "SENTINEL MASTERS\r\n");
     desk_pass(DESK_OUTAGE_US);
     client = client_open();

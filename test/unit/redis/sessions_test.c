@@ -90,6 +90,7 @@ Test(sessions, the_deadline_is_that_of_the_request_that_came_first)
 
 Test(sessions, requests_are_answered_when_the_node_stops)
 {
+    desk_serve_tools();
     struct client *client = client_open(), *held = client_open();
     desk_status(1, true);
     client_says(client, "SET a 1\r\nGET a\r\nSET b 1\r\n");
@@ -107,6 +108,7 @@ Test(sessions, requests_are_answered_when_the_node_stops)
 
 Test(sessions, requests_that_have_not_left_when_the_node_stops_are_not_executed)
 {
+    desk_serve_tools();
     struct client *client = client_open();
     struct clients_calls calls = sessions_calls(desk_sessions());
     const char *text = "SET a 1\r\nINCR b\r\n";
@@ -120,6 +122,7 @@ Test(sessions, requests_that_have_not_left_when_the_node_stops_are_not_executed)
 
 Test(sessions, waiting_commands_are_answered_when_the_node_stops)
 {
+    desk_serve_tools();
     struct client *client = client_open(), *other = client_open();
     desk_status(1, true);
     client_says(client, "WAIT 1 0\r\n");

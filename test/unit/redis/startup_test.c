@@ -64,6 +64,7 @@ Test(startup, lasts_while_there_is_something_to_load)
 
 Test(startup, ends_if_the_node_has_loaded_all_and_cannot_lead)
 {
+    desk_serve_tools();
     desk_status(1, false);
     pass_seconds(4);
     cr_assert_str_eq(ping(client_open()), LOADING);

@@ -200,6 +200,7 @@ Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis, NEEDS(
 
 Test(subscriptions, a_subscription_without_a_leader_ends_the_connection_unless_it_is_sentinels)
 {
+    desk_serve_tools();
     struct client *client = subscriber("SUBSCRIBE a\r\n");
     cr_assert_eq(desk_answers("SUBSCRIBE +switch-master\r\n")[0], '*');
     cr_assert_eq(desk_answers("CONFIG GET *\r\n")[0], '*');

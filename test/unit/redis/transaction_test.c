@@ -112,6 +112,7 @@ Test(transaction, a_watch_outlives_a_change_of_leader)
 
 Test(transaction, exec_is_null_after_a_watch_that_had_no_answer)
 {
+    desk_serve_tools();
     desk_status(1, false);
     client_says(client, "WATCH a\r\n");
     desk_pass(DESK_TIMEOUT_US);
@@ -377,6 +378,7 @@ Test(transaction, exec_is_held_sent_again_and_uncertain_like_any_command)
 
 Test(transaction, an_exec_that_was_held_for_too_long_is_not_executed)
 {
+    desk_serve_tools();
     desk_status(1, false);
     client_says(client, "MULTI\r\nSET a 1\r\nEXEC\r\n");
     desk_pass(DESK_TIMEOUT_US);
@@ -476,6 +478,7 @@ Test(transaction, nothing_behind_exec_is_sent_before_it)
 
 Test(transaction, exec_is_not_executed_if_one_of_its_commands_times_out)
 {
+    desk_serve_tools();
     desk_status(1, false);
     client_says(client, "MULTI\r\nSENTINEL MASTERS\r\nSET a 1\r\nEXEC\r\n");
     cr_assert_str_eq(desk_asked(), "");

@@ -188,7 +188,7 @@ Test(cable, of_a_node_that_stops_hears_its_last_words)
             sim_kill(sim, id);
     open_to(&client, follower);
     sim_run_us(sim, SECOND);
-    say(&client, "SET a 1\r\n");
+    say(&client, "CLIENT SETNAME mailraft-tool\r\nSET a 1\r\n");
     sim_run_us(sim, SECOND / 10);
     sim_stop(sim, follower);
     sim_run_us(sim, 2 * SECOND);

@@ -65,13 +65,14 @@ Test(users, come_back_when_their_node_dies_and_some_calls_are_lost)
     cr_assert(history_check(users_history(users), sim_now_us(sim)));
 }
 
-Test(users, are_told_that_nothing_was_done_where_nobody_leads)
+Test(users, lose_their_connections_where_nobody_leads)
 {
     sim_kill(sim, 1);
     sim_kill(sim, 2);
     sim_run_us(sim, 2 * SECOND);
     call_often(50);
-    cr_assert_gt(users_unanswered(users).refused, 0u);
+    cr_assert_gt(users_unanswered(users).lost, 0u);
+    cr_assert_eq(users_unanswered(users).refused, 0u);
 }
 
 Test(users, give_up_on_a_node_that_says_nothing)
