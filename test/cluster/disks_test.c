@@ -236,7 +236,7 @@ Test(disks, a_leader_whose_disk_hangs_is_replaced_and_can_be_stopped)
     struct cluster *cluster = start_on_machines("hang");
     int old = cluster_settle(cluster), other = old % 3 + 1;
     uint64_t term = cluster->leader_term;
-    redisContext *context = serving_connect(cluster, old);
+    redisContext *context = serving_connect_as_tool(cluster, old);
     assert_answer(context, "1", "INCR a");
     bad_machine_arm(&machines[old - 1]);
     redisAppendCommand(context, "INCR a"); /* the followers' disks are a majority */

@@ -358,7 +358,7 @@ def a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes():
 def a_copy_waits_for_a_target_that_is_slow_to_elect_its_first_leader():
     def is_down():
         try:
-            return not member(1).ping()
+            return not member(1, client_name="mailraft-tool").ping()
         except redis.RedisError as error:
             return "MASTERDOWN" in error_text(error)
 

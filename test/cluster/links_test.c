@@ -157,7 +157,9 @@ Test(links, connections_that_break_again_and_again_lose_and_double_nothing)
     long done = 0, unsure = 0; /* unsure: it will never be known whether these were executed */
     for (int i = 0; i < 12; i++) {
         proxy_order(proxy, "break all all");
-        const char *answer = serving_ask_node(cluster, 1 + i % 3, "INCR count");
+        redisContext *context = serving_connect_as_tool(cluster, 1 + i % 3);
+        const char *answer = serving_ask(context, "INCR count");
+        redisFree(context);
         done += answer[0] != '-';
         unsure += is_uncertain(answer);
         cr_assert(answer[0] != '-' || is_uncertain(answer) || is_clusterdown(answer), "INCR was answered %s", answer);

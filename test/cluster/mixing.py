@@ -11,8 +11,8 @@ ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"
 
 
 def connect(id):
-    """Returns a connection whose answers have been small so far."""
-    connection = redis.Connection("127.0.0.1", port_of(7000 + id), socket_timeout=WAIT_S)
+    """Returns a connection whose answers have been small so far. As a tool, it gets an error for a dropped script."""
+    connection = redis.Connection("127.0.0.1", port_of(7000 + id), socket_timeout=WAIT_S, client_name="mailraft-tool")
     send(connection, [("GET", "n")] * 100)
     take(connection, 100)
     return connection

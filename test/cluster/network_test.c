@@ -104,7 +104,7 @@ Test(network, reads_that_fill_the_sockets_of_a_paused_leader_are_not_answered_fr
     struct cluster *cluster = start_with_proxy(&proxy);
     int paused = cluster_settle(cluster), other = paused % 3 + 1, bytes = 16384;
     uint64_t term = cluster->leader_term;
-    redisContext *context = serving_connect(cluster, paused);
+    redisContext *context = serving_connect_as_tool(cluster, paused);
     cr_assert_eq(setsockopt(context->fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes)), 0);
     assert_answer(context, "OK", "SET a before");
     proxy_isolate(proxy, paused, true);

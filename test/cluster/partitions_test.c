@@ -75,7 +75,7 @@ static void expect_replaced(struct cluster *cluster, const char *cut)
 {
     int old = cluster->leader, other = old % 3 + 1;
     uint64_t term = cluster->leader_term;
-    redisContext *client = serving_connect(cluster, old);
+    redisContext *client = serving_connect_as_tool(cluster, old);
     assert_answer(client, "2", "INCR n");
     proxy_order(proxy, cut, old);
     redisAppendCommand(client, "INCR n");

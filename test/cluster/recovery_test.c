@@ -151,7 +151,9 @@ Test(way_back, two_survivors_that_both_recover_stay_apart)
     process_start(&rival, "rival", (const char *const[]){getenv("MAILRAFTD"), config, NULL}, NULL);
     process_expect(&rival, "Holding back: node 1 has another cluster with our name");
     cluster_expect(cluster, 1, REFUSAL);
-    assert_answer_of(cluster, 2, "-CLUSTERDOWN another cluster has the same name; not executed", "INCRBY count 100");
+    redisContext *tool = serving_connect_as_tool(cluster, 2);
+    assert_answer(tool, "-CLUSTERDOWN another cluster has the same name; not executed", "INCRBY count 100");
+    redisFree(tool);
     cr_assert_not_null(strstr(serving_ask_node(cluster, 2, "RAFT WHY"), "Node 2 holds back, because node 1 has"));
     process_fini(&rival);
     join_empty(cluster, 2, 1);

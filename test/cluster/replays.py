@@ -109,17 +109,18 @@ def rueidis_gets_the_answers_that_it_needs_without_a_leader():
     start(present_as="replicas", client_timeout_ms=2000)
     alone = follower()
     kill(*set(nodes) - {alone})
-    wait_for("the outage", lambda: "MASTERDOWN" in error_text(converse(connect(7000 + alone), "PING")[0]))
+    wait_for("the outage", lambda: "MASTERDOWN" in error_text(
+        converse(connect(7000 + alone), "CLIENT SETNAME mailraft-tool", "PING")[1]))
     channels = "+sentinel +slave -sdown +sdown +switch-master +reboot"
     lines = ["HELLO 3", "CLIENT TRACKING ON OPTIN", "CLIENT SETINFO LIB-NAME rueidis", f"SUBSCRIBE {channels}",
              *(f"SENTINEL {word} {NAME}" for word in ("SENTINELS", "GET-MASTER-ADDR-BY-NAME", "REPLICAS")),
              f"UNSUBSCRIBE {channels}", "PING", "QUIT"]
-    for port, pong in (port_of(27000 + alone), r"\+PONG"), (port_of(7000 + alone), "-MASTERDOWN .*'ping'.*"):
+    for port, ending in (port_of(27000 + alone), r" \+PONG \+OK"), (port_of(7000 + alone), ""):  # PING closes that one
         with socket.create_connection(("127.0.0.1", port), WAIT_S) as connection:  # this redis-py has no RESP3
             connection.sendall("".join(f"{line}\r\n" for line in lines).encode())
             heard = " ".join(re.sub(r"\$\d+\n", "", connection.makefile().read()).split())
         assert re.fullmatch(r"%\d server redis .* \+OK \+OK (>3 subscribe \S+ :\d ){6}\*2 %.* _ \*0 "
-                            rf"(>3 unsubscribe \S+ :\d ){{6}}{pong} \+OK", heard), heard
+                            rf"(>3 unsubscribe \S+ :\d ?){{6}}{ending}", heard), heard
 
 
 def a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_leader():

@@ -306,10 +306,14 @@ Test(service, without_a_leader_a_command_waits_and_is_then_refused)
     struct cluster *cluster = serving_new(3, "\"client_timeout_ms\":500," STEADY);
     cluster_start_node(cluster, 1, NULL);
     cluster_expect(cluster, 1, EVENT_CLIENTS_CONNECT);
-    redisContext *context = serving_connect(cluster, 1);
+    redisContext *context = serving_connect_as_tool(cluster, 1);
     assert_answer(context, "PONG", "PING");
     cr_assert(is_clusterdown(serving_ask(context, "SET a 1")));
     cr_assert(is_clusterdown(serving_ask(context, "GET a")));
+    redisContext *application = serving_connect(cluster, 1);
+    cr_assert_null(redisCommand(application, "SET a 1"));
+    cr_assert_eq(application->err, REDIS_ERR_EOF);
+    redisFree(application);
     cluster_start_node(cluster, 2, NULL);
     cluster_start_node(cluster, 3, NULL);
     cluster_settle(cluster);
@@ -370,7 +374,7 @@ Test(service, a_leader_that_was_paused_does_not_answer_from_overwritten_data)
     for (int round = 0; round < 3; round++) {
         int paused = cluster_settle(cluster);
         int other = a_follower(cluster);
-        redisContext *context = serving_connect(cluster, paused);
+        redisContext *context = serving_connect_as_tool(cluster, paused);
         uint64_t term = cluster->leader_term;
         assert_answer(context, "OK", "SET a before");
         cluster_pause(cluster, paused);
@@ -422,8 +426,8 @@ Test(service, a_leader_that_is_cut_off_answers_with_errors)
     int cut_off = cluster_settle(cluster);
     int other = a_follower(cluster);
     uint64_t term = cluster->leader_term;
-    redisContext *writer = serving_connect(cluster, cut_off);
-    redisContext *reader = serving_connect(cluster, cut_off);
+    redisContext *writer = serving_connect_as_tool(cluster, cut_off);
+    redisContext *reader = serving_connect_as_tool(cluster, cut_off);
     assert_answer(writer, "OK", "SET a before");
     proxy_isolate(proxy, cut_off, true);
     redisAppendCommand(writer, "SET a lost");
@@ -506,8 +510,8 @@ Test(service, a_node_that_stops_without_a_majority_answers_each_command_truthful
     for (int id = 1; id <= 3; id++)
         if (id != leader)
             cluster_kill(cluster, id);
-    redisContext *writer = serving_connect(cluster, leader);
-    redisContext *reader = serving_connect(cluster, leader);
+    redisContext *writer = serving_connect_as_tool(cluster, leader);
+    redisContext *reader = serving_connect_as_tool(cluster, leader);
     redisAppendCommand(writer, "SET a 1");
     serving_flush(writer);
     cluster_expect(cluster, leader, EVENT_LEADER_TO_FOLLOWER);

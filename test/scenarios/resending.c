@@ -59,7 +59,7 @@ Test(resending, a_harmless_command_loses_its_connection_and_a_write_waits_for_30
         assert_outcome(is_at_leader, "GET a", "lost", 5);
         assert_outcome(is_at_leader, "EVAL_RO return 0", "lost", 5);
         assert_outcome(is_at_leader, "BRPOP q 0", "lost", 5);
-        assert_outcome(is_at_leader, "INCR n", "-UNCERTAIN", 30);
+        assert_outcome(is_at_leader, "INCR n", "-UNCERTAIN no answer from a leader within 30000 ms", 30);
         assert_outcome(is_at_leader, "BLMOVE q r LEFT LEFT 0", "-UNCERTAIN", 30);
     }
 }

@@ -81,6 +81,13 @@ redisContext *serving_connect(struct cluster *cluster, int id)
     return context;
 }
 
+redisContext *serving_connect_as_tool(struct cluster *cluster, int id)
+{
+    redisContext *context = serving_connect(cluster, id);
+    assert_answer(context, "OK", "CLIENT SETNAME mailraft-tool");
+    return context;
+}
+
 static void write_answer(FILE *out, const redisReply *reply)
 {
     switch (reply->type) {

@@ -24,6 +24,8 @@ struct cluster *serving_start_guarded(int count);
 long serving_cli(struct cluster *cluster, const char *database, const char *command, const char *key);
 
 redisContext *serving_connect(struct cluster *cluster, int id);
+/* Connects under the name of our tools. In an outage they get an error for each command, and no closed connection. */
+redisContext *serving_connect_as_tool(struct cluster *cluster, int id);
 
 /* Returns a reply as text: OK, 5, "bulk", nil, -ERR words, or [1, "a", nil]. The text is valid until the next call. */
 const char *answer_text(const redisReply *reply);

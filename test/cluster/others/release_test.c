@@ -9,6 +9,7 @@
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
+#include "storage/identity.h"
 #include "store/feature.h"
 
 TestSuite(release, NEEDS("earlier releases"));
@@ -188,6 +189,17 @@ static void finish(struct cluster *cluster, struct load *load, int id)
     cluster_free(cluster);
 }
 
+/* The format rises independently of the level, and only the format makes an old program refuse before it writes. */
+static bool node_3_has_highest_format(struct cluster *cluster, void *context)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct identity identity;
+    struct mailraft_error ignored;
+    (void)context;
+    cluster_path(cluster, "data3/identity", path);
+    return identity_read(path, &identity, &ignored) && identity.format == IDENTITY_FORMAT_HIGHEST;
+}
+
 Test(release, v1_3_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
 {
     struct cluster *cluster = start_old_cluster(&V1_3);
@@ -198,6 +210,7 @@ Test(release, v1_3_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     }
     serving_await_feature_level(cluster, FEATURE_HIGHEST);
     let_each_lead(cluster);
+    cluster_wait(cluster, "the highest format", node_3_has_highest_format, NULL);
     end_waiting(cluster, 3);
     cluster_stop(cluster, 3);
     cluster->program = old->program;

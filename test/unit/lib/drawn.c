@@ -175,7 +175,8 @@ void drawn_compare(const char *const *grammar, int count)
     tell(commands, "CONFIG SET notify-keyspace-events Eg$lshzt");
     tell(events, "PSUBSCRIBE *");
     bare.news = &news;
-    bare.feature_level = FEATURE_REDIS_7_4 - 1; /* test/cluster/replies.py compares the newer results */
+    if (bare.feature_level >= FEATURE_REDIS_7_4) /* test/cluster/replies.py compares the newer results */
+        bare.feature_level = FEATURE_REDIS_7_4 - 1;
     for (int i = 1; i <= count; i++) {
         buffer_clear(&line);
         draw(grammar, grammar[0][0], &line);
