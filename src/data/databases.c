@@ -191,6 +191,14 @@ uint64_t databases_digest(const struct databases *databases)
     return sum;
 }
 
+uint64_t databases_digest_of_users_keys(const struct databases *databases)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        sum += (2 * i + 1) * databases->keyspaces[i].digest;
+    return sum;
+}
+
 static bool add_fingerprint(void *context, struct key *key)
 {
     uint64_t *sum = context;

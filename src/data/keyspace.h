@@ -154,6 +154,7 @@ void databases_set_versions(struct databases *databases, const struct versions *
 
 /* The digest of all data (fingerprint.h), kept up to date with every change. */
 uint64_t databases_digest(const struct databases *databases);
+uint64_t databases_digest_of_users_keys(const struct databases *databases); /* without the hidden keyspaces */
 /* Computes the digest from all data. If it differs from databases_digest(), the memory was damaged. */
 uint64_t databases_digest_anew(const struct databases *databases);
 

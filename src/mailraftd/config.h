@@ -39,9 +39,10 @@ struct config {
     bool leaves_out;            /* ... and whether what mailraft cannot hold is passed over */
     bool writes_dump;           /* the node keeps the dump in take_over current (dumper.h) ... */
     bool renews_dump;           /* ... and `save` is not empty at its start */
-    int64_t busy_poll_us;       /* for pile_set_busy_poll() */
-    bool trusted_network;       /* clients on other machines may be served even if a port is unprotected */
-    bool is_protected;          /* without a password, clients on other machines get only an error */
+    enum last_dump dump_on_sigterm, dump_on_sigint;
+    int64_t busy_poll_us; /* for pile_set_busy_poll() */
+    bool trusted_network; /* clients on other machines may be served even if a port is unprotected */
+    bool is_protected;    /* without a password, clients on other machines get only an error */
     char disabled_commands[CONFIG_COMMANDS_MAX + 1]; /* names with spaces between them */
     bool reads_by_lease;                             /* otherwise node.lease_us is 0 */
     enum log_level log_level;

@@ -184,8 +184,10 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
         error_prefix(err, "%s was not imported, because the Redis server that uses it may still be running",
                      config->source);
     started = started && (takeover == NULL || takeover_run(takeover, log, err)) && dumper_start(dumper, node, log, err);
-    if (started)
+    if (started) {
+        redis_dir_protect(&config->take_over, config->node.data_dir);
         redis_dir_warn_of_outdated(&outdated);
+    }
     bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
     *stuck = !dumper_stop(dumper) || node_is_stuck(node);
     http_stop(http);

@@ -75,6 +75,8 @@ struct service *service_new(const struct service_settings *settings)
     store_heed(service->store, settings->sessions.headroom);
     service->machine = store_machine(service->store);
     service->settings.sessions.store = service->store;
+    if (settings->sessions.dump != NULL)
+        settings->sessions.dump->store = service->store;
     service->settings.sessions.is_portless = !clients_can_connect(&settings->clients);
     service->settings.sessions.client_stall_us = settings->clients.client_stall_us;
     service->settings.sessions.unix_path = service->settings.clients.listen_unix;

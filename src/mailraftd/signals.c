@@ -33,7 +33,10 @@ static sigset_t awaited_signals(void)
 
 static void take_signal(const struct signal_waiter *waiter, int signal)
 {
+    struct dump_state *dump = waiter->config->service.sessions.dump;
     if (signal == SIGTERM || signal == SIGINT) {
+        if (dump != NULL && dump->last == LAST_DUMP_UNDECIDED)
+            dump->last = signal == SIGTERM ? waiter->config->dump_on_sigterm : waiter->config->dump_on_sigint;
         node_stop(waiter->node);
         supervisor_notify_stopping();
     } else if (signal == SIGHUP) {

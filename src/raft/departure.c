@@ -24,6 +24,7 @@ static void set_deadline(struct server *server, int64_t deadline_us)
 void departure_draining(struct server *server)
 {
     server->departure.timed_us = server->heartbeats.due_us = server->now_us;
+    server->departure.overtime_us = MAX(server->departure.overtime_us, (int64_t)server->letter->number);
 }
 
 void departure_drained(struct server *server)
@@ -132,8 +133,9 @@ int64_t departure_go_on(struct server *server)
         return CLOCK_NEVER;
     if (departure->timed_index != 0 && !departure->is_drained) /* our own disk may have completed the commit */
         departure_answered(server);
-    if (!departure->is_drained && server->now_us < departure->deadline_us && may_reach_leader(server))
-        return departure->deadline_us;
+    int64_t deadline_us = MAX(departure->deadline_us, departure->overtime_us);
+    if (!departure->is_drained && server->now_us < deadline_us && may_reach_leader(server))
+        return deadline_us;
     begin_stop(server);
     return CLOCK_NEVER;
 }

@@ -19,6 +19,7 @@ struct server;
 struct departure_state {
     bool stops;          /* we were told to stop */
     int64_t deadline_us; /* of the drain; 0: there is none */
+    int64_t overtime_us; /* a later deadline, while a standalone node writes its last dump; 0: none */
     bool is_drained;
 
     /* Only for a leader. */

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
 #include "redis/finding/outage.h"
+#include "redis/operating/saving.h"
 #include "redis/queue/outcomes.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
@@ -12,12 +13,13 @@
 #include "redis/waiting/blocked.h"
 #include "redis/waiting/receipts.h"
 
-#define GRACE_US     1500000 /* a worker is served for this long after it has got a job */
-#define SERVING_US   3000000 /* the longest DRAIN_SERVING; it leaves time for two commits of two seconds */
-#define PAUSE_US     50000   /* a client is taken to pause if it sends no write for this long after the last one */
-#define PAUSING_US   300000  /* the longest DRAIN_PAUSING */
-#define FINISHING_US 200000  /* the longest DRAIN_FINISHING, if there is a leader */
-#define PATIENCE_US  5000000 /* a drain waits this long for a leader that it has lost, because that may only be slow */
+#define GRACE_US     1500000  /* a worker is served for this long after it has got a job */
+#define SERVING_US   3000000  /* the longest DRAIN_SERVING; it leaves time for two commits of two seconds */
+#define PAUSE_US     50000    /* a client is taken to pause if it sends no write for this long after the last one */
+#define PAUSING_US   300000   /* the longest DRAIN_PAUSING */
+#define FINISHING_US 200000   /* the longest DRAIN_FINISHING, if there is a leader */
+#define PATIENCE_US  5000000  /* a drain waits this long for a leader that it has lost, because that may only be slow */
+#define DUMPING_US   30000000 /* the last dump is given up if it makes no progress for this long */
 #define POLL_US      10000
 
 static int64_t began_us(const struct drain *drain)
@@ -151,6 +153,35 @@ static void finish(struct sessions *sessions)
     sessions->drain.phase = DRAIN_DONE;
 }
 
+/* Asks for the last dump of a standalone node. Returns false if it writes none. */
+static bool begin_dump(struct sessions *sessions)
+{
+    struct dump_state *dump = sessions->settings.dump;
+    if (dump == NULL || !sessions->status.stops || sessions->startup.lasts ||
+        (dump->last != LAST_DUMP_ALWAYS && (dump->last != LAST_DUMP_IF_RENEWED || !dump->renews)))
+        return false;
+    dump->is_closing = sessions->drain.awaits_dump = true;
+    saving_ask_dumper(sessions, store_figures(sessions->settings.store)->changed_index);
+    sessions->drain.phase = DRAIN_DONE;
+    sessions->drain.portions = UINT64_MAX;
+    return true;
+}
+
+static void await_dump(struct sessions *sessions, int64_t now_us)
+{
+    struct drain *drain = &sessions->drain;
+    uint64_t portions = sessions->settings.dump->parts;
+    drain->awaits_dump = dump_is_busy(sessions->settings.dump);
+    if (!drain->awaits_dump) {
+        finish(sessions);
+    } else if (portions != drain->portions) {
+        struct letter *letter = letter_new(LETTER_DRAINING);
+        letter->number = (uint64_t)(now_us + DUMPING_US);
+        queue_ask_alone(sessions, letter);
+        drain->portions = portions;
+    }
+}
+
 static void give_up(struct sessions *sessions, const char *cause)
 {
     struct session *session;
@@ -185,7 +216,8 @@ static void advance(struct sessions *sessions, int64_t now_us)
     if (drain->phase > DRAIN_PAUSING && cut_and_count(sessions) == 0 && !receipts_are_pending(sessions)) {
         if (drain->has_clients)
             log_info(sessions->log, "Drained took_ms=%" PRId64, (now_us - began_us(drain)) / 1000);
-        finish(sessions);
+        if (!begin_dump(sessions))
+            finish(sessions);
     } else if (now_us >= drain->deadline_us) {
         give_up(sessions, "the time is over");
     } else if (lacks_leader(sessions, now_us) || sessions->ended) {
@@ -203,6 +235,8 @@ void drain_go_on(struct sessions *sessions)
     drain->checked_us = now_us;
     if (drain->phase != DRAIN_DONE)
         advance(sessions, now_us);
+    if (drain->awaits_dump)
+        await_dump(sessions, now_us);
     if (is_first_round && drain->phase != DRAIN_DONE && sessions->status.stops)
         queue_ask_alone(sessions, letter_new(LETTER_DRAINING));
     if (!sessions->status.stops && now_us >= drain->deadline_us + DRAIN_US) /* the removal is stuck */

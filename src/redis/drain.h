@@ -8,7 +8,8 @@
  * FINISHING:  no command begins. Those that were read go on, so that most pipelines end whole.
  * CUTTING:    only the writes that were sent go on, and all that came before them. The rest of each pipeline is
  *             dropped, because it could take many more commits.
- * DONE:       all answers are sent, and all receipts are logged. The server is told so.
+ * DONE:       all answers are sent, and all receipts are logged. The server is told so, at a standalone
+ *             node after its last dump.
  *
  * Held:      a session whose next command may not begin is *held*: nothing more of it is read. Its connection ends with
  *            the node. So a client of Sentinel loses it only when there is a new leader to find.

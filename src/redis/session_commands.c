@@ -274,6 +274,23 @@ static void shut_down(struct session *session)
     session->current->silent = true;
 }
 
+static void shut_down_with(struct session *session, enum last_dump last)
+{
+    if (session->sessions->settings.dump != NULL)
+        session->sessions->settings.dump->last = last;
+    shut_down(session);
+}
+
+static void shut_down_as_usual(struct session *session)
+{
+    shut_down_with(session, LAST_DUMP_IF_RENEWED);
+}
+
+static void shut_down_without_dump(struct session *session)
+{
+    shut_down_with(session, LAST_DUMP_NEVER);
+}
+
 static void await_dump(struct session *session)
 {
     const struct dump_state *dump = session->sessions->settings.dump;
@@ -289,12 +306,12 @@ static void save_first(struct session *session, enum stop_wish wish)
 {
     const struct sessions *sessions = session->sessions;
     if (sessions->settings.dump == NULL || sessions->status.stops || sessions->startup.lasts) {
-        shut_down(session);
+        shut_down_with(session, LAST_DUMP_ALWAYS);
         return;
     }
     log_info(sessions->log, "Client %s has sent SHUTDOWN", session->peer);
     sessions->settings.dump->stop = wish;
-    saving_ask_dumper(session);
+    saving_ask_dumper(session->sessions, session->saving.index);
     await_dump(session);
 }
 
@@ -308,7 +325,8 @@ static void save_and_shut_down(struct session *session)
     save_first(session, STOP_ANYWAY);
 }
 
-/* All acknowledged writes are on the disk in any case. So only the option SAVE waits for a new dump. */
+/* All acknowledged writes are on the disk in any case. So only the option SAVE can fail for its dump, which it
+ * writes before the drain. The writes of the drain are in the last dump (redis/drain.h). */
 void run_shutdown(struct session *session, const struct text *arguments, size_t count)
 {
     enum { NOSAVE = 1, SAVE = 2, ABORT = 4, NOW = 8, FORCE = 16, UNKNOWN = 32 };
@@ -329,5 +347,5 @@ void run_shutdown(struct session *session, const struct text *arguments, size_t 
     else if ((options & SAVE) != 0)
         session_await_turn(session, (options & FORCE) != 0 ? save_and_shut_down : shut_down_if_saved);
     else
-        session_await_turn(session, shut_down);
+        session_await_turn(session, (options & NOSAVE) != 0 ? shut_down_without_dump : shut_down_as_usual);
 }

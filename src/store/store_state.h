@@ -26,6 +26,7 @@ struct store {
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
     struct snapshot_codec_head last; /* from the last entry */
+    uint64_t last_digest;            /* of the keys and libraries at figures.changed_index */
     int64_t last_time_us;            /* for struct store_call */
     uint64_t random;                 /* state of next_random() */
     struct text *arguments;          /* of the operation that runs */

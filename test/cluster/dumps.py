@@ -2,19 +2,21 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import struct
 import subprocess
 import tempfile
+import threading
 import time
 from pathlib import Path
 
-from lib.daemon import (MAILRAFTD, REDIS_7, client, error_of, main, port_of, refused, run, start, start_redis,
-                        stop, stop_redis)
+from lib.daemon import (MAILRAFTD, REDIS_7, client, error_of, fails, main, port_of, refused, run, start, start_redis,
+                        stop, stop_redis, with_port)
 from lib.memory import MIB, bytes_of
 from lib.tool import tool
-from processes import WAIT_S, end, spawn, wait_for
+from processes import WAIT_S, end, poll, spawn, wait_for
 
 DUMP, TEMPORARY, RECORD = Path("dump.rdb"), Path("mailraft-data.dump.tmp"), Path("mailraft-data/dump")
 USERS = b"REDIS0010\0\6orders\0011\xff" + bytes(8)
@@ -43,6 +45,11 @@ def kept():
     return [path.read_bytes() for path in sorted(Path().glob("dump.rdb.kept-*"))]
 
 
+def stop_without_dump(node):
+    client().shutdown(nosave=True)
+    assert node.wait(WAIT_S) == 0
+
+
 def fill(megabytes, prefix="key"):
     for number in range(megabytes * 10):
         client().setrange(f"{prefix}:{number}", 100_000, "x")
@@ -51,7 +58,7 @@ def fill(megabytes, prefix="key"):
 def age(seconds):
     """Dates the dump of a stopped node back, and its record with it."""
     then = int(time.time()) - seconds
-    RECORD.write_text(RECORD.read_text().replace(f" {int(DUMP.stat().st_mtime)} ", f" {then} "))
+    RECORD.write_bytes(RECORD.read_bytes().replace(b" %d " % DUMP.stat().st_mtime, b" %d " % then))
     os.utime(DUMP, (then, then))
 
 
@@ -91,15 +98,113 @@ def a_backup_job_gets_current_data():
     assert client().save() and kept() == [USERS] and "warning" not in said()
     DUMP.rename("backup")
     assert client().save() and DUMP.stat().st_mode & 0o777 == 0o640
+    assert client().incr("orders")
+    stop_without_dump(node)
+    assert re.search(r"may lack the latest writes. It is \d+ seconds old level=warn", said())
+
+
+def a_stop_writes_the_dump_after_the_last_acknowledged_write():
+    def write():
+        user = client(single_connection_client=True)
+        while not fails(lambda: acknowledged.append(user.incr("orders"))):
+            pass
+
+    def shut_down_and_save(node):
+        client().shutdown(save=True)
+        assert "Wrote the dump" in said().partition("Drained")[2], "the connection has closed too early"
+
+    for how in stop, lambda node: client().shutdown(), shut_down_and_save:
+        node, acknowledged, writer = start(), [], threading.Thread(target=write)
+        writer.start()
+        wait_for("writes", lambda: len(acknowledged) > 20)  # noqa: B023
+        how(node)
+        writer.join()
+        assert node.wait(WAIT_S) == 0 and restored() == acknowledged[-1] and "level=warn" not in said()
+
+
+def a_stop_writes_no_dump_that_is_current_or_unwanted():
+    def writes_dump(command, *flags, how=stop):
+        node = start(*flags)
+        client().execute_command(*shlex.split(command))
+        how(node)
+        return "Wrote the dump" in said()
+
+    assert not writes_dump("INCR orders", "--save", "") and not DUMP.exists()
+    assert writes_dump("INCR orders") and not writes_dump("GET orders") and not writes_dump("DEL missing")
+    assert not writes_dump("INCR orders", "--shutdown-on-sigterm", "nosave", "now")
+    assert not writes_dump("INCR orders", how=stop_without_dump) and restored() == 2
+    assert writes_dump("GET orders", "--save", "", "--shutdown-on-sigterm", "save") and restored() == 4
+    library = "#!lua name=shop\nredis.register_function('seven', function() return 7 end)"
+    for change in ("EXPIRE orders 9999", f'FUNCTION LOAD "{library}"', "XADD s 1 f v", "XGROUP CREATE s g 0",
+                   "XREADGROUP GROUP g c STREAMS s >", "XACK s g 1", "HSET h f v", "HEXPIRE h 9999 FIELDS 1 f",
+                   "MOVE h 1", "FUNCTION FLUSH", "FLUSHALL"):
+        assert writes_dump(change), change
+    assert writes_dump("INCR orders")
+    node = start()
+    assert client().flushall() and tool("backup", "empty.backup")  # this takes a snapshot, but writes no dump
+    stop_without_dump(node)
+    assert writes_dump("PING")
+
+
+def a_stop_ends_although_its_dump_fails_or_is_interrupted():
+    node = start()
+    fill(60)
+    assert client().set("orders", 1) and client().save()
+    for orders, how in enumerate((signal.SIGTERM, signal.SIGKILL), 2):
+        assert client().incr("orders") == orders
+        node.terminate()
+        poll(TEMPORARY.exists, WAIT_S, pause_s=0)
+        end(node, how)
+        assert restored() == 1
+        node = start()
+    assert client().incr("orders") == 4
+    TEMPORARY.mkdir()
     stop(node)
-    assert re.search(r"at a stop. It is \d+ seconds old. .* SAVE before the stop level=warn", said())
+    assert "Couldn't write the dump" in said() and restored() == 1
+
+
+def a_replaced_dump_stops_the_start_and_an_unchanged_one_does_not():
+    def assert_refused():
+        result = run(*with_port(()))
+        assert result.returncode == 3 and re.search("To load it, .* To keep the node's data", result.stderr), result
+
+    def assert_starts(orders):
+        node = start()
+        assert client().get("orders") == orders and "has disappeared" not in said()
+        stop_without_dump(node)
+
+    DUMP.write_bytes(USERS)  # it has no checksum
+    assert_starts("1")
+    os.utime(DUMP, (1e9, 1e9))
+    assert_starts("1")
+    DUMP.write_bytes(USERS.replace(b"\0011", b"\0012"))
+    assert_refused()
+    DUMP.write_bytes(USERS)
+    node = start()
+    assert client().set("orders", 5) and client().save() and kept() == [USERS]
+    backup = DUMP.read_bytes()
+    assert client().set("orders", 6)
+    stop(node)
+
+    shutil.copytree(".", "copy", symlinks=True, copy_function=shutil.copy)
+    os.chdir("copy")
+    assert_starts("6")
+    DUMP.write_bytes(backup)
+    assert_refused()
+    DUMP.rename("away")
+    stop_without_dump(start())
+    assert "dump.rdb has disappeared" in said()
+    assert_starts("6")
+    os.rename("away", DUMP)
+    os.rename("mailraft-data", "old")
+    assert_starts("5")
 
 
 def save_says_whether_a_missing_dump_is_made():
     start("--save", "60", "1", "--save", "")
     assert client().set("orders", 1) and client().save() and not DUMP.exists() and info("last_save_time")
     assert client().config_get("save") == {"save": ""} and client().config_set("save", "900 1")
-    assert client().config_get("save") == {"save": "3600 1"} and client().save() and restored() == 1
+    assert client().config_get("save") == {"save": "900 1"} and client().save() and restored() == 1
     assert DUMP.stat().st_mode & 0o777 == 0o600 and not kept()
     assert client().config_set("save", "") and client().incr("orders") and client().save() and restored() == 2
     for name, value in ("dir", "/tmp"), ("dbfilename", "other.rdb"):
@@ -190,7 +295,7 @@ def a_library_may_follow_a_hash_whose_fields_expire():
 def a_dump_is_renewed_after_an_hour():
     node = start()
     assert client().set("orders", 1) and client().save() and client().incr("orders")
-    stop(node)
+    stop_without_dump(node)
     age(3597)
     due = DUMP.stat().st_mtime + 3600
     node = start()
@@ -314,10 +419,10 @@ def files_that_nobody_renews_are_named():
     for _ in range(2):
         node = start(*flags)
         assert client().incr("orders") and client().save()
-        assert not re.search("dump.rdb(, so a backup| has changed since)", said())
-        assert "manifest, so a backup" in said() and "manifest, so a backup" in findings()
+        assert "warning" not in said() and "does not update" not in findings()
         stop(node)
     shutil.rmtree("mailraft-data")
+    os.rename("appendonlydir/appendonly.aof.manifest.before-mailraft", "appendonlydir/appendonly.aof.manifest")
     refused(3, "which mailraft wrote", *flags)
     shutil.rmtree("appendonlydir")
     node = start(*flags)

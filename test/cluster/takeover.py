@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from lib.daemon import (CLIENTS, MAILRAFTD, MOVER, REDIS_7, client, listens, main, meaning, port_of, refused,
-                        run, start, start_redis, stop, stop_redis)
+                        run, start, start_redis, stop, stop_redis, with_port)
 from lib.manual import block
 from processes import WAIT_S, end, spawn, wait_for
 
@@ -63,6 +63,11 @@ def connect() -> Callable[[str], bytes]:
     return lambda lines: (connection.write(lines.encode() + b"\r\n" * bool(lines)), connection.readline())[1]
 
 
+def assert_redis_refuses(program: str, *flags: str) -> None:
+    result = subprocess.run([program, *with_port(flags)], capture_output=True, text=True, timeout=WAIT_S)
+    assert result.returncode != 0 and "mailraft-has-the-data" in result.stdout, result
+
+
 def movers() -> list[int]:
     names = subprocess.run(["pgrep", "-x", "mailraft-move"], capture_output=True, text=True).stdout
     return [int(pid) for pid in names.split()]
@@ -102,11 +107,10 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     stop(node)
 
     node = start("--dbfilename", "old.rdb")
-    assert client().dbsize() == 4999 and "warning" not in said()
+    assert client().dbsize() == 4999 and "warning" not in said() and Path("old.rdb.kept-1").read_bytes() == dump
     stop(node)
     Path("old.rdb").write_bytes(dump)
-    stop(start("--dbfilename", "old.rdb"))
-    assert "old.rdb has changed since" in said()
+    assert "old.rdb is not the dump that this node" in run("--dbfilename", "old.rdb").stderr
 
 
 def small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over() -> None:
@@ -136,11 +140,17 @@ def take_over_append_only_data(program: str, *names: str) -> None:
     refused(3, "add --appendonly yes", *flags)
     refused(3, "add --appendonly yes", *flags[:2])
     for _ in range(2):
-        node = start(*flags, "--appendonly", "yes", TMPDIR="/missing")
+        node = start(*flags, "--appendonly", "yes", "--save", "", TMPDIR="/missing")
         assert client().get("in") == "the base" and 0 < client(db=2).ttl("owner") <= 100000
-        assert said().count("warning") == said().count("manifest, so a backup") == 1
+        assert "warning" not in said()
         stop(node)
+        assert_redis_refuses(program, *flags, "--appendonly", "yes")
+    end(start_redis(*flags, "--appendonly", "no", program=program))
+    subprocess.run(["sh", "-ec", block("redis-server.md", "| xargs -r rm")], check=True, cwd=folder)
     assert all(path.read_bytes() == content for path, content in before.items())
+    server = start_redis(*flags, "--appendonly", "yes", program=program)
+    assert client(db=2).exists("owner")
+    end(server)
 
 
 def append_only_data_is_taken_over_if_the_node_is_told_so() -> None:
@@ -148,15 +158,31 @@ def append_only_data_is_taken_over_if_the_node_is_told_so() -> None:
     take_over_append_only_data(REDIS_7, "--appenddirname", "aof", "--appendfilename", "my queue.log")
 
     write_dump("dump.rdb", "the dump")
-    assert owner_with("--appendonly", "yes") == "the dump"
+    assert owner_with("--appendonly", "yes", "--save", "") == "the dump"
+    assert_redis_refuses(REDIS_7, "--appendonly", "yes")
+    shutil.rmtree("appendonlydir")
     write_append_file("appendonly.aof", "Redis 6")
-    assert owner_with("--appendonly", "yes") == "the dump" and "appendonly.aof has changed since" in said()
+    assert owner_with("--appendonly", "yes", "--save", "") == "the dump" and "aof has changed since" in said()
     shutil.rmtree("mailraft-data")
     Path("appendonlydir").mkdir()
     write_append_file("appendonlydir/appendonly.aof.1.incr.aof", "a part without its manifest")
     refused(3, "appendonly.aof.manifest: No such file", "--appendonly", "yes")
     Path("appendonlydir/appendonly.aof.1.incr.aof").unlink()
+    assert owner_with("--appendonly", "yes", "--save", "") == "Redis 6"
+    assert_redis_refuses(REDIS_7, "--appendonly", "yes")
+    shutil.rmtree("mailraft-data")
+    refused(3, "Return to the original files", "--appendonly", "yes")
+    subprocess.run(["sh", "-ec", block("redis-server.md", "| xargs -r rm")], check=True)
     assert owner_with("--appendonly", "yes") == "Redis 6"
+
+
+def a_redis_that_still_runs_keeps_its_files() -> None:
+    server = start_redis("--appendonly", "yes", "--appendfsync", "always")
+    assert client().set("owner", "Redis")
+    before = files_of_redis()
+    stop(start("--appendonly", "yes", "--save", "", "--port", str(port_of(7000))))
+    assert files_of_redis() == before and "manifest, so a backup" in said()
+    end(server)
 
 
 def the_append_only_data_of_newer_servers_is_taken_over() -> None:
@@ -235,7 +261,8 @@ def servers_that_share_a_folder_get_their_own_keys() -> None:
     servers = {"shop": [], "blog": [], "cache": [], "jobs": ["--appendonly", "yes", "--appendfilename", "jobs.aof"]}
     ports = dict(zip(servers, range(7000, 7004)))
     for round_ in range(2):
-        nodes = [subprocess.Popen([MAILRAFTD, "--port", str(ports[name]), "--dbfilename", name + ".rdb", *more])
+        nodes = [subprocess.Popen([MAILRAFTD, "--port", str(ports[name]), "--dbfilename", name + ".rdb", *more,
+                                   "--save", ""])
                  for name, more in servers.items()]
         for name, port in ports.items():
             wait_for(name, client(port).ping)
@@ -244,11 +271,31 @@ def servers_that_share_a_folder_get_their_own_keys() -> None:
         for node in nodes:
             node.terminate()
             assert node.wait(WAIT_S) == 0
+    subprocess.run(["sh", "-ec", block("redis-server.md", "| xargs -r rm").replace("appendonly.aof", "jobs.aof")],
+                   check=True)
+    assert files_of_redis() == before
     assert owner_with() is None and "the node starts empty" in said()
     assert owner_with("--dbfilename", "./shop.rdb") == owner_with("--dbfilename", f"{Path.cwd()}/shop.rdb") == "shop"
-    assert "was already imported into" in run("--dbfilename", "shop2.rdb", *servers["jobs"]).stderr
+    assert "set its own --appendfilename" in run("--dbfilename", "shop2.rdb", *servers["jobs"]).stderr
     assert owner_with("--dbfilename", "shop2.rdb", "--appendfilename", "jobs.aof") is None
-    assert files_of_redis() == before
+
+
+def a_new_dbfilename_does_not_hide_append_only_data() -> None:
+    def flags(name: str, port: int = 6379) -> list[str]:
+        return ["--appendonly", "yes", "--dbfilename", name, "--port", str(port_of(port))]
+
+    node = start(*flags("dump.rdb"))
+    assert client().set("owner", "first")
+    stop(start(*flags("second.rdb", 7000)))  # the first is in use, so this is another server
+    stop(node)
+    assert owner_with(*flags("second.rdb")) is None and owner_with(*flags("dump.rdb")) == "first"
+    shutil.rmtree("mailraft-data-second")
+    result = run(*flags("shop.rdb"))
+    assert result.returncode == 3 and "write shop.rdb on the first line of mailraft-data.owner" in result.stderr, result
+    assert owner_with(*flags("blog.rdb"), "--appendfilename", "blog.aof") is None
+    owner = Path("mailraft-data.owner")
+    owner.write_text(owner.read_text().replace("dump.rdb", "shop.rdb", 1))
+    assert owner_with(*flags("shop.rdb")) == "first"
 
 
 def new_servers_that_start_together_get_a_folder_each() -> None:
@@ -306,6 +353,7 @@ def a_takeover_answers_loading_and_can_be_stopped() -> None:
     ask = connect()
     assert ask("PING").startswith(b"-NOAUTH") and ask("AUTH sesame") == b"+OK\r\n" and ask("PING") == LOADING
     assert client(password="sesame").info("persistence")["loading"] == 1
+    assert ask("CLIENT SETNAME mailraft-tool") == b"+OK\r\n"
     assert ask("GET owner") == b"-CLUSTERDOWN the data was not loaded within 5000 ms; not executed\r\n"
     assert client(password="sesame").role()[0] in ("master", b"master")
     assert "Still taking over" in said() and "Ready" not in said()

@@ -78,8 +78,9 @@ static const struct directive DIRECTIVES[] = {
     WARNED("log-format", TEXT, "legacy", "the log format is not configurable"),
     WARNED("oom-score-adj", TEXT, "no", "set the OOM score in the service manager instead"),
     WARNED("locale-collate", TEXT, "", "strings are always compared byte by byte"),
-    HARMLESS(WORDS, "ignore-warnings latency-tracking-info-percentiles oom-score-adj-values shutdown-on-sigint "
-                    "shutdown-on-sigterm"),
+    HARMLESS(WORDS, "ignore-warnings latency-tracking-info-percentiles oom-score-adj-values"),
+    LONE("shutdown-on-sigint", WORDS, "default"),
+    LONE("shutdown-on-sigterm", WORDS, "default"),
     HARMLESS(TEXT, "always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist "
                    "bgsave_cpulist bio-cpulist bio_cpulist commandlog-large-reply-max-len "
                    "commandlog-large-request-max-len commandlog-reply-larger-than commandlog-request-larger-than "

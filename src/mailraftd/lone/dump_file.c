@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -20,10 +21,11 @@
 /* These are appended to the path of the data folder. */
 #define RECORD     "/dump"
 #define NEW_RECORD "/dump.new"
+#define LOSS       "/dump.gone" /* an empty file: the node has warned that the recorded dump is gone */
 #define RIGHTS     "/dump.rights"
 #define TEMPORARY  ".dump.tmp"
 
-#define RECORD_MAX (DUMP_FINGERPRINT_MAX + DISK_PATH_MAX)
+#define RECORD_MAX (DUMP_FINGERPRINT_MAX + DISK_PATH_MAX + sizeof(uint64_t))
 
 #define ACL_NAME "system.posix_acl_access"
 
@@ -101,6 +103,97 @@ bool dump_file_is_from_mailraft(const char *path)
     return strcmp(field, RDB_ORIGIN) == 0;
 }
 
+/* ---- Whether a dump is the recorded one ---- */
+
+/* text: has RECORD_MAX bytes, and begins with the fingerprint. */
+static bool write_record(char *text, const char *dump, uint64_t index, const char *data_dir, const char *name,
+                         struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    size_t size = strlen(strcat(text, dump)) + 1;
+    bytes_put_u64((uint8_t *)text + size, index);
+    unlink(join(path, data_dir, LOSS));
+    struct disk_file *record = disk_open(join(path, data_dir, name), DISK_REPLACE, err);
+    bool good = record != NULL && disk_write(record, 0, text, size + sizeof index, err) && disk_sync(record, err);
+    disk_close(record);
+    return good && disk_sync_folder(data_dir, err);
+}
+
+uint64_t dump_file_index(const struct dump_file *file)
+{
+    char path[DISK_PATH_MAX], fingerprint[DUMP_FINGERPRINT_MAX], text[RECORD_MAX + 1] = "";
+    read_at(join(path, file->data_dir, RECORD), 0, text, RECORD_MAX - sizeof(uint64_t));
+    return is_recorded(fingerprint_of(file->path, fingerprint), file->data_dir, RECORD)
+               ? bytes_get_u64((const uint8_t *)text + strlen(text) + 1)
+               : 0;
+}
+
+struct contents {
+    uint64_t size, modified_s, checksum;
+};
+
+/* Reads a fingerprint. The size is 0 if there is none. */
+static struct contents contents_in(char *text)
+{
+    struct contents contents;
+    strtoull(text, &text, 10); /* the inode */
+    contents.size = strtoull(text, &text, 10);
+    contents.modified_s = strtoull(text, &text, 10);
+    contents.checksum = strtoull(text, &text, 16);
+    return contents;
+}
+
+static uint64_t hash_file(const char *path, uint64_t size)
+{
+    static uint8_t part[1024 * 1024];
+    for (uint64_t offset = 0; offset < size; offset += sizeof part - sizeof(uint64_t)) {
+        read_at(path, offset, part + sizeof(uint64_t), sizeof part - sizeof(uint64_t));
+        bytes_put_u64(part, bytes_checksum(part, sizeof part)); /* each part is hashed with the hash of the last */
+    }
+    uint64_t hash = bytes_get_u64(part);
+    memset(part, 0, sizeof part);
+    return hash;
+}
+
+bool dump_file_record_import(const char *path, const char *data_dir, struct mailraft_error *err)
+{
+    char text[RECORD_MAX];
+    struct contents dump = contents_in(fingerprint_of(path, text));
+    snprintf(text, DUMP_FINGERPRINT_MAX, "0 %" PRIu64 " %" PRIu64 " %016" PRIx64 "\n", dump.size, dump.modified_s,
+             dump.checksum != 0 ? dump.checksum : hash_file(path, dump.size));
+    return dump.size == 0 || write_record(text, path, 0, data_dir, RECORD, err);
+}
+
+/* Redis writes the checksum 0 with `rdbchecksum no`. Such a dump is read only if its date has changed. */
+bool dump_file_was_replaced(const char *path, const char *data_dir)
+{
+    char text[DUMP_FINGERPRINT_MAX], record[DISK_PATH_MAX];
+    struct contents dump = contents_in(fingerprint_of(path, text));
+    bool has_record = false;
+    for (const char *const *name = (const char *[]){RECORD, NEW_RECORD, NULL}; *name != NULL; name++) {
+        memset(text, 0, sizeof text);
+        read_at(join(record, data_dir, *name), 0, text, sizeof text - 1);
+        struct contents last = contents_in(text);
+        has_record |= last.size != 0 && strcmp(*name, RECORD) == 0;
+        if (last.size == dump.size &&
+            (dump.checksum != 0 ? dump.checksum == last.checksum
+                                : dump.modified_s == last.modified_s || hash_file(path, dump.size) == last.checksum))
+            return false;
+    }
+    return has_record && dump.size != 0;
+}
+
+bool dump_file_note_loss(const char *path, const char *data_dir)
+{
+    char recorded[DISK_PATH_MAX], mark[DISK_PATH_MAX];
+    if (access(path, F_OK) == 0 || !dump_file_recorded_path(data_dir, recorded) ||
+        strcmp(basename(recorded), basename(path)) != 0 || access(join(mark, data_dir, LOSS), F_OK) == 0)
+        return false;
+    struct mailraft_error ignored;
+    disk_close(disk_open(mark, DISK_REPLACE, &ignored));
+    return true;
+}
+
 /* Returns whether this process survives a call of fchown(). The seccomp filter of Debian's redis-server.service kills
  * the caller. A process cannot read its own filter, so a child tries the call. */
 static bool survives_fchown(void)
@@ -135,8 +228,7 @@ bool dump_file_check(const struct dump_file *file, struct mailraft_error *err)
         return error_raise(err, &STORAGE_ERROR, "%s is not a regular file directly in dir", file->path);
     return !exists || strcmp(fingerprint_of(file->path, fingerprint), file->found) == 0 ||
            dump_file_is_own(file->path, file->data_dir) ||
-           error_raise(err, &STORAGE_ERROR, "another program has changed %s. Move it away, or restart the node",
-                       file->path);
+           error_raise(err, &STORAGE_ERROR, "another program has changed %s. Move it away", file->path);
 }
 
 /* ---- Writing ---- */
@@ -249,17 +341,6 @@ static bool copy_rights(struct dump_file *file, struct log *log, struct mailraft
            error_raise_os(err, &STORAGE_ERROR, "Couldn't keep the group and mode of %s", file->path);
 }
 
-static bool write_record(const struct dump_file *file, const char *temporary, const char *path,
-                         struct mailraft_error *err)
-{
-    char text[RECORD_MAX];
-    strcat(fingerprint_of(temporary, text), file->path);
-    struct disk_file *record = disk_open(path, DISK_REPLACE, err);
-    bool good = record != NULL && disk_write(record, 0, text, strlen(text), err) && disk_sync(record, err);
-    disk_close(record);
-    return good && disk_sync_folder(file->data_dir, err);
-}
-
 /* Gives a dump of the user a second name. Some file systems have no links, and Linux allows none to another user's
  * file. Then the file is renamed, so there is no dump for a moment. */
 static bool keep_users_dump(const struct dump_file *file, struct log *log, struct mailraft_error *err)
@@ -279,7 +360,7 @@ static bool keep_users_dump(const struct dump_file *file, struct log *log, struc
     return disk_sync_folder(file->dir, err);
 }
 
-bool dump_file_publish(struct dump_file *file, struct log *log, struct mailraft_error *err)
+bool dump_file_publish(struct dump_file *file, uint64_t index, struct log *log, struct mailraft_error *err)
 {
     char temporary[DISK_PATH_MAX], new_record[DISK_PATH_MAX], record[DISK_PATH_MAX], present[DUMP_FINGERPRINT_MAX];
     join(temporary, file->data_dir, TEMPORARY);
@@ -288,7 +369,9 @@ bool dump_file_publish(struct dump_file *file, struct log *log, struct mailraft_
     bool was_interrupted = is_recorded(fingerprint_of(file->path, present), file->data_dir, NEW_RECORD);
     if (was_interrupted && !disk_rename(new_record, record, err)) /* a crash has prevented this rename */
         return false;
-    if (!copy_rights(file, log, err) || !write_record(file, temporary, new_record, err) ||
+    char text[RECORD_MAX];
+    if (!copy_rights(file, log, err) ||
+        !write_record(fingerprint_of(temporary, text), file->path, index, file->data_dir, NEW_RECORD, err) ||
         !dump_file_check(file, err) || !keep_users_dump(file, log, err))
         return false;
     /* disk_rename() would put the old dump into the trash, which truncates it even if a backup job has mounted it. */

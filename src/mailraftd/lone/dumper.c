@@ -72,10 +72,12 @@ static bool make_snapshot(struct dumper *dumper, struct mailraft_error *err)
     send_letter(dumper, LETTER_SAVE_WANTED);
     do {
         take_letter(dumper, POLL_US);
-        if (dumper->state.stop != STOP_NEVER)
+        if (dumper->state.stop != STOP_NEVER || dumper->state.is_closing)
             send_letter(dumper, LETTER_SAVE_AWAITED);
+        uint64_t portions = snapshot->portions;
         if (!fetch_status(dumper, err))
             return false;
+        dumper->state.parts += snapshot->portions != portions;
     } while (snapshot->asked);
     return !snapshot->failed || error_raise(err, &SERVER_ERROR, "the snapshot failed");
 }
@@ -139,7 +141,7 @@ static bool write_dump(struct dumper *dumper, struct mailraft_error *err)
     raft_index index = dumper->status.snapshot.index;
     int64_t began_us = clock_now_us();
     bool good =
-        dump_file_begin(file, err) && convert_snapshot(dumper, err) && dump_file_publish(file, dumper->log, err);
+        dump_file_begin(file, err) && convert_snapshot(dumper, err) && dump_file_publish(file, index, dumper->log, err);
     dump_file_end(file);
     if (!good)
         return false;
@@ -163,6 +165,12 @@ static void note_failure(struct dumper *dumper, const struct mailraft_error *err
     dumper->state.has_failed = has_dump(dumper);
 }
 
+static bool is_current(const struct dumper *dumper)
+{
+    raft_index index = dump_file_index(&dumper->file);
+    return index != 0 && index >= store_figures(dumper->state.store)->changed_index;
+}
+
 /* Serves all requests that have come so far. */
 static void save(struct dumper *dumper)
 {
@@ -171,6 +179,10 @@ static void save(struct dumper *dumper)
     uint64_t requests = state->requests;
     enum stop_wish stop = state->stop;
     bool is_wanted = state->renews || has_dump(dumper);
+    if (state->is_closing && (!is_wanted || is_current(dumper))) {
+        state->answers = requests;
+        return;
+    }
     bool is_written = make_snapshot(dumper, &err) && is_wanted && write_dump(dumper, &err);
     dumper->renewed_us = clock_wall_us();
     if (is_wanted && !is_written)
@@ -184,6 +196,7 @@ static void save(struct dumper *dumper)
         atomic_compare_exchange_strong(&state->stop, &stop, STOP_NEVER);
     } else if (stop != STOP_NEVER && !dumper->status.stops && !dumper->has_signalled) {
         dumper->has_signalled = true;
+        state->last = LAST_DUMP_ALWAYS;
         dumper->config->service.sessions.shut_down();
     }
 }
@@ -228,10 +241,8 @@ static void dumper_main(void *context)
     }
     if (has_lock)
         dump_file_note_rights(&dumper->file);
-    if (has_dump(dumper) && (!dumper->has_signalled || dumper->state.has_failed))
-        log_warn(dumper->log,
-                 "The dump may lack the latest writes. Only SHUTDOWN SAVE renews it at a stop. It is %" PRId64
-                 " seconds old. For a current one, send SAVE before the stop",
+    if (has_lock && has_dump(dumper) && !is_current(dumper))
+        log_warn(dumper->log, "The dump may lack the latest writes. It is %" PRId64 " seconds old",
                  MAX(clock_wall_us() - dump_file_modified_us(dumper->file.path), 0) / 1000000);
     dumper->has_ended = true;
 }

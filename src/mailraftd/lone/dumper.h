@@ -1,7 +1,8 @@
 /* dumper.h - the thread that keeps a lone node's dump current, for the backup jobs that were written for a Redis.
  *
  * When:      for each SAVE or BGSAVE. If `save` is not empty, also when the dump is an hour old and the log has grown.
- *            A missing dump is made only for a client, and only if `save` is not empty.
+ *            After the drain, unless the dump is current (enum last_dump). A missing dump is made only for a client or
+ *            after the drain, and only if `save` is not empty.
  * How:       the thread asks the node for a snapshot, and converts that into the new dump (dump_file.h).
  * Limits:    a dump is given up before it takes disk space or memory that the node needs for writes.
  * Threads:   the main thread makes these calls. The clients' thread shares a struct dump_state with the dumper.

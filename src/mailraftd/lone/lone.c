@@ -201,6 +201,15 @@ static void translate_zone(struct translation *work)
         put(work, "zone", json_object_new_string(placement.zone));
 }
 
+/* Redis also has the words now and force, which change nothing here. */
+static enum last_dump last_dump_of(const struct redis_conf *conf, const char *directive)
+{
+    const char *words = redis_conf_value(conf, directive);
+    return strcasestr(words, "nosave") != NULL ? LAST_DUMP_NEVER
+           : strcasestr(words, "save") != NULL ? LAST_DUMP_ALWAYS
+                                               : LAST_DUMP_IF_RENEWED;
+}
+
 static bool translate_process(struct translation *work)
 {
     static const char *const SUPERVISORS[] = {"no", "auto", "systemd", NULL};
@@ -564,6 +573,9 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     }
     config->node.is_lone = config->writes_dump = true;
     config->renews_dump = strpbrk(redis_conf_value(conf, "save"), "0123456789") != NULL;
+    config->dump_on_sigterm = last_dump_of(conf, "shutdown-on-sigterm");
+    config->dump_on_sigint = last_dump_of(conf, "shutdown-on-sigint");
+    config->take_over.is_standalone = true;
     config->node.history_bytes = 1024 * CONFIG_MIB; /* modest, because the user has not asked for these files */
     config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
     add_lone_settings(&work, config);

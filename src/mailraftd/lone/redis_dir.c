@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/line.h"
+#include "mailraftd/lone/blocker.h"
 #include "mailraftd/lone/directives.h"
 #include "mailraftd/lone/dump_file.h"
 
@@ -178,6 +179,16 @@ bool redis_dir_is_newer(const char *source, const char *data_dir)
 
 /* ---- Owners ---- */
 
+static bool is_in_use(const char *data_dir)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error err;
+    struct disk_file *lock = disk_open(path_in(path, data_dir, "lock"), DISK_OPEN, &err);
+    bool is_locked = lock != NULL && !disk_lock(lock, &err);
+    disk_close(lock);
+    return is_locked;
+}
+
 /* Writes the text of a folder's owner file, which is empty if there is no valid one. Returns it. */
 static char *read_owner(const char *data_dir, char text[OWNER_MAX])
 {
@@ -245,10 +256,14 @@ static bool is_owner_of_our_append_files(const void *dir, const char *name, char
 
 /* ---- The files of a Redis ---- */
 
-static bool is_other_dump(const void *context, const char *name, char *path)
+bool redis_dir_is_dump(const struct redis_dir *dir, const char *path)
 {
-    const struct redis_dir *dir = context;
-    return ends_with(name, ".rdb") && strcmp(path, path_in((char[DISK_PATH_MAX]){""}, dir->path, "%s", dir->dump)) != 0;
+    return strcmp(path, path_in((char[DISK_PATH_MAX]){""}, dir->path, "%s", dir->dump)) == 0;
+}
+
+static bool is_other_dump(const void *dir, const char *name, char *path)
+{
+    return ends_with(name, ".rdb") && !redis_dir_is_dump(dir, path);
 }
 
 static bool is_dump_by_content(const void *nothing, const char *name, char *path)
@@ -266,8 +281,18 @@ static bool is_dump_by_content(const void *nothing, const char *name, char *path
 
 static bool has_beginning(const void *beginning, const char *name, char *path)
 {
-    (void)path;
-    return begins_with(name, beginning);
+    return begins_with(name, beginning) && !blocker_is_at(path);
+}
+
+static char *manifest_of(const struct redis_dir *dir, char path[DISK_PATH_MAX])
+{
+    char folder[DISK_PATH_MAX];
+    return path_in(path, path_in(folder, dir->path, "%s", dir->append_folder), "%s" MANIFEST, dir->append_file);
+}
+
+static char *single_file_of(const struct redis_dir *dir, char path[DISK_PATH_MAX])
+{
+    return path_in(path, dir->path, "%s", dir->append_file);
 }
 
 /* Writes the path of our append-only data, and returns whether there is any. Like Redis, prefers the manifest to the
@@ -277,16 +302,22 @@ static bool find_append_data(const struct redis_dir *dir, char path[DISK_PATH_MA
     char folder[DISK_PATH_MAX], beginning[DISK_PATH_MAX + 1], found[DISK_PATH_MAX];
     path_in(folder, dir->path, "%s", dir->append_folder);
     snprintf(beginning, sizeof beginning, "%s.", dir->append_file);
-    if (may_exist(path_in(path, folder, "%s" MANIFEST, dir->append_file)) ||
-        find_in(folder, has_beginning, beginning, found) || may_exist(path_in(found, folder, "%s", dir->append_file)))
+    if (!blocker_is_at(manifest_of(dir, path)) &&
+        (may_exist(path) || find_in(folder, has_beginning, beginning, found) ||
+         may_exist(path_in(found, folder, "%s", dir->append_file))))
         return true;
-    return may_exist(path_in(path, dir->path, "%s", dir->append_file));
+    return may_exist(single_file_of(dir, path)) && !blocker_is_at(path);
 }
 
 static bool is_append_file(const void *nothing, const char *name, char *path)
 {
-    (void)nothing, (void)path;
-    return (ends_with(name, ".aof") || ends_with(name, MANIFEST)) && !begins_with(name, "temp-");
+    char manifest[DISK_PATH_MAX];
+    (void)nothing;
+    snprintf(manifest, sizeof manifest, "%s", path);
+    for (int dots = 0; dots < 3 && strrchr(manifest, '.') != NULL; dots++) /* as in appendonly.aof.1.incr.aof */
+        *strrchr(manifest, '.') = '\0';
+    return (ends_with(name, ".aof") || ends_with(name, MANIFEST)) && !begins_with(name, "temp-") &&
+           !blocker_is_at(path) && !blocker_is_at(path_in(manifest, "", "%s" MANIFEST, manifest));
 }
 
 /* Looks only into folders with likely names, because `dir` may be a home folder, or even the root. */
@@ -297,7 +328,8 @@ static bool is_append_data(const void *context, const char *name, char *path)
     snprintf(folder, sizeof folder, "%s", path);
     bool is_likely =
         strstr(name, "append") != NULL || strstr(name, "aof") != NULL || strcmp(name, dir->append_folder) == 0;
-    return ends_with(name, ".aof") || (is_likely && find_in(folder, is_append_file, NULL, path));
+    return (ends_with(name, ".aof") && !blocker_is_at(path)) ||
+           (is_likely && find_in(folder, is_append_file, NULL, path));
 }
 
 /* ---- The node's folder ---- */
@@ -354,7 +386,13 @@ static bool check_beside_node(const struct redis_dir *dir, const char *data_dir,
                            "%s belongs to a different server, which does not use the append-only data %s. Give this "
                            "server its own --dbfilename. If it is in fact the same server, remove %s" OWNER,
                            data_dir, append_data, data_dir);
-    warn_if_newer(path_in(dump, dir->path, "%s", dir->dump), data_dir);
+    path_in(dump, dir->path, "%s", dir->dump);
+    if (dir->is_standalone && !dir->is_append_only && dump_file_was_replaced(dump, data_dir))
+        return error_raise(err, &LOCKED_ERROR,
+                           "%s is not the dump that this node last imported or wrote. To load it, move the data "
+                           "directory %s elsewhere. To keep the node's data, move the dump elsewhere",
+                           dump, data_dir);
+    warn_if_newer(dump, data_dir);
     if (append_data != NULL)
         warn_if_newer(append_data, data_dir);
     return true;
@@ -370,6 +408,43 @@ static bool guess_dir(const char *data_dir, struct redis_dir *dir)
     return ends_with(data_dir, "/" REDIS_DIR_FOLDER);
 }
 
+static bool is_being_written(const void *beginning, const char *name, char *path)
+{
+    return begins_with(name, beginning) && blocker_finds_writer(path);
+}
+
+/* Returns whether the node may put blockers in the place of its append-only files. It may if there are none, or if it
+ * has imported them, and no Redis has written them since or still has them open. */
+static bool may_block(const struct redis_dir *dir, const char *data_dir)
+{
+    char path[DISK_PATH_MAX], other[DISK_PATH_MAX], owner[OWNER_MAX];
+    if (!dir->is_standalone || !dir->is_append_only || blocker_finds_writer(single_file_of(dir, path)) ||
+        find_in(path_in(other, dir->path, "%s", dir->append_folder), is_being_written, dir->append_file, path))
+        return false;
+    return !find_append_data(dir, path) ||
+           (names_our_append_files(read_owner(data_dir, owner), dir, "yes\n") &&
+            !find_in(dir->path, is_owner_of_our_append_files, dir, other) &&
+            (!redis_dir_has_node(data_dir) ||
+             !is_later(latest_of(path, modified_of), modified_of(path_in(other, data_dir, "identity")))));
+}
+
+void redis_dir_protect(const struct redis_dir *dir, const char *data_dir)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error err;
+    if (may_block(dir, data_dir) &&
+        !(blocker_place(manifest_of(dir, path), &err) && blocker_place(single_file_of(dir, path), &err)))
+        line_print(stderr,
+                   "mailraftd: warning: a Redis that is started in %s would miss this node's data: %s. See \"Back to "
+                   "Redis\" in redis-server.md in the manual",
+                   dir->path, err.message);
+    if (dir->is_standalone && dump_file_note_loss(path_in(path, dir->path, "%s", dir->dump), data_dir))
+        line_print(stderr,
+                   "mailraftd: warning: %s has disappeared, but the node still has its data. To start empty, stop the "
+                   "node and delete %s",
+                   path, data_dir);
+}
+
 void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, bool writes_dump,
                              struct outdated_files *files)
 {
@@ -378,6 +453,7 @@ void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, 
     if (dir->path[0] == '\0')
         dir = guess_dir(data_dir, &guessed) ? &guessed : NULL;
     if (dir == NULL || !find_append_data(dir, append_data) ||
+        (may_block(dir, data_dir) && access(dir->path, W_OK) == 0 && !blocker_hides_original(append_data)) ||
         find_in(dir->path, is_owner_of_our_append_files, dir, owner))
         append_data[0] = '\0';
     bool is_recorded = dump_file_recorded_path(data_dir, dump) && dump_file_is_own(dump, data_dir);
@@ -436,6 +512,36 @@ static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mail
                        path, strrchr(path, '/') + 1, dir->dump);
 }
 
+static bool is_unused_owner_of_our_append_files(const void *dir, const char *name, char *path)
+{
+    return is_owner_of_our_append_files(dir, name, path) && redis_dir_has_node(path) && !is_in_use(path);
+}
+
+/* Refuses a new data directory if Redis would go on with the data of an existing one, or with blocked files. */
+static bool check_predecessors(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
+{
+    char old[DISK_PATH_MAX], path[DISK_PATH_MAX];
+    if (dir->is_standalone && dir->is_append_only &&
+        find_in(dir->path, is_unused_owner_of_our_append_files, dir, old)) {
+        bool is_first = ends_with(old, "/" REDIS_DIR_FOLDER);
+        return error_raise(err, &LOCKED_ERROR,
+                           "%s has the data of a server with another dbfilename. If this is the same server, write %s "
+                           "on the first line of %s" OWNER "%s%s. For a second server, set its own --appendfilename",
+                           old, dir->dump, basename(old),
+                           is_first ? "" : ", and rename that file and the directory to begin with ",
+                           is_first ? "" : basename((char *)data_dir));
+    }
+    bool has_originals = !find_append_data(dir, path) && (blocker_hides_original(manifest_of(dir, path)) ||
+                                                          blocker_hides_original(single_file_of(dir, path)));
+    return !has_originals || dump_file_is_from_mailraft(path_in(old, dir->path, "%s", dir->dump)) ||
+           find_in(dir->path, is_owner_of_our_append_files, dir, old) ||
+           error_raise(err, &LOCKED_ERROR,
+                       "%s" BLOCKER_ORIGINAL " is from a Redis whose data was imported earlier. To import it again, "
+                       "follow \"Return to the original files\" in redis-server.md in the manual. Otherwise move it "
+                       "elsewhere",
+                       path);
+}
+
 bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, char source[DISK_PATH_MAX],
                            struct mailraft_error *err)
 {
@@ -451,7 +557,7 @@ bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, ch
                            "%s is itself a node's data directory. Start that node with its JSON config or, if it is a "
                            "standalone node, with the parent directory as --dir",
                            dir->path);
-    if (has_append_data && !check_append_data(dir, path, err))
+    if (!check_predecessors(dir, data_dir, err) || (has_append_data && !check_append_data(dir, path, err)))
         return false;
     if (has_append_data && !dir->is_append_only)
         return error_raise(
@@ -494,16 +600,6 @@ bool redis_dir_check_config(const char *data_dir, struct mailraft_error *err)
 }
 
 /* ---- Becoming the owner ---- */
-
-static bool is_in_use(const char *data_dir)
-{
-    char path[DISK_PATH_MAX];
-    struct mailraft_error err;
-    struct disk_file *lock = disk_open(path_in(path, data_dir, "lock"), DISK_OPEN, &err);
-    bool is_locked = lock != NULL && !disk_lock(lock, &err);
-    disk_close(lock);
-    return is_locked;
-}
 
 /* A node whose disk is busy ends its connections before it can give up its folder. After SHUTDOWN, a script may start
  * the next node as soon as it sees that. */

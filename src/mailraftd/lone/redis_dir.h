@@ -1,5 +1,5 @@
 /* redis_dir.h - the folder that Redis calls `dir`: which data folder in it is a lone node's, and which data of a Redis
- * the node takes over (takeover.h). Only dump_file.h changes a file of Redis.
+ * the node takes over (takeover.h). Only dump_file.h and blocker.h change a file of Redis.
  *
  * Sharing:   several servers may share a dir, and differ in dbfilename. The first one gets the folder mailraft-data.
  *            Each other one gets mailraft-data-NAME. So does a first one with an unusual dbfilename, if other dumps
@@ -28,6 +28,7 @@ struct redis_dir {
     char path[DISK_PATH_MAX]; /* absolute; empty: the config says nothing */
     char dump[DISK_PATH_MAX], append_file[DISK_PATH_MAX], append_folder[DISK_PATH_MAX];
     bool is_append_only;
+    bool is_standalone;   /* the node has no JSON config, so it keeps the dump current and blocks a Redis */
     bool has_given_names; /* the user has given at least one of the three names */
 };
 
@@ -59,6 +60,12 @@ bool redis_dir_has_node(const char *data_dir); /* whether a data folder has been
 void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, bool writes_dump,
                              struct outdated_files *files);
 void redis_dir_warn_of_outdated(const struct outdated_files *files);
+
+/* Keeps a Redis from starting with old append-only data (blocker.h), and warns if the dump has disappeared. Call it
+ * once the node has its data and its addresses. Failures get only a warning. */
+void redis_dir_protect(const struct redis_dir *dir, const char *data_dir);
+
+bool redis_dir_is_dump(const struct redis_dir *dir, const char *path);
 
 /* Returns whether another program has changed a source since the data folder was made, or there is no such folder. */
 bool redis_dir_is_newer(const char *source, const char *data_dir);

@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/lone/daemon.h"
+#include "mailraftd/lone/dump_file.h"
 #include "mailraftd/lone/ports.h"
 #include "mailraftd/lone/redis_dir.h"
 #include "mailraftd/signals.h"
@@ -251,7 +252,9 @@ static bool import(struct takeover *takeover, struct mailraft_error *err)
     if (redis_dir_has_node(data_dir)) /* another process has done it */
         return sync_parent(data_dir, err);
     struct timespec changed = redis_dir_changed(source);
+    bool is_dump = redis_dir_is_dump(&takeover->config->take_over, source);
     return make_way(data_dir, err) && empty_folder(takeover->folder, err) && fill(takeover, err) &&
+           (!is_dump || dump_file_record_import(source, takeover->folder, err)) &&
            check_unchanged(source, changed, err) && disk_rename(takeover->folder, data_dir, err) &&
            sync_parent(data_dir, err);
 }

@@ -118,12 +118,12 @@ static void look_again(struct session *session)
 
 /* ---- Asking for the snapshot ---- */
 
-uint64_t saving_ask_dumper(struct session *session)
+uint64_t saving_ask_dumper(struct sessions *sessions, raft_index index)
 {
-    struct dump_state *dump = session->sessions->settings.dump;
-    dump->held_us = saving_last(session->sessions).saved_us;
-    if (session->saving.index > dump->wanted_index)
-        dump->wanted_index = session->saving.index;
+    struct dump_state *dump = sessions->settings.dump;
+    dump->held_us = saving_last(sessions).saved_us;
+    if (index > dump->wanted_index)
+        dump->wanted_index = index;
     uint64_t request = ++dump->requests;
     pile_put(dump->pile, LANE_INNER, letter_new(LETTER_SAVE_WANTED));
     return request;
@@ -139,7 +139,7 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
         reply_put_error(session_reply(session), "ERR Background save already in progress");
         return;
     }
-    session->saving.dump_request = dump != NULL ? saving_ask_dumper(session) : 0;
+    session->saving.dump_request = dump != NULL ? saving_ask_dumper(session->sessions, session->saving.index) : 0;
     if (dump == NULL) {
         struct letter *letter = letter_new(LETTER_SAVE_WANTED);
         letter->index = session->saving.index;

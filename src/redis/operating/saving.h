@@ -16,7 +16,8 @@ struct last_save {
 
 struct last_save saving_last(const struct sessions *sessions);
 
-uint64_t saving_ask_dumper(struct session *session); /* only at a lone node; returns the number of the request */
+/* Only at a lone node. Returns the number of the request. index: an entry that the dump must hold. */
+uint64_t saving_ask_dumper(struct sessions *sessions, raft_index index);
 
 void saving_take_part(struct sessions *sessions, const struct letter *letter); /* a LETTER_FETCHED */
 void saving_end(struct session *session); /* tells the keeper that this client has left, if it has fetched */

@@ -56,16 +56,23 @@ struct first_settings {
     bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */
 };
 
+/* Whether a standalone node writes a dump after its drain. */
+enum last_dump { LAST_DUMP_UNDECIDED, LAST_DUMP_NEVER, LAST_DUMP_IF_RENEWED, LAST_DUMP_ALWAYS };
+
 /* The state of a lone node's dump, which the clients' thread shares with the dumper (mailraftd/lone/dumper.h). */
 struct dump_state {
     const char *dir, *name;
-    struct pile *pile;         /* any letter wakes the dumper */
+    struct pile *pile; /* any letter wakes the dumper */
+    const struct store *store;
     _Atomic uint64_t requests; /* both threads add to it */
 
     /* SHUTDOWN SAVE sets this. The dumper stops the node, because the client may have left by then. */
     _Atomic enum stop_wish { STOP_NEVER, STOP_IF_SAVED, STOP_ANYWAY } stop;
 
+    _Atomic enum last_dump last; /* SHUTDOWN or the first signal decides it */
+
     /* The clients' thread writes these. */
+    atomic_bool is_closing;          /* the drain has ended, so a request needs no dump if the present one is current */
     atomic_bool renews;              /* `save` is not empty */
     _Atomic raft_index wanted_index; /* the next dump should hold this entry */
     char schedule[200];              /* `save` as CONFIG SET has named it; empty: it has not */

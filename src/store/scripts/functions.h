@@ -35,6 +35,8 @@ struct function_counts functions_count(const struct store_call *call);
 bool functions_exist(const struct databases *databases); /* there is a library */
 bool functions_are_in(const struct key *key);            /* this key of KEYSPACE_SETTINGS holds the libraries */
 
+uint64_t functions_digest(const struct databases *databases); /* changes with the libraries */
+
 /* Feeds the libraries to a sink if they are in this key of KEYSPACE_SETTINGS. Returns false if the sink fails. */
 bool functions_show(struct databases *databases, const struct key *key, const struct rdb_sink *sink,
                     struct mailraft_error *err);
