@@ -378,7 +378,7 @@ def a_copy_waits_for_a_target_that_is_slow_to_elect_its_first_leader():
 def take_over_cache(*flags):
     """Starts on the dump anew. Returns the node, and the count of its warning."""
     shutil.rmtree("mailraft-data", ignore_errors=True)
-    node = spawn(MAILRAFTD, *flags, log=(log := f"takeover{next(serials)}"))
+    node = spawn(MAILRAFTD, *flags, "--save", "", log=(log := f"takeover{next(serials)}"))
     wait_for("the takeover", lambda: node.poll() is not None or client().dbsize() >= 0)
     assert node.poll() is None, Path(log).read_text()
     return node, sum(map(int, re.findall(r"do not fit keys=(\d+)", Path(log).read_text())))

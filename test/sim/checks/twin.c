@@ -413,6 +413,12 @@ static void run_op(struct replay *replay, enum store_op op, const struct text *a
         replay->worked = call.worked;
     if (replay->has_no_replies)
         return;
+    /* The twin follows declarations only to learn script_errors. Their answers also depend on the settings of memory,
+     * which it does not have. The scenarios of the suite `settings` check those. */
+    if (op == STORE_SAVE_SETTINGS) {
+        replay->rest += cable_replies_size(replay->rest, 1);
+        return;
+    }
     struct text own = {replay->out.bytes, replay->out.size};
 
     if (by_script && text_begins(own, "*-1")) /* Lua has only one kind of null */
