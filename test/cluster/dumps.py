@@ -274,6 +274,8 @@ def large_keys_of_each_type_are_whole_in_the_dump():
     wait_for("the copy", client(7000).ping)
     assert contents(client(7000)) == contents(user)
     end(server)
+    assert user.execute_command("HPEXPIREAT hash 9999999999050 FIELDS 1", names[0]) == [1]  # as after a restart
+    assert user.execute_command("HEXPIRETIME hash FIELDS 1", names[0]) == [9999999999]
     assert user.execute_command("HEXPIREAT hash 9999999999 FIELDS 2", names[0], names[-1]) == [1, 1] and user.save()
     shutil.copy(DUMP, folder)
     spawn(MAILRAFTD, "--port", str(port_of(7000)), "--dir", folder, log="copy")

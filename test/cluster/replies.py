@@ -365,7 +365,7 @@ def draw_result_commands(chance):
             ["SADD", "set", *members], ["SMEMBERS", "set"], ["SSCAN", "set", "0"], ["OBJECT", "ENCODING", "set"],
             chance.choice([["RPUSH", "k", text], ["SADD", "k", text], ["HSET", "k", "f", text], ["ZADD", "k", "1", text]]),
             ["OBJECT", "ENCODING", "k"], ["DEL", "k"], ["HSET", "k", "f", "v"],
-            ["HPEXPIREAT", "k", str(4 * 10 ** 12 + chance.randint(0, 2)), "FIELDS", "1", "f"],
+            ["HPEXPIREAT", "k", str(4 * 10 ** 12 + chance.choice([0, 51, 499, 999])), "FIELDS", "1", "f"],
             ["HEXPIRETIME", "k", "FIELDS", "1", "f"], ["DEL", "k"],
             ["XADD", "k", "5", "f", "v"], ["XDEL", "k", "5"], ["XSETID", "k", str(chance.randint(4, 6))]]
 

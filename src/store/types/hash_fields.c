@@ -178,7 +178,10 @@ void store_hpersist(struct store_call *call)
         change_expiries(&named);
 }
 
-/* HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. Seconds are rounded up. */
+#define DATE_DRIFT_MS 50
+
+/* HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. Seconds are rounded up. But a date moves a little with the wall clock at
+ * a restart or failover, and a whole second must not become the next one then. */
 void store_httl(struct store_call *call)
 {
     struct fields_call named = {.call = call};
@@ -194,7 +197,7 @@ void store_httl(struct store_call *call)
         if (expiry_ms == KEY_STAYS)
             reply_put_integer(call->out, found ? HAS_NO_EXPIRY : ABSENT);
         else
-            reply_put_integer(call->out, ms / unit_ms + (ms % unit_ms > 0));
+            reply_put_integer(call->out, ms / unit_ms + (ms % unit_ms > (is_date ? DATE_DRIFT_MS : 0)));
     }
 }
 
