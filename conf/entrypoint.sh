@@ -243,7 +243,7 @@ check_lone_node() {
     json=$(cat)
     data_dir=$(setting data_dir /)
     folder=$(dirname "$data_dir")
-    [ ! -d "$folder" ] || check_folder "$folder"
+    [ ! -d "$folder" ] || check_folder "$folder" # an ephemeral node's directory does not exist yet
     if drops_root && is_in_volume "$folder"; then # the image's own files stay root's, whatever a config names
         give_lone_files
     fi
@@ -292,7 +292,10 @@ case ${0##*/} in
 mailraft) run_tool "$@" ;;
 mailraft-check) check_lone_node ;;
 valkey-cli) run_valkey_cli "$@" ;;
-redis-server | valkey-server | run.sh) ;;
+redis-server | valkey-server) # the version depends on the program's name, which only bash can set
+    case $* in -v | --version) exec bash -c 'exec -a "$0" mailraftd --version' "$0" ;; esac
+    ;;
+run.sh) ;;
 *)
     if [ $# -gt 0 ] && [ "${1#-}" = "$1" ] && [ "${1%.conf}" = "$1" ]; then
         choose_folder

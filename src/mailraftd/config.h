@@ -37,6 +37,7 @@ struct config {
     struct redis_dir take_over;
     char source[DISK_PATH_MAX]; /* the data in take_over that is due (takeover.h); empty: none. main.c sets it ... */
     bool leaves_out;            /* ... and whether what mailraft cannot hold is passed over */
+    bool is_ephemeral;          /* see lone/ephemeral.h */
     bool writes_dump;           /* the node keeps the dump in take_over current (dumper.h) ... */
     bool renews_dump;           /* ... and `save` is not empty at its start */
     enum last_dump dump_on_sigterm, dump_on_sigint;

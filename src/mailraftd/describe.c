@@ -40,6 +40,8 @@ static struct guard guard_of_clients(const struct clients_settings *clients)
         guard.requires_tls &= !is_reachable(address) || address->port != clients->plain_port;
     }
     guard.requires_tls &= !is_reachable(&clients->listen) || clients->listen.port != clients->plain_port;
+    guard.requires_tls &=
+        !is_reachable(&clients->listen_sentinel) || clients->listen_sentinel.port != clients->plain_port;
     guard.requires_certificate = guard.requires_tls && clients->port.checks_others;
     return guard;
 }

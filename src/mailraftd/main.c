@@ -27,6 +27,7 @@
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
 #include "mailraftd/lone/dumper.h"
+#include "mailraftd/lone/ephemeral.h"
 #include "mailraftd/lone/lone.h"
 #include "mailraftd/memory_watch.h"
 #include "mailraftd/backups/new_cluster.h"
@@ -213,6 +214,7 @@ static bool run(struct config *config, struct takeover *takeover, struct mailraf
     daemon_end();
     if (stuck) { /* exit handlers must not run while a thread that was left behind may go on */
         log_drain(log);
+        ephemeral_remove(config);
         _exit(good ? STATUS_STOPPED : die_of(err));
     }
     log_close(log);
@@ -338,6 +340,16 @@ static int end_of_answer(void)
     return die(STATUS_FAILED, "Couldn't write to standard output: %s", strerror(errno));
 }
 
+/* Prints the version. Under Redis's name, Redis's line comes first, because test helpers read the first number. */
+static int print_version(void)
+{
+    const char *name = program_invocation_short_name;
+    if (strcmp(name, "redis-server") == 0 || strcmp(name, "valkey-server") == 0)
+        printf("Redis server v=" REDIS_VERSION " sha=00000000:0 malloc=jemalloc bits=%zu build=0\n", sizeof name * 8);
+    puts("mailraftd " MAILRAFT_VERSION);
+    return end_of_answer();
+}
+
 /* Prints the main settings on one line. bin/cluster reads it. The folder is last, because it may contain spaces. */
 static int check(const struct config *config, const char *path)
 {
@@ -400,6 +412,11 @@ static int print_lone_config(const struct config *config, struct json_object *ob
 {
     char source[DISK_PATH_MAX];
     struct mailraft_error err;
+    if (config->is_ephemeral) {
+        json_object_put(object);
+        return die(STATUS_CONFIG, "--print-config cannot convert an ephemeral node, because a node with a JSON config "
+                                  "always keeps its data; add --ephemeral no");
+    }
     if (!redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
         line_print(stderr, "mailraftd: warning: %s", err.message);
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
@@ -414,7 +431,8 @@ static int consult_image(const struct config *config, struct json_object *object
     char source[DISK_PATH_MAX];
     struct mailraft_error err = {0};
     /* Root looks for the data first, because it sees all files, and a refusal must come before any owner changes. */
-    if (owner_run_as() != NULL && !redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
+    if (owner_run_as() != NULL && !config->is_ephemeral &&
+        !redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
         return die_of(&err);
     return image_program() != NULL ? daemon_consult(image_program(), show_config(object)) : 0;
 }
@@ -423,14 +441,19 @@ static int start_alone(struct lone *lone, struct config *config)
 {
     struct mailraft_error err = {0};
     struct forked child;
-    if (!redis_dir_settle(&config->take_over, true, config->node.data_dir, config->source, &err) ||
+    if (!(config->is_ephemeral ||
+          redis_dir_settle(&config->take_over, true, config->node.data_dir, config->source, &err)) ||
         !daemon_begin(&lone->daemon, config->node.data_dir, &child, &err))
+        return die_of(&err);
+    if (child.pid != 0)
+        return child.status < 0 ? STATUS_STOPPED : child.status;
+    if (config->is_ephemeral && !ephemeral_create(config, &err))
         return die_of(&err);
     config->service.sessions.shut_down = signals_ask_to_stop;
     config->service.sessions.start = redis_dir_has_node(config->node.data_dir) ? START_WITH_DATA : START_EMPTY;
-    if (child.pid == 0)
-        return serve(config);
-    return child.status < 0 ? STATUS_STOPPED : child.status;
+    int status = serve(config);
+    ephemeral_remove(config);
+    return status;
 }
 
 static int serve_alone(const struct program_options *options, struct config *config)
@@ -440,7 +463,8 @@ static int serve_alone(const struct program_options *options, struct config *con
     struct json_object *object = lone_configure(&options->directives, &lone, config, &err);
     if (object == NULL)
         return die_of(&err);
-    redis_dir_choose(&config->take_over, config->node.data_dir);
+    if (!config->is_ephemeral)
+        redis_dir_choose(&config->take_over, config->node.data_dir);
     json_object_object_add(object, "data_dir", json_object_new_string(config->node.data_dir));
     if (options->print_config)
         return print_lone_config(config, object);
@@ -455,6 +479,9 @@ static int serve_alone(const struct program_options *options, struct config *con
                                                : die_of(&err);
     config->leaves_out = options->leaves_out;
     config->service.sessions.has_config_file = options->path != NULL && strcmp(options->path, "-") != 0;
+    static char conf_path[PATH_MAX];
+    if (config->service.sessions.has_config_file && realpath(options->path, conf_path) != NULL)
+        config->service.sessions.redis_conf = conf_path;
     return start_alone(&lone, config);
 }
 
@@ -500,11 +527,12 @@ int main(int count, char **arguments)
     sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL); /* before anything is printed */
     if (!fill_standard_descriptors(&err) || !options_parse(count, arguments, &options, &err))
         return die_of(&err);
-    if (options.help || options.version) {
-        fputs(options.help ? OPTIONS_USAGE : "mailraftd " MAILRAFT_VERSION "\n", stdout);
-        fputs(options.help ? OPTIONS_DETAILS : "", stdout);
+    if (options.help) {
+        printf("%s%s", OPTIONS_USAGE, OPTIONS_DETAILS);
         return end_of_answer();
     }
+    if (options.version)
+        return print_version();
     if (options.verify != NULL)
         return verify(options.verify, &err) ? end_of_answer() : die(STATUS_DATA_DIR_REFUSED, "%s", err.message);
     if (options.history.before != NULL)

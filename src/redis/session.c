@@ -12,6 +12,7 @@
 #include "redis/waiting/receipts.h"
 #include "redis/queue/continuation.h"
 #include "redis/finding/local_counts.h"
+#include "redis/finding/sentinel.h"
 #include "redis/drain.h"
 #include "redis/inquiry.h"
 #include "redis/statistics/latency.h"
@@ -123,6 +124,10 @@ static bool is_permitted(struct session *session, const struct command *command,
         login_review(session);
     if (!session->must_log_in || (command->flags & CMD_NO_AUTH) != 0)
         return acl_permits(session, command, words, count);
+    if (sentinel_is_public(session, command, words, count)) {
+        session->early_requests--; /* only rejected requests count */
+        return true;
+    }
     login_demand(session);
     return false;
 }

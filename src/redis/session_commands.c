@@ -12,6 +12,7 @@
 #include "redis/waiting/monitor.h"
 #include "redis/finding/outage.h"
 #include "redis/finding/roles.h"
+#include "redis/finding/sentinel.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
 #include "redis/transactions/transaction.h"
@@ -186,7 +187,7 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
         login_demand(session);
         return;
     }
-    if (session->must_log_in) {
+    if (session->must_log_in && !sentinel_is_public(session, session->command, arguments, count)) {
         reply_put_error(reply, "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
                                "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
                                "protocol version at the same time");

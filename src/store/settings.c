@@ -71,7 +71,7 @@ static void save(struct store_call *call, struct text name, struct setting old, 
 
 /* ---- The members that have declared their configs ---- */
 
-/* What a declaration finds out about the members. Each mask has one bit for each slot. */
+/* The members that have declared their configs. Each mask has one bit for each slot. */
 struct declarers {
     uint64_t own, others;
     bool is_complete; /* all members have declared */

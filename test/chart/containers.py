@@ -101,6 +101,20 @@ def a_lone_node_never_loses_its_folder_silently() -> None:
     await_output('docker logs raft', '/data is not on a volume')
 
 
+@test(quick=True, needs='image')
+def an_ephemeral_node_ignores_the_volumes_and_the_version_is_that_of_redis() -> None:
+    do(f'docker run -d --name raft -p 6379:6379 {OPEN} -v raft:/var/lib/mailraft mailraft')
+    expect('SET color blue', 'OK')
+    do('docker rm -f raft')
+    volumes = '-v raft:/var/lib/mailraft -v new:/data'
+    do(f'docker run -d --name raft -p 6379:6379 {OPEN} -e MAILRAFT_EPHEMERAL=yes {volumes} mailraft')
+    expect('GET color', '(nil)')
+    assert 'warning' not in do('docker logs raft 2>&1') and not list(folder_of('new').iterdir())
+    assert 'PONG' in do('docker exec raft redis-cli PING')
+    for name in 'redis-server', 'valkey-server':
+        assert do(f'docker run mailraft {name} --version').startswith('Redis server v=7.4.0 ')
+
+
 DUMP = b'REDIS0010\0\5color\3old\xff' + bytes(8)
 APPENDED = b'*3\r\n$3\r\nSET\r\n$5\r\ncolor\r\n$3\r\nold\r\n'
 OPEN = '-e MAILRAFT_PROTECTED_MODE=no'

@@ -9,7 +9,7 @@ from pathlib import Path
 from lib.daemon import MAILRAFTD, SOURCE, client, error_of, fails, main, port_of, run, start, stop
 from lib.nodes import configure, member, run_nodes
 from lib.tool import tool
-from processes import kill, launch, nodes, wait_for
+from processes import WAIT_S, kill, launch, nodes, wait_for
 
 OLD, NEW = "old-4f1c9a7be2d3", "new-90b7c1e55a62"
 RAFT = {"sync": ["RAFT BACKUP", "RAFT FETCH 1 0"], "failover": ["RAFT TRANSFER", "SENTINEL FAILOVER mailraft"],
@@ -114,6 +114,42 @@ def adding_the_password_of_the_config_ends_nopass():
     start()
     wait_for("the users", lambda: client(username="admin", password="any").ping())
     assert fails(lambda: client().get("key")) and not logs_in(OLD)
+
+
+# ---- The Sentinel port ----
+
+def an_anonymous_sentinel_allows_discovery_and_nothing_else():
+    configure(3, requirepass=OLD, anonymous_sentinel=True)
+    assert "dedicated Sentinel port" in run("--check", "1.json").stderr
+    for id in 1, 2, 3:
+        config = json.loads(Path(f"{id}.json").read_text())
+        config |= {"listen": {"sentinel": f"127.0.0.1:{port_of(7300 + id)}"}, "anonymous_sentinel": id != 3}
+        Path(f"{id}.json").write_text(json.dumps(config))
+        start_node(id)
+    wait_for("a leader", lambda: member(1, password=OLD).acl_setuser(
+        "admin", enabled=True, nopass=True, commands=["+@all"], channels=["*"]))
+    admin = client(7301, username="admin", password="any")
+
+    for rules in "on", "off -@all resetchannels":
+        member(1, username="admin", password="any").execute_command("ACL", "SETUSER", "default", *rules.split())
+        anyone = client(7301, client_name="worker", single_connection_client=True)
+        for _ in range(300):  # more than a client may send before its login
+            master = anyone.sentinel_get_master_addr_by_name("cache")
+        assert master == admin.sentinel_get_master_addr_by_name("cache") and len(anyone.sentinel_slaves("cache")) == 2
+        for command in ("SENTINEL FAILOVER cache", "INFO", "CLIENT LIST", "CLIENT KILL TYPE normal", "COMMAND",
+                        "SUBSCRIBE news", "SUBSCRIBE +switch-master news", "PSUBSCRIBE * *a"):
+            assert "Authentication required" in error_of(client(7301), *command.split()), command
+        assert "unknown command" in error_of(anyone, "GET", "key")
+        for port in 7001, 7303:
+            assert "Authentication required" in error_of(client(port), "SENTINEL", "MASTERS")
+        assert fails(client(7301, password="wrong").ping)
+
+        events = anyone.pubsub()
+        events.subscribe("+switch-master")
+        assert events.get_message(timeout=WAIT_S)["type"] == "subscribe"
+        admin.sentinel_failover("cache")
+        assert events.get_message(timeout=WAIT_S)["data"].startswith(f"cache 127.0.0.1 {master[1]} ")
+        events.close()
 
 
 # ---- The peer port ----

@@ -104,7 +104,10 @@ static bool choose_log(struct daemon_settings *settings, struct mailraft_error *
     path[0] = '\0';
     if (!settings->detaches)
         return true;
-    snprintf(path, sizeof settings->log_file, "%s/mailraft.log", settings->dir);
+    if (settings->dir != NULL)
+        snprintf(path, sizeof settings->log_file, "%s/mailraft.log", settings->dir);
+    else
+        snprintf(path, sizeof settings->log_file, "/dev/null");
     return open_log() || error_raise_os(err, &SERVER_ERROR, "Couldn't open %s", path);
 }
 
@@ -185,8 +188,9 @@ static void announce(struct log *log)
 {
     char shown[LINE_MAX_BYTES / 2];
     write_pid_file();
-    /* Scripts wait for these words of Redis. */
-    log_info(log, "Ready to accept connections data_dir=\"%s\"", line_escape(self.data_dir, shown, sizeof shown));
+    /* Scripts wait for these words of Redis. Some, such as Testcontainers for Go, also wait for the star. */
+    log_info(log, "Ready to accept connections data_dir=\"%s\" redis=\"* Ready to accept connections\"",
+             line_escape(self.data_dir, shown, sizeof shown));
     if (self.settings->log_file[0] != '\0')
         line_print(stderr, "mailraftd: process %d is ready. Its data is in %s, and it logs to %s", getpid(),
                    self.data_dir, self.settings->log_file);

@@ -14,7 +14,7 @@
 
 struct daemon_settings {
     bool detaches;                /* the node runs in the background */
-    const char *dir;              /* gets the log of a node in the background, if that has no other file */
+    const char *dir;              /* gets the log of a node in the background, if that has no other file; NULL: none */
     char pid_file[DISK_PATH_MAX]; /* empty: none */
     char log_file[DISK_PATH_MAX]; /* empty: standard output */
 };

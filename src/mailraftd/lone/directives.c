@@ -10,12 +10,16 @@
 #define LONE(names, form, usual)            {names, DIRECTIVE_LONE, VALUE_##form, usual, NULL}
 #define HARMLESS(form, names)               {names, DIRECTIVE_HARMLESS, VALUE_##form, NULL, NULL}
 #define WARNED(names, form, usual, reason)  {names, DIRECTIVE_WARNED, VALUE_##form, usual, reason}
+#define LIMIT(names, usual, reason)         {names, DIRECTIVE_LIMIT, VALUE_TEXT, usual, reason}
 #define REFUSED(names, form, usual, reason) {names, DIRECTIVE_REFUSED, VALUE_##form, usual, reason}
 /* clang-format on */
 
 #define USERS_ARE_DATA                                                                                                 \
     "mailraft stores users with the data, not in a config. Remove this directive, and create each user once with ACL " \
     "SETUSER"
+#define FIXED_HASHES "a hash keeps the order of its fields only up to 128 fields and 20 KiB"
+#define FIXED_SETS   "only a set of up to 512 integers is returned in the same order as by Redis"
+#define FIXED_ZSETS  "the encoding of a sorted set, and so the order in which ZSCAN returns it, is not configurable"
 #define FIXED_CIPHERS                                                                                                  \
     "the ciphers are not configurable: mailraft uses the TLS 1.3 ciphers, and the TLS 1.2 ciphers with forward "       \
     "secrecy and AEAD"
@@ -96,6 +100,7 @@ static const struct directive DIRECTIVES[] = {
 
     /* The disk. Each write is durable, whatever these say. */
     TRANSLATED("dir", TEXT, NULL),
+    TRANSLATED("ephemeral", YES_NO, "no"),
     LONE("dbfilename", TEXT, "dump.rdb"),
     TRANSLATED("appendfilename", TEXT, "appendonly.aof"),
     TRANSLATED("appenddirname", TEXT, "appendonlydir"),
@@ -122,19 +127,23 @@ static const struct directive DIRECTIVES[] = {
         "normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60",
         "a subscriber may fall behind by 64 MiB (or 25% of a small node's memory), and other clients may leave replies "
         "unread for 30 seconds. To change these limits, set client_output_bytes and client_stall_ms in a JSON config"),
+    LIMIT("hash-max-listpack-entries hash-max-ziplist-entries", "512", FIXED_HASHES),
+    LIMIT("hash-max-listpack-value hash-max-ziplist-value", "64", FIXED_HASHES),
+    LIMIT("set-max-intset-entries", "512", FIXED_SETS),
+    LIMIT("set-max-listpack-entries", "128", FIXED_SETS),
+    LIMIT("set-max-listpack-value", "64", FIXED_SETS),
+    LIMIT("zset-max-listpack-entries zset-max-ziplist-entries", "128", FIXED_ZSETS),
+    LIMIT("zset-max-listpack-value zset-max-ziplist-value", "64", FIXED_ZSETS),
     HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "
                    "active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper "
                    "active-expire-effort activedefrag activerehashing array-slice-size array-sparse-kmax "
-                   "array-sparse-kmin client-query-buffer-limit hash-max-listpack-entries hash-max-listpack-value "
-                   "hash-max-ziplist-entries hash-max-ziplist-value hash-seed hll-sparse-max-bytes "
+                   "array-sparse-kmin client-query-buffer-limit hash-seed hll-sparse-max-bytes "
                    "lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del lazyfree-lazy-user-del "
                    "lazyfree-lazy-user-flush lfu-decay-time lfu-log-factor list-compress-depth list-max-listpack-size "
                    "list-max-ziplist-entries list-max-ziplist-size list-max-ziplist-value lua-replicate-commands "
-                   "maxmemory-clients maxmemory-eviction-tenacity maxmemory-samples set-max-intset-entries "
-                   "set-max-listpack-entries set-max-listpack-value stream-idmp-duration stream-idmp-maxsize "
-                   "stream-node-max-bytes stream-node-max-entries "
-                   "vset-force-single-threaded-execution zset-max-listpack-entries zset-max-listpack-value "
-                   "zset-max-ziplist-entries zset-max-ziplist-value"),
+                   "maxmemory-clients maxmemory-eviction-tenacity maxmemory-samples stream-idmp-duration "
+                   "stream-idmp-maxsize stream-node-max-bytes stream-node-max-entries "
+                   "vset-force-single-threaded-execution"),
 
     /* Replicas and Redis Cluster. The harmless ones matter only together with a refused one. */
     REFUSED("replicaof slaveof", WORDS, "no one",

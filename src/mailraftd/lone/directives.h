@@ -14,6 +14,7 @@ enum treatment {
     DIRECTIVE_LONE,       /* likewise, and a cluster cannot have it */
     DIRECTIVE_HARMLESS,   /* it tunes something that mailraft lacks or does by itself, and is ignored */
     DIRECTIVE_WARNED,     /* any value but the usual one is ignored with a warning, because a user may miss it */
+    DIRECTIVE_LIMIT,      /* likewise, but only a value above the usual one gets the warning */
     DIRECTIVE_REFUSED     /* any value but the usual one ends the start */
 };
 

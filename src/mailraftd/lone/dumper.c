@@ -178,7 +178,7 @@ static void save(struct dumper *dumper)
     struct mailraft_error err;
     uint64_t requests = state->requests;
     enum stop_wish stop = state->stop;
-    bool is_wanted = state->renews || has_dump(dumper);
+    bool is_wanted = !dumper->config->is_ephemeral && (state->renews || has_dump(dumper));
     if (state->is_closing && (!is_wanted || is_current(dumper))) {
         state->answers = requests;
         return;
@@ -261,6 +261,8 @@ struct dumper *dumper_new(struct config *config)
                                         .name = dir->dump,
                                         .pile = pile_new(),
                                         .renews = config->renews_dump,
+                                        .append_only = "yes",
+                                        .append_fsync = "always",
                                         .saved_us = dump_file_modified_us(dumper->file.path)};
     /* A dump that is being taken over, or that a user has put there, stays for an hour whatever its date. */
     if (config->source[0] != '\0')

@@ -18,6 +18,7 @@
 #include "config/address.h"
 #include "data/keyspace.h"
 #include "mailraftd/credentials.h"
+#include "mailraftd/lone/ephemeral.h"
 #include "mailraftd/lone/ports.h"
 #include "mailraftd/supervisor.h"
 #include "mailraftd/words.h"
@@ -32,6 +33,7 @@ struct translation {
     struct json_object *object;
     struct json_object *member; /* this node in cluster.members */
     bool has_password;
+    bool is_ephemeral;
     bool is_open; /* protected mode is off */
     bool denies;  /* without a password, the node listens for other machines only to tell them so */
     struct mailraft_error *err;
@@ -157,14 +159,43 @@ static bool check_refused(const struct translation *work)
     return true;
 }
 
-static void print_warnings(const struct redis_conf *conf)
+static bool is_raised(const struct given_directive *given)
 {
-    for (const struct given_directive *given = conf->first; given != NULL; given = given->next)
-        if (given->directive->treatment == DIRECTIVE_WARNED && !is_usual(given))
+    return config_size_of(given->value, strlen(given->value)) > strtoll(given->directive->usual, NULL, 10);
+}
+
+static void print_warnings(const struct translation *work)
+{
+    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
+        if ((given->directive->treatment == DIRECTIVE_WARNED && !is_usual(given)) ||
+            (given->directive->treatment == DIRECTIVE_LIMIT && is_raised(given)))
             line_print(stderr, "mailraftd: warning: %s is ignored: %s", given->place, given->directive->reason);
+    if (!work->is_ephemeral && is(work, "save", "") && is(work, "appendonly", "no") &&
+        redis_conf_find(work->conf, "appendonly") != NULL)
+        line_print(stderr, "mailraftd: warning: despite save \"\" and appendonly no, every write is stored on disk and "
+                           "is still there after a restart. For a throwaway server, use --ephemeral yes or "
+                           "MAILRAFT_EPHEMERAL=yes");
 }
 
 /* ---- Files and the process ---- */
+
+static bool is_set(const char *value)
+{
+    return value != NULL && value[0] != '\0';
+}
+
+/* The directive takes precedence over the variable, so that a config can insist on keeping its data. */
+static bool translate_ephemeral(struct translation *work)
+{
+    const char *mode = getenv("MAILRAFT_EPHEMERAL");
+    if (!is_set(mode) || redis_conf_find(work->conf, "ephemeral") != NULL)
+        mode = value_of(work, "ephemeral");
+    work->is_ephemeral = strcasecmp(mode, "yes") == 0;
+    if (!work->is_ephemeral)
+        put(work, "history_ms", json_object_new_int(24 * 3600 * 1000)); /* for mailraft undo */
+    return work->is_ephemeral || strcasecmp(mode, "no") == 0 ||
+           error_raise(work->err, &CONFIG_ERROR, "MAILRAFT_EPHEMERAL \"%.40s\": expected yes or no", mode);
+}
 
 /* Like Redis, refuses a folder that is missing. After a typing error or a failed mount, the node would start empty. */
 static bool translate_dir(struct translation *work)
@@ -224,16 +255,11 @@ static bool translate_process(struct translation *work)
     /* The end of a container's first process would end the container. */
     bool is_supervised = (!is(work, "supervised", "no") && supervisor_exists()) || getpid() == 1;
     daemon->detaches = is(work, "daemonize", "yes") && !is_supervised;
-    daemon->dir = work->lone->dir;
+    daemon->dir = work->is_ephemeral ? NULL : work->lone->dir;
     return find_path(work, "pidfile", daemon->pid_file) && find_path(work, "logfile", daemon->log_file);
 }
 
 /* ---- Who may connect ---- */
-
-static bool is_set(const char *value)
-{
-    return value != NULL && value[0] != '\0';
-}
 
 /* The image names a password that counts only if the node has no other one. */
 static bool take_default_password(struct translation *work)
@@ -545,6 +571,8 @@ static void add_lone_settings(struct translation *work, struct config *config)
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
         if (given->directive->treatment == DIRECTIVE_LONE && !is_usual(given) && given->value[0] != '\0')
             config_name_lone(config, given->directive->names);
+    if (work->is_ephemeral)
+        config_name_lone(config, "ephemeral");
     if (is(work, "enable-debug-command", "local") && !may_serve_others(work)) {
         put(work, "debug_commands", json_object_new_boolean(true));
         config->service.sessions.debug_commands = true;
@@ -557,14 +585,14 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
 {
     struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
     put_cluster(&work);
-    put(&work, "history_ms", json_object_new_int(24 * 3600 * 1000)); /* for mailraft undo */
     translate_files(&work);
     translate_forbidden(&work);
     translate_script_limit(&work);
-    bool good = check_refused(&work) && translate_dir(&work) && translate_process(&work) && translate_password(&work) &&
-                translate_protection(&work) && translate_tls(&work) && translate_addresses(&work) &&
-                translate_data(&work) && copy_values(&work) &&
-                (config_take(work.object, NULL, 0, config, err) || blame(conf, err));
+    bool good = check_refused(&work) && translate_ephemeral(&work) && translate_dir(&work) &&
+                translate_process(&work) && translate_password(&work) && translate_protection(&work) &&
+                translate_tls(&work) && translate_addresses(&work) && translate_data(&work) && copy_values(&work) &&
+                (config_take(work.object, NULL, 0, config, err) || blame(conf, err)) &&
+                (!work.is_ephemeral || ephemeral_plan(config, err));
     if (good)
         credentials_draw(&config->cluster_secret);
     if (!good || !(credentials_open(config, err) || blame(conf, err))) {
@@ -572,14 +600,15 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
         return NULL;
     }
     config->node.is_lone = config->writes_dump = true;
-    config->renews_dump = strpbrk(redis_conf_value(conf, "save"), "0123456789") != NULL;
+    config->is_ephemeral = work.is_ephemeral;
+    config->renews_dump = !work.is_ephemeral && strpbrk(redis_conf_value(conf, "save"), "0123456789") != NULL;
     config->dump_on_sigterm = last_dump_of(conf, "shutdown-on-sigterm");
     config->dump_on_sigint = last_dump_of(conf, "shutdown-on-sigint");
     config->take_over.is_standalone = true;
     config->node.history_bytes = 1024 * CONFIG_MIB; /* modest, because the user has not asked for these files */
     config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
     add_lone_settings(&work, config);
-    print_warnings(conf);
+    print_warnings(&work);
     if (config->service.clients.denial != NULL)
         fputs("mailraftd: warning: no password is set, so clients on other machines are rejected. " WORDS_CURE "\n",
               stderr);

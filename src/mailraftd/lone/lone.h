@@ -2,8 +2,8 @@
  *
  * The directives become the JSON object that a config file would hold, and config.h checks it like any other. The node
  * is member 1 of the cluster "mailraft". So a JSON config with these names can take its folder over later.
- * Variables: MAILRAFT_PASSWORD, MAILRAFT_PASSWORD_FILE and MAILRAFT_PROTECTED_MODE. The image also sets
- *            MAILRAFT_DEFAULT_PASSWORD and MAILRAFT_DEFAULT_PASSWORD_FILE. No others count.
+ * Variables: MAILRAFT_PASSWORD, MAILRAFT_PASSWORD_FILE, MAILRAFT_PROTECTED_MODE and MAILRAFT_EPHEMERAL. The image also
+ *            sets MAILRAFT_DEFAULT_PASSWORD and MAILRAFT_DEFAULT_PASSWORD_FILE. No others count.
  * Peers:     the port for peers is a free one of the loopback interface. It has a random secret, because otherwise any
  *            user of this machine could get around the password there.
  * Errors:    CONFIG_ERROR, whose message names the directive. BIND_ERROR if there is no free port. */

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <poll.h>
@@ -10,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -22,6 +20,7 @@
 #include "mailraftd/lone/daemon.h"
 #include "mailraftd/lone/dump_file.h"
 #include "mailraftd/lone/ports.h"
+#include "mailraftd/lone/work_dir.h"
 #include "mailraftd/lone/redis_dir.h"
 #include "mailraftd/signals.h"
 #include "mailraftd/supervisor.h"
@@ -51,62 +50,6 @@ struct takeover {
 };
 
 /* ---- The folder ---- */
-
-static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *walk)
-{
-    (void)status, (void)kind;
-    return walk->level > 0 ? remove(path) : 0;
-}
-
-static bool empty_folder(const char *path, struct mailraft_error *err)
-{
-    return nftw(path, remove_entry, 8, FTW_DEPTH | FTW_PHYS) == 0 ||
-           error_raise_os(err, &LOCKED_ERROR, "Couldn't empty %s", path);
-}
-
-/* Returns whether a locked folder still has its path. The lock's last holder may have renamed or removed it. */
-static bool is_still_at(int fd, const char *path)
-{
-    struct stat locked, named;
-    return fstat(fd, &locked) == 0 && stat(path, &named) == 0 && locked.st_ino == named.st_ino;
-}
-
-/* Makes the folder, and locks it until the process ends. */
-static bool lock_folder(const char *path, struct mailraft_error *err)
-{
-    while (disk_make_folder(path, err)) {
-        int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        if (fd < 0 || flock(fd, LOCK_EX) != 0)
-            return error_raise_os(err, &LOCKED_ERROR, "Couldn't lock %s", path);
-        if (is_still_at(fd, path))
-            return true;
-        close(fd);
-    }
-    return false;
-}
-
-/* Waits a little, because a process that ends may close its socket before it gives up its lock. */
-static bool lock_soon(int fd)
-{
-    for (int waited_ms = 0; flock(fd, LOCK_EX | LOCK_NB) != 0; waited_ms += STOP_POLL_MS) {
-        if (waited_ms >= UNLOCK_MS)
-            return false;
-        poll(NULL, 0, STOP_POLL_MS);
-    }
-    return true;
-}
-
-/* Removes what an import has left, unless another process uses the folder by now. */
-static void clear_away(const char *path)
-{
-    struct mailraft_error ignored;
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return;
-    if (lock_soon(fd) && is_still_at(fd, path) && empty_folder(path, &ignored))
-        rmdir(path);
-    close(fd);
-}
 
 static bool sync_parent(const char *data_dir, struct mailraft_error *err)
 {
@@ -246,14 +189,14 @@ static bool import(struct takeover *takeover, struct mailraft_error *err)
     const char *data_dir = takeover->data_dir, *source = takeover->config->source;
     if (access(source, R_OK) != 0)
         return error_raise_os(err, &LOCKED_ERROR, "Couldn't read %s", source);
-    if (!lock_folder(takeover->folder, err))
+    if (!work_dir_lock(takeover->folder, err))
         return false;
     takeover->has_locked = true;
     if (redis_dir_has_node(data_dir)) /* another process has done it */
         return sync_parent(data_dir, err);
     struct timespec changed = redis_dir_changed(source);
     bool is_dump = redis_dir_is_dump(&takeover->config->take_over, source);
-    return make_way(data_dir, err) && empty_folder(takeover->folder, err) && fill(takeover, err) &&
+    return make_way(data_dir, err) && work_dir_empty(takeover->folder, err) && fill(takeover, err) &&
            (!is_dump || dump_file_record_import(source, takeover->folder, err)) &&
            check_unchanged(source, changed, err) && disk_rename(takeover->folder, data_dir, err) &&
            sync_parent(data_dir, err);
@@ -402,7 +345,7 @@ bool takeover_run(struct takeover *takeover, struct log *log, struct mailraft_er
     if (write(takeover->near_end, "", 1) == 1)
         await_children(takeover, &output, log, began_us);
     if (takeover->has_locked)
-        clear_away(takeover->folder);
+        work_dir_remove_if_unused(takeover->folder, UNLOCK_MS);
     if (!takeover->is_done)
         return explain_failure(takeover, &output, err);
     if (output.evicted > 0)

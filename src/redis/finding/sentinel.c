@@ -21,6 +21,7 @@
 #include "redis/commands/local_commands.h"
 #include "redis/finding/outage.h"
 #include "redis/finding/roles.h"
+#include "redis/waiting/subscriptions.h"
 
 #define FAILOVER_TIMEOUT_MS 180000 /* Sentinel's default, which has no meaning here */
 
@@ -361,4 +362,33 @@ void run_sentinel_myid(struct session *session, const struct text *arguments, si
     const struct sessions_settings *settings = &session->sessions->settings;
     char text[IDENTITY_TEXT_BYTES];
     reply_put_text(session_reply(session), identity_of(settings, settings->id, text));
+}
+
+/* ---- Without a login ---- */
+
+bool sentinel_is_public(const struct session *session, const struct command *command, const struct text *words,
+                        size_t count)
+{
+    static const char *const NAMES[] = {"client|setinfo",
+                                        "client|setname",
+                                        "hello",
+                                        "ping",
+                                        "punsubscribe",
+                                        "role",
+                                        "sentinel|get-master-addr-by-name",
+                                        "sentinel|master",
+                                        "sentinel|masters",
+                                        "sentinel|myid",
+                                        "sentinel|replicas",
+                                        "sentinel|sentinels",
+                                        "sentinel|slaves",
+                                        "unsubscribe"};
+    if (!session->is_sentinel || !session->sessions->settings.anonymous_sentinel || session->is_login_put_off)
+        return false;
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++)
+        if (strcmp(command->name, NAMES[i]) == 0)
+            return true;
+    /* Other channels would let anyone use up the memory for subscriptions. Lettuce subscribes to the pattern "*". */
+    return command->run == run_subscription &&
+           (subscriptions_name_only_sentinel(words, count) || (count == 2 && text_equals_string(words[1], "*")));
 }

@@ -78,6 +78,9 @@ struct dump_state {
     char schedule[200];              /* `save` as CONFIG SET has named it; empty: it has not */
     int64_t held_us;                 /* LASTSAVE at the last request. It holds until a first dump has succeeded */
 
+    /* CONFIG SET changes these, which only CONFIG GET reads. Every write is synced whatever they say. */
+    char append_only[sizeof "yes"], append_fsync[sizeof "everysec"];
+
     /* The dumper writes these, and `answers` after the others. */
     _Atomic uint64_t answers; /* how many of the requests have ended */
     _Atomic uint64_t parts;   /* grows while a dump advances */
@@ -102,11 +105,13 @@ struct sessions_settings {
     const char *unix_path;      /* of the Unix socket; NULL or empty: there is none */
     unsigned unix_mode;
     bool has_config_file;
+    const char *redis_conf; /* the absolute path of that file, if it is a redis.conf; otherwise NULL */
     enum presentation present_as;
     enum start_kind start;
     bool is_portless;               /* no client can connect. The sessions log nothing, and only run errands */
     bool refuse_without_leader;     /* see outage.h */
     bool disconnect_without_leader; /* see Failures in queue.h */
+    bool anonymous_sentinel;        /* the Sentinel port answers discovery queries without a login */
     bool list_all_clients;          /* see operating/other_clients.h */
     int64_t client_timeout_us;
     int64_t doubt_timeout_us; /* replaces that for a write in doubt (doubt.h); 0: it does not */

@@ -1,4 +1,4 @@
-/* Tests of mailraftd in place of redis-server. lone.py, takeover.py and dumps.py have a function for each test.
+/* Tests of mailraftd in place of redis-server. Their Python scripts have a function for each test.
  * A marked one has a network and processes of its own, so it may use port 6379 and leave nodes in the background. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,9 +9,10 @@
 
 TestSuite(redis_server, .timeout = 300);
 
-#define SCRIPTED(...) ISOLATED_TEST(redis_server, "test/cluster/lone.py", __VA_ARGS__)
-#define TAKEOVER(...) ISOLATED_TEST(redis_server, "test/cluster/takeover.py", __VA_ARGS__)
-#define DUMPS(...)    ISOLATED_TEST(redis_server, "test/cluster/dumps.py", __VA_ARGS__)
+#define SCRIPTED(...)  ISOLATED_TEST(redis_server, "test/cluster/lone.py", __VA_ARGS__)
+#define TAKEOVER(...)  ISOLATED_TEST(redis_server, "test/cluster/takeover.py", __VA_ARGS__)
+#define DUMPS(...)     ISOLATED_TEST(redis_server, "test/cluster/dumps.py", __VA_ARGS__)
+#define THROWAWAY(...) ISOLATED_TEST(redis_server, "test/cluster/throwaway.py", __VA_ARGS__)
 
 SCRIPTED(a_node_starts_with_one_word_and_keeps_its_data_with_other_flags, NEEDS("namespaces"))
 SCRIPTED(a_node_in_the_background_is_ready_when_the_command_returns, NEEDS("namespaces"))
@@ -20,6 +21,8 @@ TAKEOVER(servers_that_share_a_folder_get_their_own_keys, IS_SLOW)
 TAKEOVER(a_takeover_answers_loading_and_can_be_stopped, NEEDS("namespaces"))
 DUMPS(a_backup_job_gets_current_data, IS_SLOW)
 DUMPS(a_stop_writes_the_dump_after_the_last_acknowledged_write, IS_SLOW)
+THROWAWAY(an_ephemeral_node_starts_empty_and_leaves_nothing, IS_SLOW)
+THROWAWAY(an_ephemeral_node_removes_only_the_files_of_killed_ones)
 
 /* The others run once, without a sanitizer. */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
@@ -87,5 +90,9 @@ DUMPS(a_kill_within_a_dump_leaves_the_one_before, IS_SLOW)
 DUMPS(a_dump_leaves_the_disk_to_the_log, IS_SLOW)
 DUMPS(a_full_node_writes_its_dump_even_of_one_long_queue, IS_SLOW)
 DUMPS(files_that_nobody_renews_are_named, NEEDS("namespaces"))
+THROWAWAY(an_ephemeral_node_in_the_background_leaves_no_log, NEEDS("namespaces"))
+THROWAWAY(an_ephemeral_node_that_cannot_run_says_why)
+THROWAWAY(settings_that_are_ignored_get_one_warning)
+THROWAWAY(tools_get_the_answers_of_redis)
 
 #endif

@@ -1,0 +1,80 @@
+#include "mailraftd/lone/ephemeral.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/line.h"
+#include "mailraftd/lone/work_dir.h"
+
+#define PREFIX   "mailraft-ephemeral-"
+#define TEMPLATE "/" PREFIX "XXXXXX"
+#define ADVICE   "set TMPDIR to a directory that this user can write to"
+
+static void set_data_dir(struct config *config)
+{
+    stpcpy(stpcpy(config->node.data_dir, config->take_over.path), "/" REDIS_DIR_FOLDER);
+}
+
+bool ephemeral_plan(struct config *config, struct mailraft_error *err)
+{
+    const char *variable = getenv("TMPDIR"), *parent = variable != NULL && variable[0] != '\0' ? variable : "/tmp";
+    char absolute[PATH_MAX];
+    if (realpath(parent, absolute) == NULL)
+        return error_raise_os(err, &CONFIG_ERROR, "ephemeral: " ADVICE ". Couldn't find %.200s", parent);
+    if (strlen(absolute) + sizeof TEMPLATE "/" REDIS_DIR_FOLDER > CONFIG_PATH_MAX)
+        return error_raise(err, &CONFIG_ERROR, "ephemeral: the path in TMPDIR is too long");
+    config->take_over = (struct redis_dir){.is_standalone = true};
+    stpcpy(stpcpy(config->take_over.path, absolute), TEMPLATE);
+    redis_dir_complete(&config->take_over);
+    set_data_dir(config);
+    return true;
+}
+
+static bool is_own_private_dir(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) == 0 && S_ISDIR(status.st_mode) && status.st_uid == geteuid() &&
+           (status.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+}
+
+static void remove_leftovers(const char *template)
+{
+    char path[DISK_PATH_MAX];
+    struct disk_names names;
+    struct mailraft_error ignored;
+    char *name = stpcpy(path, template) - strlen(TEMPLATE) + 1;
+    *name = '\0';
+    if (!disk_list(path, &names, &ignored))
+        return;
+    for (size_t i = 0; i < names.count; i++) {
+        if (strlen(names.names[i]) != strlen(TEMPLATE) - 1 || strncmp(names.names[i], PREFIX, strlen(PREFIX)) != 0)
+            continue;
+        memcpy(name, names.names[i], strlen(TEMPLATE));
+        if (is_own_private_dir(path))
+            work_dir_remove_if_unused(path, 0);
+    }
+    disk_names_free(&names);
+}
+
+bool ephemeral_create(struct config *config, struct mailraft_error *err)
+{
+    struct mailraft_error cause;
+    remove_leftovers(config->take_over.path);
+    if (!work_dir_lock_new(config->take_over.path, &cause))
+        return error_raise(err, &CONFIG_ERROR, "ephemeral: " ADVICE ". %s", cause.message);
+    set_data_dir(config);
+    line_print(stderr, "mailraftd: this node is ephemeral: it starts empty, and nothing will be kept after it exits");
+    return true;
+}
+
+void ephemeral_remove(const struct config *config)
+{
+    struct mailraft_error ignored; /* the next ephemeral node removes what is left */
+    if (config->is_ephemeral && work_dir_empty(config->take_over.path, &ignored))
+        rmdir(config->take_over.path);
+}
