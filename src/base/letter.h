@@ -40,6 +40,7 @@ enum letter_kind {
     LETTER_STORAGE_OPENED,   /* the scribe has opened the data folder, and tells what is in it [opened] */
     LETTER_BALLOT_SAVED,     /* the answer to LETTER_SAVE_BALLOT: term and vote are durable [number, ballot, took_us] */
     LETTER_ENTRIES_SAVED,    /* a frame of entries has become durable [number, place, took_us] */
+    LETTER_FILE_BEGUN,       /* the answer to LETTER_BEGIN_FILE [place: file, last] */
     LETTER_UUID_SAVED,       /* the answer to LETTER_SAVE_UUID [cluster_uuid] */
     LETTER_SYNC_TESTED,      /* the answer to LETTER_TEST_SYNC */
     LETTER_FAILED,           /* the scribe, the log reader or the applier has failed, so the node must stop [error] */
@@ -59,6 +60,7 @@ enum letter_kind {
     LETTER_NAMESAKE,       /* the mailbox has refused a node of another cluster with our name [link: peer, hello] */
     LETTER_FLOWING,        /* a large request or reply takes long over this connection, but it moves [link] */
     LETTER_ENTRIES_READ,   /* the answer to LETTER_READ_ENTRIES [number, entries, range] */
+    LETTER_FILES_REMOVED,  /* the answer to LETTER_REMOVE_FILES [number] */
     LETTER_PART_READ,      /* the answer to LETTER_READ_PART [number, part: index 0: that snapshot is gone] */
     LETTER_PART_SAVED,     /* the answer to LETTER_SAVE_PART [part: its offset is where the next part begins] */
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
@@ -74,15 +76,16 @@ enum letter_kind {
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
     /* To the server, in the clients' lane. */
-    LETTER_PROPOSE,       /* a client's request that changes the state [request, proposer, view, is_once] */
-    LETTER_READ,          /* a client's query [request, proposer, view, behind, client; is_local, index, time_us] */
-    LETTER_BARRIER,       /* wait for all that is committed now (raft/requests/barriers.h) [proposer, view] */
-    LETTER_REPLICAS,      /* how many other members have this entry on disk? [index, request, proposer, view] */
-    LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
-    LETTER_STATUS_WANTED, /* send a LETTER_STATUS to proposer.pile, or to the watcher if that is NULL */
-    LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: committed; it should hold it] */
-    LETTER_SAVE_AWAITED,  /* somebody waits for the present snapshot, or for the one that was just asked for */
-    LETTER_FETCH,         /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
+    LETTER_PROPOSE,        /* a client's request that changes the state [request, proposer, view, is_once] */
+    LETTER_READ,           /* a client's query [request, proposer, view, behind, client; is_local, index, time_us] */
+    LETTER_BARRIER,        /* wait for all that is committed now (raft/requests/barriers.h) [proposer, view] */
+    LETTER_REPLICAS,       /* how many other members have this entry on disk? [index, request, proposer, view] */
+    LETTER_ADMIN,          /* an operator's request about the members (admin.h) [request, proposer, view] */
+    LETTER_STATUS_WANTED,  /* send a LETTER_STATUS to proposer.pile, or to the watcher if that is NULL */
+    LETTER_SAVE_WANTED,    /* a client wants a snapshot of this node's state [index: committed; it should hold it] */
+    LETTER_SAVE_AWAITED,   /* somebody waits for the present snapshot, or for the one that was just asked for */
+    LETTER_REWRITE_WANTED, /* a client wants the present log files to go [index: committed; also its file] */
+    LETTER_FETCH,          /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
 
     /* Among the requests that wait in the server. */
     LETTER_CONFIRM, /* does this node still lead, and is this entry committed? [index, proposer] */
@@ -99,6 +102,7 @@ enum letter_kind {
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
     LETTER_TEST_SYNC,    /* write and sync something, to show that the disk works */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
+    LETTER_BEGIN_FILE,   /* continue in the next file of the log */
     LETTER_NO_MORE,      /* the last letter: finish your work and end. Other threads get it in the control lane */
 
     /* Between the scribe and the file maker, in the control lane. */

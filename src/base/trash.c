@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <libgen.h>
 #include <linux/magic.h>
 #include <signal.h>
@@ -32,6 +33,7 @@ struct held_file {
     int64_t bytes;      /* its present size; only the thread changes it */
     int64_t free_bytes; /* of the disk, when the file lost its name */
     int64_t put_us;
+    bool is_segment; /* of the log; only such a file is shortened */
     char folder[];
 };
 
@@ -124,7 +126,8 @@ static void trash_main(void *nothing)
             wake_wait_until(&trash.changed, &trash.mutex, CLOCK_NEVER);
         struct held_file *file = trash.files[trash.first];
         mutex_unlock(&trash.mutex);
-        shorten(file);
+        if (file->is_segment)
+            shorten(file);
         close(file->fd);
         mutex_lock(&trash.mutex);
         trash.first = (trash.first + 1) % FILES_MAX;
@@ -170,7 +173,8 @@ static bool hold(int fd, const char *path)
     snprintf(copy, sizeof copy, "%s", path);
     const char *folder = dirname(copy);
     struct held_file *file = memory_new(sizeof *file + strlen(folder) + 1);
-    *file = (struct held_file){fd, status.st_dev, status.st_size, free_bytes_of(folder), clock_now_us()};
+    bool is_segment = fnmatch("*.seg", path, 0) == 0;
+    *file = (struct held_file){fd, status.st_dev, status.st_size, free_bytes_of(folder), clock_now_us(), is_segment};
     strcpy(file->folder, folder);
     mutex_lock(&trash.mutex);
     bool is_held = trash.count < trash.count_max && !trash.must_empty &&

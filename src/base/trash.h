@@ -5,7 +5,8 @@
  *
  * Safety:    a file is shortened only if it has no name, nobody else has it open, and its folder is synced. Otherwise
  *            it is just closed. Only ext4 and XFS count, because on a shared file system we would miss other readers.
- *            A bind mount of a single file is missed, too. So a file that belongs to the user must not come here.
+ *            A bind mount of a single file is missed, too. So only the log's segments are ever shortened. Backup jobs
+ *            mount snapshots and dumps, so the thread just closes all other files, and the kernel frees them.
  * Space:     nothing is held on a tight disk. Each step also frees what the disk has lost since the file came, so
  *            the peak of the usage hardly grows. The end of the process frees the rest.
  * Threads:   any. Until trash_start(), these functions hold nothing. The library never calls it. */

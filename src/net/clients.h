@@ -101,7 +101,7 @@ struct clients_settings {
     char listen_unix[UNIX_PATH_BYTES]; /* a Unix socket, which never refuses either; empty: none */
     unsigned unix_mode;                /* its permissions; 0: the umask decides */
     struct tls_port port;
-    int32_t plain_port;      /* clients that connect to this port use no TLS; 0: there is none */
+    int32_t plain_port;      /* clients that connect to this port use no TLS, but may at the Sentinel's; 0: none */
     size_t connections_max;  /* any further client gets too_many, and is closed */
     size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */
     size_t output_total_max;

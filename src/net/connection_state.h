@@ -16,7 +16,7 @@ struct connection {
     int socket;             /* -1: closed */
     struct tls_socket *tls; /* NULL: the connection is plain ... */
     bool undecided;         /* ... or its first byte has not come */
-    bool is_plain;          /* it has come through the Unix socket or the plain port, where there is no TLS */
+    bool is_plain;          /* it has come through the Unix socket or the plain port, which need no TLS */
     bool is_stranger, is_midway;
     struct endpoint peer;
     void *session;    /* NULL: ended */

@@ -628,12 +628,13 @@ void *connections_add(struct connections *connections, int socket, const struct 
     }
     struct endpoint own = local_end(socket);
     bool is_plain = is_unix(peer) || is_at_plain_port(connections, &own);
+    bool may_use_tls = !is_unix(peer) && connections->settings.plain_port == connections->settings.listen_sentinel.port;
     struct connection *connection = memory_new(sizeof *connection);
     *connection = (struct connection){.set = connections,
                                       .socket = socket,
                                       .peer = *peer,
                                       .watched = EPOLLIN | EPOLLRDHUP,
-                                      .undecided = connections->settings.port.tls != NULL && !is_plain,
+                                      .undecided = connections->settings.port.tls != NULL && (!is_plain || may_use_tls),
                                       .is_reserved = is_reserved,
                                       .is_plain = is_plain};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];

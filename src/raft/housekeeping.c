@@ -151,6 +151,15 @@ void housekeeping_open_letter(struct server *server)
     case LETTER_SAVE_AWAITED:
         server->compaction.is_awaited = server->compaction.status.saving || server->compaction.status.asked;
         break;
+    case LETTER_REWRITE_WANTED:
+        rewrite_ask(server);
+        break;
+    case LETTER_FILE_BEGUN:
+        rewrite_file_begun(server);
+        break;
+    case LETTER_FILES_REMOVED:
+        server->compaction.removed_file = letter->number;
+        break;
     case LETTER_FETCH:
         keeper_fetch(server->keeper, letter->number, &letter->fetch);
         break;

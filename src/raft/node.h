@@ -27,7 +27,8 @@ struct node *node_new(const struct node_settings *settings, struct log *log);
 bool node_run(struct node *node, struct mailraft_error *err);
 
 /* Hands the server many letters of clients at once, in their order: LETTER_PROPOSE, LETTER_READ, LETTER_BARRIER,
- * LETTER_REPLICAS, LETTER_ADMIN, LETTER_STATUS_WANTED, LETTER_SAVE_WANTED, LETTER_SAVE_AWAITED and LETTER_FETCH.
+ * LETTER_REPLICAS, LETTER_ADMIN, LETTER_STATUS_WANTED, LETTER_SAVE_WANTED, LETTER_SAVE_AWAITED,
+ * LETTER_REWRITE_WANTED and LETTER_FETCH.
  * Empties the list. A LETTER_DIARIES_WANTED must be alone in its list, and may come only after the first LETTER_STATUS.
  * It takes the control lane, so that a server whose disk hangs still answers it. A LETTER_PROPOSE that `overtakes` must
  * be alone, too, and so must a LETTER_CLIENTS_WANTED or LETTER_CLIENTS_LISTED. They take the inner lane. The proposer

@@ -49,6 +49,7 @@
 #include "raft/heartbeat.h"
 #include "raft/machine/applier.h"
 #include "raft/machine/compaction.h"
+#include "raft/machine/rewrite.h"
 #include "raft/machine/install.h"
 #include "raft/machine/trials.h"
 #include "raft/members/configuration.h"
@@ -266,6 +267,7 @@ struct server {
     struct machine_news machine; /* applier.h */
     struct trials trials;
     struct compaction compaction;
+    struct rewrite rewrite;
     struct installing installing;
 
     /* ---- repair/: damage, wrong data, full disks and stuck links ---- */

@@ -191,10 +191,12 @@ bool appender_write(struct appender *appender, struct entry *const *entries, siz
     *place = (struct run){.first = entries[0]->index,
                           .last = entries[count - 1]->index,
                           .file = tail->header.number,
-                          .offset = tail->offset};
+                          .offset = tail->offset,
+                          .time_us = entries[0]->time_us};
     if (!write_frame(appender, place->first, entries, count, err))
         return false;
     place->bytes = tail->offset - place->offset;
+    tail->has_entries = true;
     terms_cut(&tail->terms, place->first - 1);
     for (size_t i = 0; i < count; i++)
         terms_add(&tail->terms, entries[i]->index, entries[i]->term);
@@ -262,6 +264,7 @@ bool appender_begin_file(struct appender *appender, const char *data_dir, struct
     tail->file = file;
     tail->header = header;
     tail->offset = SEGMENT_DATA_OFFSET;
+    tail->has_entries = false;
     appender->has_page = false;
     return true;
 }

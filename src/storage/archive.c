@@ -15,6 +15,7 @@
 #define SAMPLES               128 /* about this many blocks of a segment are read to estimate its padding */
 #define DISCOUNTED_MAX        8   /* segments; so the limits still hold roughly if repacking fails */
 #define DISCOUNTED_PINNED_MAX 32
+#define SKEW_US               (INT64_C(12) * 3600 * 1000000)
 #define THINNING_US           60000000 /* the archivist has judged a retired snapshot after this time */
 
 /* Returns the folder that has log/ and snapshot/ in it. */
@@ -351,7 +352,8 @@ static size_t next_unpinned(const struct archive_files *files, size_t position)
     return position;
 }
 
-/* Returns whether the snapshot at this position was begun more than age_us ago. */
+/* Returns whether the snapshot at this position was begun more than age_us ago. On an idle node, each backup renews
+ * that date, so the time of the last entry counts too. It comes from the leader's clock, which gets a margin. */
 static bool is_older(const struct archive *archive, size_t position, int64_t age_us)
 {
     struct mailraft_error ignored;
@@ -360,7 +362,8 @@ static bool is_older(const struct archive *archive, size_t position, int64_t age
         return false;
     bool is_read = archive_read_head(archive, archive->snapshots.list[position], &head, &ignored);
     snapshot_fini(&head);
-    return is_read && head.written_us < clock_wall_us() - age_us;
+    int64_t limit_us = clock_wall_us() - age_us;
+    return is_read && (head.written_us < limit_us || head.time_us + head.wall_offset_us + SKEW_US < limit_us);
 }
 
 /* Lets the newest retired snapshots count as if the archivist had removed them already, if hardly any log lies before

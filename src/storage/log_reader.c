@@ -368,6 +368,9 @@ static void log_reader_main(void *context)
         if (request->kind == LETTER_REMOVE_FILES) {
             close_file(reader); /* it may be one of them */
             remove_files(reader, request->number);
+            struct letter *letter = letter_new(LETTER_FILES_REMOVED);
+            letter->number = request->number;
+            pile_put(reader->answers, LANE_INNER, letter);
         } else if (works && !answer(reader, request, &err)) {
             report_failure(reader, &err);
             works = false;

@@ -15,8 +15,9 @@
 
 struct segment {
     struct segment_header header;
-    int damaged;          /* the copy of the header that is damaged or older, 0 or 1; -1: none */
-    uint64_t size;        /* of the part of the file that is read; less than the header says if it was cut short */
+    int damaged;   /* the copy of the header that is damaged or older, 0 or 1; -1: none */
+    uint64_t size; /* of the part of the file that is read; less than the header says if it was cut short */
+    bool has_entries;
     bool has_grown;       /* the file is larger than the header says */
     bool has_header;      /* a copy has a matching checksum, even if its version is unknown */
     bool may_lack_frames; /* nothing shows that its last readable frame was its last one */
@@ -337,7 +338,10 @@ static bool add_frame(struct recovery *recovery, const struct log_frame *frame, 
     struct batch *entries = frame_decode(head, frame->entries, &cause);
     if (entries == NULL)
         return refuse_content(recovery, frame, cause.message, err);
-    replay_frame(&recovery->replay, head, entries, run_of(frame->extent), run_of(gap_before(recovery, frame)));
+    struct run place = run_of(frame->extent);
+    place.time_us = entries->count > 0 ? entries->list[0]->time_us : 0;
+    segment_at(recovery, place.file)->has_entries |= entries->count > 0;
+    replay_frame(&recovery->replay, head, entries, place, run_of(gap_before(recovery, frame)));
     batch_free(entries);
     recovery->opened->frames++;
     recovery->frame_number = head->number;
@@ -804,6 +808,8 @@ static void hand_over(struct recovery *recovery, struct tail *tail)
                           .frame_number = recovery->frame_number,
                           .mark = recovery->mark,
                           .has_next = recovery->keeps_next,
+                          .has_entries = segment_at(recovery, recovery->last_kept)->has_entries ||
+                                         recovery->opened->damage.class != NULL,
                           .standing = recovery->opened->standing};
     if (leaves_segment(recovery))
         tail->offset = tail->header.size;

@@ -54,6 +54,7 @@ struct tail {
     uint64_t frame_number;        /* of the newest frame; 0: none */
     struct end_mark mark;         /* as the start has found it; new frames get higher numbers than it names */
     bool has_next;      /* the empty segment after it was kept, because the disk is too full to make it again */
+    bool has_entries;   /* the last segment has entries, even replaced or unreadable ones, and not only witnesses */
     struct terms terms; /* of the entries in the frames; the caller frees them */
     struct log_standing standing;
 };

@@ -145,6 +145,8 @@ static bool must_wait(const struct scribe *scribe, const struct letter *request)
     if (request->kind == LETTER_NO_MORE)
         return scribe->next_file == NEXT_FILE_ASKED_FOR &&
                (waits || (scribe->witness_due_us != CLOCK_NEVER && !has_room_for_witness(scribe)));
+    if (request->kind == LETTER_BEGIN_FILE)
+        return scribe->next_file == NEXT_FILE_ASKED_FOR || (waits && scribe->next_file == NEXT_FILE_MADE);
     return waits && (request->kind == LETTER_SAVE_ENTRIES || request->kind == LETTER_BEGIN_ANEW ||
                      request->kind == LETTER_STANDING);
 }
@@ -520,6 +522,27 @@ static bool write_witness(struct scribe *scribe, struct mailraft_error *err)
     return true;
 }
 
+/* Handles a LETTER_BEGIN_FILE. If the next segment has to be made once more, the request waits for that. */
+static bool leave_file(struct scribe *scribe, struct mailraft_error *err)
+{
+    const struct tail *tail = &scribe->appender.tail;
+    bool has_room = scribe->room == MAILRAFT_ROOM_ENOUGH && scribe->gathered.entries == NULL;
+    if (has_room && tail->has_entries && !begin_next_file(scribe, err))
+        return false;
+    if (has_room && tail->has_entries) {
+        delay(scribe, letter_new(LETTER_BEGIN_FILE));
+        return true;
+    }
+    scribe->witness_due_us = clock_now_us();
+    if (!write_witness(scribe, err))
+        return false;
+    struct letter *letter = letter_new(LETTER_FILE_BEGUN);
+    if (has_room && scribe->witness_due_us == CLOCK_NEVER)
+        letter->place = (struct run){.file = tail->header.number, .last = tail->terms.last_index};
+    answer(scribe, letter);
+    return true;
+}
+
 /* ---- Term, vote and uuid ---- */
 
 /* Saves term and vote in this order: the first slot, the answer, the second slot. The answer need not wait for the
@@ -585,6 +608,8 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
         appender_set_standing(&scribe->appender, request->standing);
         scribe->witness_due_us = clock_earlier(scribe->witness_due_us, clock_now_us() + SCRIBE_WITNESS_US);
         return ballot_note_others(&scribe->folder.ballot, request->standing.has_others, err) && make_mark(scribe, err);
+    case LETTER_BEGIN_FILE:
+        return leave_file(scribe, err);
     case LETTER_BEGIN_ANEW:
         appender_begin_anew(&scribe->appender, request->part.index, request->part.term);
         return true;
@@ -779,6 +804,11 @@ void scribe_begin_anew(struct scribe *scribe, raft_index index, raft_term term)
     letter->part.index = index;
     letter->part.term = term;
     pile_put(scribe->pile, LANE_INNER, letter);
+}
+
+void scribe_begin_file(struct scribe *scribe)
+{
+    pile_put(scribe->pile, LANE_INNER, letter_new(LETTER_BEGIN_FILE));
 }
 
 void scribe_spare(struct scribe *scribe, uint64_t bytes)

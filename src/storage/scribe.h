@@ -7,6 +7,7 @@
  *                scribe_save_ballot   LETTER_BALLOT_SAVED     term and vote are durable
  *                scribe_save_entries  LETTER_ENTRIES_SAVED    the log is durable up to the entry place.last
  *                scribe_save_uuid     LETTER_UUID_SAVED       the cluster's uuid is durable
+ *                scribe_begin_file    LETTER_FILE_BEGUN       no later entry goes into a file before place.file
  *                scribe_test_sync     LETTER_SYNC_TESTED      the disk has completed a sync
  *                scribe_close         LETTER_SCRIBE_ENDED     always the last letter
  *
@@ -92,6 +93,11 @@ void scribe_spare(struct scribe *scribe, uint64_t bytes);
 /* Lets the log begin anew: the entries of the next request follow one of this index and term, which a durable snapshot
  * holds. All entries before it do not count any more. There is no answer. */
 void scribe_begin_anew(struct scribe *scribe, raft_index index, raft_term term);
+
+/* Asks for the log to continue in the next segment, unless the present one has no entries. The answer names the segment
+ * that is in use then, or 0 if there is no room for another, and the last entry so far. That segment has a durable
+ * witness, so the log may begin there once a snapshot holds that entry. */
+void scribe_begin_file(struct scribe *scribe);
 
 /* Asks for the cluster's uuid to be written to the identity. */
 void scribe_save_uuid(struct scribe *scribe, const struct cluster_uuid *uuid);

@@ -144,6 +144,14 @@ bool store_remove(struct store_call *call, struct text name)
     return removed;
 }
 
+bool store_delete(struct store_call *call, struct text name)
+{
+    bool removed = store_remove(call, name);
+    if (!removed && call->news != NULL && call->news->has_absent)
+        news_put_change(call->news, REPORT_ABSENT, keyspace_number(call->keyspace), KEY_REMOVED, name);
+    return removed;
+}
+
 /* ---- Collections ---- */
 
 static const enum event_class CLASSES[TYPE_COUNT] = {EVENT_STRING, EVENT_LIST, EVENT_SET,

@@ -153,6 +153,7 @@ bool store_find(struct store_call *call, struct text name, enum value_type type,
 void store_notify(const struct store_call *call, enum event_class class, const char *event, struct text name);
 
 bool store_remove(struct store_call *call, struct text name); /* and notifies; false: the key was absent */
+bool store_delete(struct store_call *call, struct text name); /* likewise for a client's wish: see REPORT_ABSENT */
 
 /* ---- Collections ----
  *

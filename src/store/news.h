@@ -28,6 +28,7 @@ enum report_kind {
 
     /* Only after store_report_changes(). body: a struct change, whose first two bytes are its database and event. */
     REPORT_CHANGED, /* subject: the name of a key */
+    REPORT_ABSENT,  /* only after store_report_absent(): a command wanted to delete an absent key. subject: its name */
     REPORT_FLUSHED, /* a database has lost all its keys. subject: how many it had (u64) */
     REPORT_FLUSH,   /* FLUSHDB or FLUSHALL has run, even if it has found no key */
     REPORT_APPLIED  /* all reports up to the end of the change's entry have come */
@@ -78,6 +79,7 @@ struct news {
     struct mailraft_buffer *out;     /* NULL: nobody listens, or no entry is being applied */
     char events[24];                 /* the letters of notify-keyspace-events, with A spelled out */
     bool has_changes;                /* the present entry's changes are reported */
+    bool has_absent;                 /* so are its deletions of absent keys */
     struct log_point point;          /* how far the entry has come ... */
     enum author author;              /* ... and what runs there */
     uint64_t matched;                /* channels.c: how far this node has used up its steps for counting receivers */

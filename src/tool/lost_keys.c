@@ -320,6 +320,16 @@ static void see_change(struct lost_keys *keys, struct change change, struct text
         names_remove(&keys->names, change.database, name);
 }
 
+/* A client that deletes a flushed key wants it to be gone, as when a user logs out of a session. */
+static void see_absent(struct lost_keys *keys, uint64_t database, struct text name)
+{
+    if (!may_be_lost(keys, database, name))
+        return;
+    struct lost_key lost = get(keys, database, name);
+    lost.fate = FATE_DELETED;
+    put(keys, database, name, lost);
+}
+
 void lost_keys_see(struct lost_keys *keys, struct text news)
 {
     for (struct report report; news_take(&news, &report);)
@@ -327,6 +337,8 @@ void lost_keys_see(struct lost_keys *keys, struct text news)
             keys->lost_progress |= keys->had_progress & 1u << news_change_of(&report).database;
         else if (report.kind == REPORT_CHANGED)
             see_change(keys, news_change_of(&report), report.subject);
+        else if (report.kind == REPORT_ABSENT)
+            see_absent(keys, news_change_of(&report).database, report.subject);
 }
 
 void lost_keys_list(const struct lost_keys *keys,

@@ -33,7 +33,7 @@ enum fate {
     FATE_PRESENT, /* it has its old value */
     FATE_EXPIRED, /* its old expiry has come, so it stays absent */
     FATE_WRITTEN, /* a client has given it another value since the flush */
-    FATE_DELETED, /* a client has written it since, and then it was deleted or has expired */
+    FATE_DELETED, /* a client has deleted it since, even while it was absent; or its new value has expired */
 
     /* When merging, a list, set or sorted set may have these fates instead. */
     FATE_MERGED,   /* its old elements are added */

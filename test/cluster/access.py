@@ -147,6 +147,7 @@ def an_anonymous_sentinel_allows_discovery_and_nothing_else():
         events = anyone.pubsub()
         events.subscribe("+switch-master")
         assert events.get_message(timeout=WAIT_S)["type"] == "subscribe"
+        member(1, username="admin", password="any").execute_command("ACL", "SETUSER", "default", "resetchannels")
         admin.sentinel_failover("cache")
         assert events.get_message(timeout=WAIT_S)["data"].startswith(f"cache 127.0.0.1 {master[1]} ")
         events.close()

@@ -174,10 +174,12 @@ def a_replaced_dump_stops_the_start_and_an_unchanged_one_does_not():
         stop_without_dump(node)
 
     DUMP.write_bytes(USERS)  # it has no checksum
+    imported = DUMP.stat().st_mtime
     assert_starts("1")
     os.utime(DUMP, (1e9, 1e9))
     assert_starts("1")
     DUMP.write_bytes(USERS.replace(b"\0011", b"\0012"))
+    os.utime(DUMP, (imported, imported))
     assert_refused()
     DUMP.write_bytes(USERS)
     node = start()

@@ -44,6 +44,21 @@ def old_elements_join_the_new_ones_of_the_same_type():
     assert user.hkeys("hash") == user.lrange("bull:jobs:wait", 0, -1) == ["new"]
 
 
+def a_key_that_was_deleted_while_it_was_absent_stays_deleted():
+    user = start()
+    deleted = "del", "unlink", "getdel", "in a transaction"
+    assert user.mset(dict.fromkeys((*deleted, "other database", "untouched"), "old")) and user.rpush("queue", "job")
+    undo = flush(user)
+    assert not user.delete("del", "queue", "never there") and not user.unlink("unlink") and not user.getdel("getdel")
+    assert user.pipeline().delete("in a transaction").incr("count").execute() == [0, 1]
+    assert not member(1, db=1).delete("other database")
+    result = undo("--merge", "--queue", "queue", "--keep")
+    assert {each["key"] for each in result["changed"] if each["change"] == "deleted since"} == {*deleted}, result
+    assert user.exists("other database", "untouched", "queue") == 3 and not user.exists(*deleted)
+    undo("--replace", "--match", "del")
+    assert user.get("del") == "old"
+
+
 def other_nodes_finish_an_interrupted_merge_and_add_nothing_twice():
     user = start(3)
     for add, take in (user.rpush, user.lpop), (user.sadd, user.spop):

@@ -7,6 +7,7 @@ TestSuite(merging, .timeout = 300);
 #define SCRIPTED(...) ISOLATED_TEST(merging, "test/cluster/merging.py", __VA_ARGS__)
 
 SCRIPTED(old_elements_join_the_new_ones_of_the_same_type)
+SCRIPTED(a_key_that_was_deleted_while_it_was_absent_stays_deleted)
 SCRIPTED(other_nodes_finish_an_interrupted_merge_and_add_nothing_twice, IS_SLOW)
 SCRIPTED(the_keys_of_a_plain_undo_are_skipped)
 SCRIPTED(the_user_decides_if_the_history_may_hide_a_plain_undo, IS_SLOW)

@@ -49,7 +49,7 @@ def an_ephemeral_node_removes_only_the_files_of_killed_ones() -> None:
     Path("other").mkdir(0o700)
     Path("other/file").touch()
     (tmp / "mailraft-ephemeral-linked").symlink_to("../other")
-    (tmp / "mailraft-ephemeral-notes-of-mine").mkdir(0o700)
+    (tmp / "mailraft-ephemeral-backup").mkdir(0o700)
     foreign = set(tmp.iterdir())
     running = start(*EPHEMERAL, "--port", str(port_of(7000)))
     assert client(7000).set("key", "first")

@@ -305,7 +305,7 @@ static void answer(unsigned how)
         reply->number = question->number;
         desk.calls.letter(desk.calls.context, reply);
     } else if (question->kind != LETTER_DIARIES_WANTED && question->kind != LETTER_CLIENTS_WANTED &&
-               question->kind != LETTER_SAVE_AWAITED) {
+               question->kind != LETTER_SAVE_AWAITED && question->kind != LETTER_REWRITE_WANTED) {
         reply = letter_new(LETTER_REPLY);
         reply->number = question->proposer.number;
         if (how % 8 == 0)

@@ -20,6 +20,7 @@ struct run {
     uint64_t file;          /* the file's running number */
     uint64_t offset;        /* of the first frame in the file */
     uint64_t bytes;         /* from there to the end of the last frame, including its padding */
+    int64_t time_us;        /* the cluster's time in the first entry of the first frame */
 };
 
 struct catalog {

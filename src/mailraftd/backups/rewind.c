@@ -118,6 +118,7 @@ static void begin_state(struct rewinding *work)
     malloc_trim(0);
     work->store = store_new(CONFIG_CACHE_BYTES_MAX, FEATURE_HIGHEST);
     store_report_changes(work->store, true);
+    store_report_absent(work->store);
     work->machine = store_machine(work->store);
     work->state = (struct rebuild){&work->machine, .head.cluster_uuid = work->identity.cluster_uuid,
                                    .may_go_on = check_memory, .context = work};

@@ -164,7 +164,7 @@ bool dump_file_record_import(const char *path, const char *data_dir, struct mail
     return dump.size == 0 || write_record(text, path, 0, data_dir, RECORD, err);
 }
 
-/* Redis writes the checksum 0 with `rdbchecksum no`. Such a dump is read only if its date has changed. */
+/* Redis writes the checksum 0 with `rdbchecksum no`. Such a dump is read, until the node has replaced it. */
 bool dump_file_was_replaced(const char *path, const char *data_dir)
 {
     char text[DUMP_FINGERPRINT_MAX], record[DISK_PATH_MAX];
@@ -176,8 +176,7 @@ bool dump_file_was_replaced(const char *path, const char *data_dir)
         struct contents last = contents_in(text);
         has_record |= last.size != 0 && strcmp(*name, RECORD) == 0;
         if (last.size == dump.size &&
-            (dump.checksum != 0 ? dump.checksum == last.checksum
-                                : dump.modified_s == last.modified_s || hash_file(path, dump.size) == last.checksum))
+            (dump.checksum != 0 ? dump.checksum : hash_file(path, dump.size)) == last.checksum)
             return false;
     }
     return has_record && dump.size != 0;

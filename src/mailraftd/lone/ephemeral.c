@@ -35,11 +35,20 @@ bool ephemeral_plan(struct config *config, struct mailraft_error *err)
     return true;
 }
 
-static bool is_own_private_dir(const char *path)
+/* Returns the path of the empty file that marks a node's directory. It repeats the directory's name, so neither a copy
+ * nor a renamed directory has it. */
+static const char *marker_of(const char *dir, char path[DISK_PATH_MAX])
 {
+    stpcpy(stpcpy(path, dir), strrchr(dir, '/'));
+    return path;
+}
+
+static bool is_from_own_node(const char *dir)
+{
+    char marker[DISK_PATH_MAX];
     struct stat status;
-    return lstat(path, &status) == 0 && S_ISDIR(status.st_mode) && status.st_uid == geteuid() &&
-           (status.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+    return lstat(dir, &status) == 0 && S_ISDIR(status.st_mode) && status.st_uid == geteuid() &&
+           access(marker_of(dir, marker), F_OK) == 0;
 }
 
 static void remove_leftovers(const char *template)
@@ -55,7 +64,7 @@ static void remove_leftovers(const char *template)
         if (strlen(names.names[i]) != strlen(TEMPLATE) - 1 || strncmp(names.names[i], PREFIX, strlen(PREFIX)) != 0)
             continue;
         memcpy(name, names.names[i], strlen(TEMPLATE));
-        if (is_own_private_dir(path))
+        if (is_from_own_node(path))
             work_dir_remove_if_unused(path, 0);
     }
     disk_names_free(&names);
@@ -63,10 +72,12 @@ static void remove_leftovers(const char *template)
 
 bool ephemeral_create(struct config *config, struct mailraft_error *err)
 {
+    char marker[DISK_PATH_MAX];
     struct mailraft_error cause;
     remove_leftovers(config->take_over.path);
     if (!work_dir_lock_new(config->take_over.path, &cause))
         return error_raise(err, &CONFIG_ERROR, "ephemeral: " ADVICE ". %s", cause.message);
+    disk_close(disk_open(marker_of(config->take_over.path, marker), DISK_CREATE, &cause));
     set_data_dir(config);
     line_print(stderr, "mailraftd: this node is ephemeral: it starts empty, and nothing will be kept after it exits");
     return true;

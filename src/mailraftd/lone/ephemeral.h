@@ -1,7 +1,7 @@
 /* ephemeral.h - the private directory of a standalone node that keeps nothing (`--ephemeral yes`).
  *
  * Place:     $TMPDIR/mailraft-ephemeral-XXXXXX replaces `dir` for the data directory and for the files of Redis. So the
- *            node neither reads nor changes the data in `dir`. conf/entrypoint.sh recognizes that name.
+ *            node neither reads nor changes the data in `dir`.
  * Order:     ephemeral_plan(), ephemeral_create() in the process that runs the node, and ephemeral_remove().
  * Errors:    CONFIG_ERROR. */
 #ifndef MAILRAFTD_EPHEMERAL_H

@@ -359,7 +359,8 @@ static void cut_log(struct server *server)
     struct compaction *compaction = &server->compaction;
     raft_index durable_index = server->raft_log.durable_index; /* behind it, the files may hold replaced entries */
     raft_index index = compaction->status.index < durable_index ? compaction->status.index : durable_index;
-    uint64_t file = first_needed_file(server, unneeded(server, index));
+    index = unneeded(server, index);
+    uint64_t file = MAX(first_needed_file(server, index), rewrite_first_kept(server, index));
     bool keeps_remnant = healing_keeps_remnant(server);
     compaction->cut_us = server->now_us + CUT_US;
     if (file <= compaction->first_file || keeps_remnant)
@@ -407,8 +408,11 @@ void compaction_go_on(struct server *server)
     if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->digests.parted)
         return;
     spare_room(server);
+    rewrite_go_on(server, MAX(place(server), 0));
     if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)
         cut_log(server);
+    if (rewrite_needs_snapshot(server))
+        begin_snapshot(server);
     if (compaction->due_index == 0 && (is_due(server) || is_old(server)))
         compaction->due_index = server->raft_log.durable_index;
     if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&

@@ -21,7 +21,8 @@
  * What goes: whole files of the log, if a durable snapshot holds all their entries. The newest log_keep_bytes stay, so
  *            that a follower that was away for a short time needs no snapshot. The entries for a follower that
  *            catches up with a snapshot stay, too (install.h), while they are at most twice as large as the state,
- *            or their files eight times snapshot_log_bytes. That comes on top of the bound.
+ *            or their files eight times snapshot_log_bytes. That comes on top of the bound. Old files go although
+ *            they are among the newest log_keep_bytes (rewrite.h).
  * Room:      the log leaves room on the disk for the next snapshot. As the disk's surplus (storage/file_maker.h) runs
  *            out, a snapshot is due as soon as it would free one file, and less log stays for followers.
  * Threads:   the server's thread only. */
@@ -53,7 +54,8 @@ struct compaction {
     int64_t failed_us;             /* when a snapshot was last given up; 0: never */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */
-    uint64_t first_file;           /* all files of the log before this one were removed */
+    uint64_t first_file;           /* the log reader was told to remove all files of the log before this one ... */
+    uint64_t removed_file;         /* ... and has removed those before this one */
     uint64_t last_file;            /* the file with the newest frame that is not discarded; 0: not known */
     struct history_status history; /* as the archivist has reported it last */
 };

@@ -8,7 +8,6 @@
  * line such as "+@all -migrate" can be taken over. Any other unknown name is refused, because it may be a typo. */
 static const char *const LEFT_OUT[] = {
     "acl|load",
-    "bgrewriteaof",
     "client|pause",
     "client|unpause",
     "cluster|addslots",

@@ -203,6 +203,8 @@ const struct command COMMANDS[] = {
     {"auth", -2, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_NO_AUTH | CMD_ALLOW_BUSY | CMD_ALWAYS_OPEN | CMD_HAS_EFFECT,
      NO_KEYS, ACL_CONNECTION,
      .run = run_auth},
+    {"bgrewriteaof", 1, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_ASYNC_LOADING | CMD_HAS_EFFECT, NO_KEYS, 0,
+     .run = run_bgrewriteaof},
     {"bgsave", -1, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_ASYNC_LOADING | CMD_HAS_EFFECT, NO_KEYS, 0, .run = run_bgsave},
     {"client", -2, 0, NO_KEYS, 0, .subcommands = CLIENT_SUBCOMMANDS},
     {"cluster", -2, 0, NO_KEYS, 0, .subcommands = CLUSTER_SUBCOMMANDS},

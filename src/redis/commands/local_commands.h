@@ -64,7 +64,8 @@ local_command run_sentinel_failover, run_raft_add, run_raft_cancel, run_raft_mem
     run_raft_help, run_raft_transfer, run_raft_why;
 
 /* saving.c: snapshots */
-local_command run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch, run_replconf, run_sync;
+local_command run_bgrewriteaof, run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch, run_replconf,
+    run_sync;
 
 /* sentinel.c: SENTINEL */
 local_command run_sentinel_ckquorum, run_sentinel_get_master_addr_by_name, run_sentinel_master, run_sentinel_masters,

@@ -1,5 +1,5 @@
-/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in snapshot/ of
- * its data folder. At a lone node, BGSAVE and SAVE go through the dumper, which also writes the dump.
+/* saving.c - BGSAVE, SAVE, LASTSAVE, BGREWRITEAOF, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in
+ * snapshot/ of its data folder. At a lone node, BGSAVE and SAVE go through the dumper, which also writes the dump.
  *
  * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
  * else has to wait.
@@ -152,6 +152,19 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
         look_again(session);
 }
 
+static void begin_rewrite(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    if (session->sessions->status.rewrite.is_asked) {
+        reply_put_error(session_reply(session), "ERR Background append only file rewriting already in progress");
+        return;
+    }
+    struct letter *letter = letter_new(LETTER_REWRITE_WANTED);
+    letter->index = session->saving.index;
+    letter_list_add(&session->sessions->letters, letter);
+    reply_put_simple(session_reply(session), "Background append only file rewriting started");
+}
+
 /* bytes: the leader's answer to STORE_VERSIONS, which names the last entry that it had applied (keyspace_watched). */
 static void take_read_index(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
@@ -163,7 +176,7 @@ static void take_read_index(struct session *session, void *context, const uint8_
     }
     raft_index index = has_index ? bytes_get_u64(bytes) >> 1 : 0;
     session->saving.index = index > session->outcomes.last_index ? index : session->outcomes.last_index;
-    session_ask_status(session, begin, NULL, NULL);
+    session_ask_status(session, session->saving.kind == SAVE_REWRITE ? begin_rewrite : begin, NULL, NULL);
 }
 
 static void ask_read_index(struct session *session)
@@ -182,6 +195,12 @@ static void ask_read_index(struct session *session)
 static void take_turn_of_bgsave(struct session *session)
 {
     session->saving.kind = SAVE_BACKGROUND;
+    ask_read_index(session);
+}
+
+static void take_turn_of_rewrite(struct session *session)
+{
+    session->saving.kind = SAVE_REWRITE;
     ask_read_index(session);
 }
 
@@ -204,14 +223,20 @@ static void take_turn_of_backup_with_progress(struct session *session)
     session->saving.shows_progress = true;
 }
 
-/* Accepts SCHEDULE, and ignores it. In Redis, the snapshot then waits until the log has been rewritten, which never
- * happens here. */
+/* Accepts SCHEDULE, and ignores it. In Redis, the snapshot then waits until the log has been rewritten, which is not
+ * necessary here. */
 void run_bgsave(struct session *session, const struct text *arguments, size_t count)
 {
     if (count > 2 || (count == 2 && !text_is(arguments[1], "schedule")))
         reply_put_error(session_reply(session), "ERR syntax error");
     else
         session_await_turn(session, take_turn_of_bgsave);
+}
+
+void run_bgrewriteaof(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_await_turn(session, take_turn_of_rewrite);
 }
 
 void run_save(struct session *session, const struct text *arguments, size_t count)

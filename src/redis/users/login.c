@@ -280,7 +280,7 @@ static void follow(struct session *session, const struct account *changed)
     session->followed_revision = changed->revision;
     if (session->login->account == changed)
         follow_present_user(session);
-    if (!keeps_rights(session, changed))
+    if (!(session->must_log_in && session->is_sentinel) && !keeps_rights(session, changed)) /* see anonymous_sentinel */
         disconnect(session, "its user has lost a right that it uses");
 }
 

@@ -35,7 +35,7 @@ void store_del(struct store_call *call)
     for (size_t i = 0; i < call->count; i++) {
         if (i % MAILRAFT_PREFETCH_MAX == 0 && i + 1 < call->count)
             prefetch_names(call->keyspace, call->arguments + i, call->count - i);
-        removed += store_remove(call, call->arguments[i]);
+        removed += store_delete(call, call->arguments[i]);
         waiters_see_deletion(call, call->arguments[i]);
     }
     reply_put_integer(call->out, removed);

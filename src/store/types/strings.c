@@ -271,7 +271,7 @@ void store_getdel(struct store_call *call)
     if (!read_string(call, &key) || !may_take(call, key))
         return;
     store_put_value(call, key);
-    store_remove(call, call->arguments[0]);
+    store_delete(call, call->arguments[0]);
 }
 
 /* Removes the key if that is wanted, and answers how many keys were removed. */

@@ -51,8 +51,8 @@ static void begin(void)
 
 static void end(void)
 {
-    unlink("link");
-    unlink("file");
+    unlink("link.seg");
+    unlink("file.seg");
     cr_assert_eq(rmdir(folder), 0);
 }
 
@@ -88,33 +88,44 @@ static int64_t final_size_of(int fd)
 
 Test(trash, a_file_that_is_removed_or_replaced_is_shortened)
 {
-    int removed = make_file("removed", SMALL_BYTES), replaced = make_file("file", SMALL_BYTES);
-    int renamed = make_file("new", SMALL_BYTES);
-    cr_assert(disk_unlink("removed", &err) && disk_rename("new", "file", &err));
+    int removed = make_file("removed.seg", SMALL_BYTES), replaced = make_file("file.seg", SMALL_BYTES);
+    int renamed = make_file("new.seg", SMALL_BYTES);
+    cr_assert(disk_unlink("removed.seg", &err) && disk_rename("new.seg", "file.seg", &err));
     cr_assert_eq(final_size_of(removed), is_used ? 2 * MIB : SMALL_BYTES);
     cr_assert_eq(final_size_of(replaced), is_used ? 2 * MIB : SMALL_BYTES);
     cr_assert_eq(final_size_of(renamed), SMALL_BYTES);
 }
 
+/* Like a bind mount, the descriptor of make_file() does not show that somebody still wants the file. */
+Test(trash, a_snapshot_or_dump_stays_whole)
+{
+    int snapshot = make_file("1.snap", SMALL_BYTES), dump = make_file("dump.rdb", SMALL_BYTES);
+    close(make_file("new.seg", SMALL_BYTES));
+    cr_assert(disk_unlink("1.snap", &err) && disk_rename("new.seg", "dump.rdb", &err));
+    cr_assert_eq(final_size_of(snapshot), SMALL_BYTES);
+    cr_assert_eq(final_size_of(dump), SMALL_BYTES);
+    cr_assert(disk_unlink("dump.rdb", &err));
+}
+
 Test(trash, a_file_that_still_has_a_name_stays_whole)
 {
-    int fd = make_file("file", SMALL_BYTES);
-    cr_assert_eq(link("file", "link"), 0);
-    cr_assert(disk_rename("link", "file", &err), "two names of one file, so nothing happens");
-    cr_assert_not(disk_rename("missing", "file", &err));
-    cr_assert(disk_unlink("file", &err));
-    cr_assert_eq(symlink("link", "file"), 0);
-    cr_assert(disk_unlink("file", &err));
+    int fd = make_file("file.seg", SMALL_BYTES);
+    cr_assert_eq(link("file.seg", "link.seg"), 0);
+    cr_assert(disk_rename("link.seg", "file.seg", &err), "two names of one file, so nothing happens");
+    cr_assert_not(disk_rename("missing", "file.seg", &err));
+    cr_assert(disk_unlink("file.seg", &err));
+    cr_assert_eq(symlink("link.seg", "file.seg"), 0);
+    cr_assert(disk_unlink("file.seg", &err));
     cr_assert_eq(final_size_of(fd), SMALL_BYTES);
 }
 
 Test(trash, a_file_that_is_open_or_mapped_stays_whole)
 {
-    int read = make_file("read", SMALL_BYTES), mapped = make_file("mapped", SMALL_BYTES);
-    int reader = open("read", O_RDONLY | O_CLOEXEC), mapper = open("mapped", O_RDONLY | O_CLOEXEC);
+    int read = make_file("read.seg", SMALL_BYTES), mapped = make_file("mapped.seg", SMALL_BYTES);
+    int reader = open("read.seg", O_RDONLY | O_CLOEXEC), mapper = open("mapped.seg", O_RDONLY | O_CLOEXEC);
     cr_assert_neq(mmap(NULL, SMALL_BYTES, PROT_READ, MAP_SHARED, mapper, 0), MAP_FAILED);
     close(mapper);
-    cr_assert(disk_unlink("read", &err) && disk_unlink("mapped", &err));
+    cr_assert(disk_unlink("read.seg", &err) && disk_unlink("mapped.seg", &err));
     cr_assert_eq(final_size_of(read), SMALL_BYTES);
     cr_assert_eq(final_size_of(mapped), SMALL_BYTES);
     close(reader);
@@ -123,17 +134,17 @@ Test(trash, a_file_that_is_open_or_mapped_stays_whole)
 Test(trash, a_file_whose_folder_cannot_be_synced_stays_whole)
 {
     cr_assert_eq(mkdir("gone", 0700), 0);
-    int fd = make_file("gone/file", SMALL_BYTES), held = trash_open("gone/file");
-    cr_assert(unlink("gone/file") == 0 && rmdir("gone") == 0);
-    trash_put(held, "gone/file");
+    int fd = make_file("gone/file.seg", SMALL_BYTES), held = trash_open("gone/file.seg");
+    cr_assert(unlink("gone/file.seg") == 0 && rmdir("gone") == 0);
+    trash_put(held, "gone/file.seg");
     cr_assert_eq(final_size_of(fd), SMALL_BYTES);
 }
 
 Test(trash, a_late_reader_ends_the_shortening_and_not_the_process)
 {
     char path[40];
-    int fd = make_file("file", large_bytes);
-    cr_assert(disk_unlink("file", &err));
+    int fd = make_file("file.seg", large_bytes);
+    cr_assert(disk_unlink("file.seg", &err));
     await_held_below(large_bytes);
     snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
     int reader = open(path, O_RDONLY | O_CLOEXEC);
@@ -145,17 +156,17 @@ Test(trash, a_late_reader_ends_the_shortening_and_not_the_process)
 
 Test(trash, nothing_is_held_that_would_make_the_disk_tight)
 {
-    int fd = make_file("file", 4 * large_bytes);
-    cr_assert(disk_unlink("file", &err));
+    int fd = make_file("file.seg", 4 * large_bytes);
+    cr_assert(disk_unlink("file.seg", &err));
     cr_assert_eq(trash_bytes("."), 0u);
     cr_assert_eq(size_of(fd), 4 * large_bytes);
 }
 
 Test(trash, nothing_is_held_in_a_directory_whose_project_quota_is_nearly_used_up)
 {
-    int fd = make_file("file", large_bytes);
+    int fd = make_file("file.seg", large_bytes);
     free_blocks = 1000; /* as on XFS, fstatfs() of the file still reports the whole disk */
-    cr_assert(disk_unlink("file", &err));
+    cr_assert(disk_unlink("file.seg", &err));
     cr_assert_eq(trash_bytes("."), 0u);
     cr_assert_eq(size_of(fd), large_bytes);
 }
@@ -164,15 +175,15 @@ Test(trash, what_is_held_counts_as_free_and_goes_when_a_call_fails_for_its_sake)
 {
     struct rlimit files;
     int64_t free_bytes = (int64_t)disk_space(".");
-    close(make_file("file", large_bytes));
-    cr_assert(disk_unlink("file", &err));
+    close(make_file("file.seg", large_bytes));
+    cr_assert(disk_unlink("file.seg", &err));
     cr_assert(!is_used || (int64_t)disk_space(".") > free_bytes + large_bytes / 2);
     await_held_below(large_bytes);
     int lowest_free = dup(0);
     close(lowest_free);
     cr_assert_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)lowest_free, files.rlim_max}), 0);
-    struct disk_file *file = disk_open("file", DISK_CREATE, &err);
+    struct disk_file *file = disk_open("file.seg", DISK_CREATE, &err);
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &files), 0);
     cr_assert_eq(file != NULL, is_used, "%s", err.message);
     cr_assert_eq(trash_bytes("."), 0u);

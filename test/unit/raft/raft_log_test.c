@@ -105,7 +105,7 @@ static struct storage_opened *opened_with_tail(void)
     for (raft_index i = 21; i <= 100; i++)
         batch_add(opened->tail, make(ENTRY_COMMAND, i, i <= 50 ? 3 : 4));
     for (raft_index i = 1; i <= 100; i += 10)
-        catalog_add(&opened->catalog, &(struct run){i, i + 9, 1, 8192 + 512 * i, 512});
+        catalog_add(&opened->catalog, &(struct run){i, i + 9, 1, 8192 + 512 * i, 512, 0});
     opened->configs = memory_new(sizeof *opened->configs);
     opened->configs[0] = make(ENTRY_CONFIG, 1, 3);
     opened->config_count = 1;

@@ -1,0 +1,71 @@
+"""erasing.py TEST - deleted data leaves the disks by the steps of the manual. It is run as lone.py is."""
+import json
+import signal
+from pathlib import Path
+
+from lib.daemon import client, error_of, main, start, stop
+from lib.nodes import configure, member, run_nodes
+from processes import end, nodes, wait_for
+
+SECRET = "jane.doe-7c1f@example.com"
+
+
+def holders(pattern):
+    def holds(path):
+        try:
+            return SECRET.encode() in path.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+
+    return [path for path in Path().glob(f"{pattern}/**/*") if holds(path)]
+
+
+def rewrite(user):
+    count = user.info("persistence")["aof_rewrites"]
+    assert user.bgrewriteaof() and user.info("persistence")["aof_rewrites"] == count + 1
+    wait_for("the rewrite", lambda: user.info("persistence")["aof_rewrite_in_progress"] == 0)
+    assert user.info("persistence")["aof_last_bgrewrite_status"] == "ok"
+
+
+def write_and_delete(user):
+    assert user.set("kept", "value") and user.mset({"a": SECRET, "b": SECRET, "c": SECRET, SECRET: 1})
+    assert user.rpush("queue:jobs", SECRET, SECRET) and user.hset("hash", SECRET, 1) and user.save()
+    assert user.getdel("a") == user.set("b", "new", get=True) == user.rpop("queue:jobs") == SECRET
+    assert user.delete("c", "hash", "queue:jobs", SECRET) == 4
+
+
+def three_nodes_erase_a_record_while_they_serve():
+    configure(3, history_ms=86400000, max_memory_bytes="16mb")
+    run_nodes(1, 2, 3)
+    write_and_delete(member(2))
+    for id in nodes:
+        rewrite(member(id))
+        found = holders(f"data{id}")
+        assert found and all("history" in path.parts for path in found), found
+    for id in 1, 2, 3:
+        Path(f"{id}.json").write_text(json.dumps(json.loads(Path(f"{id}.json").read_text()) | {"history_ms": 0}))
+        assert end(nodes[id], signal.SIGTERM) == 0 and member(id % 3 + 1).incr("writes") == id
+        run_nodes(id)
+    wait_for("the end of the history", lambda: not holders("data?"))
+    assert all(member(id).mget("kept", "b", "writes") == ["value", "new", "3"] for id in nodes)
+
+
+def a_standalone_node_without_history_erases_a_record_and_restarts():
+    node = start("--history-ms", "0")
+    user = client()
+    write_and_delete(user)
+    assert holders("mailraft-data/log") and holders("mailraft-data/snapshot")
+    first, second = user.pipeline(transaction=False).bgrewriteaof().bgrewriteaof().execute(raise_on_error=False)
+    assert first is True and "already in progress" in str(second)
+    wait_for("the rewrite", lambda: user.info("persistence")["aof_rewrite_in_progress"] == 0)
+    assert not holders("mailraft-data")
+    rewrite(user)
+    assert "wrong number" in error_of(user, "BGREWRITEAOF", "now") and user.save()
+    assert not holders(".")
+    end(node)
+    node = start()
+    assert client().get("kept") == "value"
+    stop(node)
+
+
+main(globals())
