@@ -218,9 +218,9 @@ struct letter {
         struct {
             struct data_id data_id; /* of the folder that the file is for */
             size_t entry_bytes;     /* an entry of this size must fit into the file */
-            uint64_t least_bytes;   /* these three: as in struct file_needs */
+            uint64_t least_bytes;   /* these four: as in struct file_needs */
             size_t waiting_bytes;
-            bool is_last_resort;
+            bool is_last_resort, is_quiet;
             uint64_t spare_bytes; /* of the disk, for the next snapshot; also in a LETTER_SPARE */
             bool is_aligned;      /* the file is for aligned frames */
         };

@@ -15,7 +15,6 @@
 #define SAMPLES               128 /* about this many blocks of a segment are read to estimate its padding */
 #define DISCOUNTED_MAX        8   /* segments; so the limits still hold roughly if repacking fails */
 #define DISCOUNTED_PINNED_MAX 32
-#define SKEW_US               (INT64_C(12) * 3600 * 1000000)
 #define THINNING_US           60000000 /* the archivist has judged a retired snapshot after this time */
 
 /* Returns the folder that has log/ and snapshot/ in it. */
@@ -352,8 +351,7 @@ static size_t next_unpinned(const struct archive_files *files, size_t position)
     return position;
 }
 
-/* Returns whether the snapshot at this position was begun more than age_us ago. On an idle node, each backup renews
- * that date, so the time of the last entry counts too. It comes from the leader's clock, which gets a margin. */
+/* Returns whether the snapshot at this position was begun more than age_us ago. */
 static bool is_older(const struct archive *archive, size_t position, int64_t age_us)
 {
     struct mailraft_error ignored;
@@ -362,8 +360,7 @@ static bool is_older(const struct archive *archive, size_t position, int64_t age
         return false;
     bool is_read = archive_read_head(archive, archive->snapshots.list[position], &head, &ignored);
     snapshot_fini(&head);
-    int64_t limit_us = clock_wall_us() - age_us;
-    return is_read && (head.written_us < limit_us || head.time_us + head.wall_offset_us + SKEW_US < limit_us);
+    return is_read && head.written_us < clock_wall_us() - age_us;
 }
 
 /* Lets the newest retired snapshots count as if the archivist had removed them already, if hardly any log lies before
@@ -413,6 +410,15 @@ static void share_room(struct trimming *work)
     work->exempt_bytes = archive_limit_pins(work->archive, work->limits, (space - MIN(space, work->needed_bytes)) / 2);
 }
 
+/* Returns whether the snapshot at this position has been the newest one for the archive's age, whatever its date. */
+static bool has_stayed(const struct trimming *work, size_t position)
+{
+    const struct archive_files *snapshots = &work->archive->snapshots;
+    const struct first_sight *sight = work->limits.first_sight;
+    return sight != NULL && position < snapshots->count && snapshots->list[position].number == sight->index &&
+           sight->seen_us < clock_now_us() - work->limits.age_us;
+}
+
 /* Removes files that have no pin. Each is only needed for the moments before a certain snapshot, its successor. */
 static void remove_oldest(struct trimming *work)
 {
@@ -424,7 +430,8 @@ static void remove_oldest(struct trimming *work)
         bool is_segment = segment < segments->count &&
                           (!has_base || archive_is_passed(archive, segment, snapshots->list[snapshot].number));
         size_t successor = !has_base ? snapshots->count - 1 : is_segment ? snapshot : snapshot + 1;
-        bool is_wanted = work->limits.age_us > 0 && !is_older(archive, successor, work->limits.age_us);
+        bool is_wanted = work->limits.age_us > 0 && !is_older(archive, successor, work->limits.age_us) &&
+                         !has_stayed(work, successor);
         if (is_wanted && fits(work))
             break;
         struct archive_file file = is_segment ? segments->list[segment++] : snapshots->list[snapshot++];
@@ -443,6 +450,9 @@ static bool trim(const struct archive *archive, struct archive_limits limits, ui
     struct trimming work = {archive, limits, needed_bytes,
                             .bytes =
                                 archive_retired_bytes(archive, snapshots) + archive_retired_bytes(archive, segments)};
+    raft_index newest = snapshots->count > 0 ? snapshots->list[snapshots->count - 1].number : 0;
+    if (limits.first_sight != NULL && limits.first_sight->index != newest)
+        *limits.first_sight = (struct first_sight){newest, clock_now_us()};
     if (limits.age_us > 0)
         archive_mark_pinned(archive, limits.age_us);
     if (limits.age_us > 0 && !fits(&work))

@@ -25,11 +25,19 @@
 #define ARCHIVE_NAME         "history"
 #define ARCHIVE_MARGIN_BYTES (1024 * 1024) /* of the disk, which the archive leaves to the node's small files */
 
+/* When trimming first saw the newest snapshot. On an idle node, each backup writes that snapshot again with a new date,
+ * so by its date the files before it would never become old. */
+struct first_sight {
+    raft_index index;
+    int64_t seen_us; /* clock_now_us() */
+};
+
 struct archive_limits {
     int64_t age_us; /* files that only hold older moments are removed; 0: there is no archive */
     uint64_t bytes; /* of all retired files */
     const struct machine_pins *machine_pins; /* for the file maker; see raft/settings.h */
     bool is_soft;                            /* the first three pins do not count against `bytes` */
+    struct first_sight *first_sight;         /* the trimming thread's own; may be NULL */
 };
 
 /* Makes the folders if the limits ask for an archive. Returns whether they exist, and so need trimming. */

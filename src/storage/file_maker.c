@@ -25,6 +25,7 @@ struct file_maker {
 
     /* Only its own thread uses the rest. */
     bool has_archive;
+    struct first_sight first_sight;
     raft_index pinned_index;
     uint64_t needed_bytes; /* of free space, for the last segment that was asked for */
     uint64_t spare_bytes;  /* the next snapshot's part of needed_bytes */
@@ -84,7 +85,7 @@ static bool make_segment(struct file_maker *maker, struct segment_header *header
 static uint64_t size_for(const struct file_maker *maker, const struct letter *request)
 {
     uint64_t share = space_beyond(maker, request->spare_bytes) / SEGMENT_SHARE;
-    uint64_t most = MAX(share, MAX(request->least_bytes, SEGMENT_FIRST_BYTES));
+    uint64_t most = MAX(request->is_quiet ? 0 : share, MAX(request->least_bytes, SEGMENT_FIRST_BYTES));
     uint64_t size = segment_size(request->number, MIN(maker->segment_bytes, most), request->entry_bytes);
     if (maker->archive.age_us == 0 || maker->archive.is_soft || share < size)
         return size; /* on a disk that fills, the last segment must have room for any entry */
@@ -148,6 +149,7 @@ struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes
     snprintf(maker->data_dir, sizeof maker->data_dir, "%s", data_dir);
     maker->segment_bytes = segment_bytes;
     maker->archive = archive;
+    maker->archive.first_sight = &maker->first_sight;
     maker->pile = pile_new();
     maker->answers = answers;
     if (thread_start(&maker->thread, "file maker", file_maker_main, maker, err))
@@ -167,6 +169,7 @@ void file_maker_make(struct file_maker *maker, const struct segment_header *head
     letter->waiting_bytes = needs.waiting_bytes;
     letter->spare_bytes = needs.spare_bytes;
     letter->is_last_resort = needs.is_last_resort;
+    letter->is_quiet = needs.is_quiet;
     maker->is_late = false;
     pile_put(maker->pile, LANE_CONTROL, letter);
 }

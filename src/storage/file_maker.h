@@ -40,6 +40,7 @@ struct file_needs {
     uint64_t spare_bytes; /* of the disk, which must be left for the next snapshot */
     bool is_last_resort;  /* no space has to be left for a second segment */
     size_t waiting_bytes; /* of the last entry that did not fit; replaces entry_bytes for a small archive */
+    bool is_quiet;        /* the log does not fill its segments, so the smallest size will do */
 };
 
 /* Asks for a segment with the number, data id and version of this header. */

@@ -53,6 +53,7 @@ struct scribe {
     uint64_t surplus_bytes; /* from the file maker's last answer; UINT64_MAX: unknown */
     bool is_last_resort;    /* needs_last_resort() held for the last segment that was asked for, ... */
     bool has_used_margin;   /* ... and for the last one that was made */
+    bool is_quiet;          /* the last segment was left before it was full, or the present one was made small */
     struct folder folder;
     struct appender appender;
     struct end_mark_file end_mark;
@@ -153,13 +154,17 @@ static bool must_wait(const struct scribe *scribe, const struct letter *request)
 
 /* ---- The next segment ---- */
 
+static bool is_small(const struct scribe *scribe)
+{
+    const struct segment_header *header = &scribe->appender.tail.header;
+    return header->size < segment_size(header->number, scribe->settings.segment_bytes, 0);
+}
+
 /* One or two large entries can fill a segment that was made small for lack of space. Clients could then not even delete
  * anything. So the log moves on to another such segment at once, and the room stays short. */
 static bool needs_last_resort(const struct scribe *scribe)
 {
-    const struct segment_header *header = &scribe->appender.tail.header;
-    return scribe->next_file == NEXT_FILE_FAILED && scribe->room == MAILRAFT_ROOM_LAST &&
-           header->size < segment_size(header->number, scribe->settings.segment_bytes, 0);
+    return scribe->next_file == NEXT_FILE_FAILED && scribe->room == MAILRAFT_ROOM_LAST && is_small(scribe);
 }
 
 /* Asks the file maker for the next segment. Must not be called again before the answer has come. Otherwise the second
@@ -176,7 +181,8 @@ static void make_next_file(struct scribe *scribe)
     scribe->is_next_aligned = next.is_aligned;
     file_maker_make(scribe->maker, &next,
                     (struct file_needs){scribe->entry_bytes_max, scribe->settings.segment_bytes_min,
-                                        scribe->spare_bytes, scribe->is_last_resort, scribe->waiting_bytes});
+                                        scribe->spare_bytes, scribe->is_last_resort, scribe->waiting_bytes,
+                                        scribe->is_quiet});
     scribe->waiting_bytes = 0;
 }
 
@@ -367,6 +373,7 @@ static bool open_storage(struct scribe *scribe, struct mailraft_error *err)
         return false;
     }
     answer(scribe, letter);
+    scribe->is_quiet = is_small(scribe);
     if (scribe->appender.tail.has_next)
         scribe->next_file = NEXT_FILE_MADE;
     else
@@ -485,6 +492,7 @@ static bool write_gathered(struct scribe *scribe, struct mailraft_error *err)
             return false;
         struct entry *const *rest = entries->list + gathered->written;
         size_t count = appender_count_fitting(&scribe->appender, rest, entries->count - gathered->written);
+        scribe->is_quiet &= count > 0;
         if (count == 0)
             scribe->waiting_bytes = (*rest)->size;
         if (count == 0 && (*rest)->size > scribe->entry_bytes_max)
@@ -527,6 +535,7 @@ static bool leave_file(struct scribe *scribe, struct mailraft_error *err)
 {
     const struct tail *tail = &scribe->appender.tail;
     bool has_room = scribe->room == MAILRAFT_ROOM_ENOUGH && scribe->gathered.entries == NULL;
+    scribe->is_quiet = true;
     if (has_room && tail->has_entries && !begin_next_file(scribe, err))
         return false;
     if (has_room && tail->has_entries) {

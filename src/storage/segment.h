@@ -2,7 +2,7 @@
  *
  * Segment:   one file of the log, such as DATA_DIR/log/00000001.seg. The number in the name counts up from 1. The first
  *            segment has 4 MiB, and each later one has twice the size of the one before, up to the setting
- *            segment_bytes. On a nearly full disk, they are smaller (file_maker.h).
+ *            segment_bytes. On a nearly full disk or a quiet node, they are smaller (file_maker.h).
  *            A segment is filled with zeros and synced before it gets its name. So its size and its
  *            place on the disk are settled, and a later sync only has to store the bytes that were written.
  *            If the segment is late (file_maker.h), its rest is only reserved. That reads as zeros, too.

@@ -59,13 +59,24 @@ def a_standalone_node_without_history_erases_a_record_and_restarts():
     assert first is True and "already in progress" in str(second)
     wait_for("the rewrite", lambda: user.info("persistence")["aof_rewrite_in_progress"] == 0)
     assert not holders("mailraft-data")
-    rewrite(user)
+    for _ in range(5):
+        assert user.incr("writes")
+        rewrite(user)
+    assert sum(path.stat().st_size for path in Path("mailraft-data/log").glob("*.seg")) < 40 << 20
     assert "wrong number" in error_of(user, "BGREWRITEAOF", "now") and user.save()
     assert not holders(".")
     end(node)
     node = start()
     assert client().get("kept") == "value"
     stop(node)
+
+
+def backups_of_an_idle_node_do_not_keep_its_history_young():
+    start("--history-ms", "2000", "--save", "")
+    write_and_delete(client())
+    rewrite(client())
+    assert holders("mailraft-data/history")
+    wait_for("the end of the history", lambda: client().save() and not holders("mailraft-data"))
 
 
 main(globals())

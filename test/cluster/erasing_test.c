@@ -7,4 +7,5 @@ TestSuite(erasing, .timeout = 300);
 #define SCRIPTED(...) ISOLATED_TEST(erasing, "test/cluster/erasing.py", __VA_ARGS__)
 
 SCRIPTED(three_nodes_erase_a_record_while_they_serve, IS_SLOW)
+SCRIPTED(backups_of_an_idle_node_do_not_keep_its_history_young, IS_SLOW)
 SCRIPTED(a_standalone_node_without_history_erases_a_record_and_restarts)
