@@ -10,7 +10,7 @@
 #define ROOM_MIN   64            /* bytes */
 #define ROOM_LARGE (1024 * 1024) /* from this size on, a buffer grows by an eighth instead of doubling */
 
-void mailraft_buffer_put(struct mailraft_buffer *buffer, const void *bytes, size_t size)
+void buffer_reserve(struct mailraft_buffer *buffer, size_t size)
 {
     assert(size <= SIZE_MAX / 2 - buffer->size);
     if (buffer->size + size > buffer->room) {
@@ -20,6 +20,11 @@ void mailraft_buffer_put(struct mailraft_buffer *buffer, const void *bytes, size
         buffer->bytes = memory_resize(buffer->bytes, room);
         buffer->room = room;
     }
+}
+
+void mailraft_buffer_put(struct mailraft_buffer *buffer, const void *bytes, size_t size)
+{
+    buffer_reserve(buffer, size);
     if (size > 0)
         memcpy(buffer->bytes + buffer->size, bytes, size);
     buffer->size += size;

@@ -6,7 +6,8 @@
 
 #include "mailraft/buffer.h"
 
-void buffer_fini(struct mailraft_buffer *buffer);  /* frees the bytes; the buffer is empty and can be used again */
+void buffer_fini(struct mailraft_buffer *buffer); /* frees the bytes; the buffer is empty and can be used again */
+void buffer_reserve(struct mailraft_buffer *buffer, size_t size); /* makes room for this many more bytes */
 void buffer_clear(struct mailraft_buffer *buffer); /* empties the buffer, but keeps its memory for what comes next */
 
 /* Both append a number in the byte order of bytes.h. */

@@ -2,8 +2,7 @@
 
 #include "resp/number.h"
 
-/* A collection is hashed before it grows beyond one of these. Both belong to the feature level. */
-#define SMALL_COUNT_MAX 128
+/* A collection is hashed before it grows beyond this or COLLECTION_SMALL_MAX. Both belong to the feature level. */
 #define SMALL_BYTES_MAX (20 * 1024)
 
 const char *const TYPE_NAMES[TYPE_COUNT] = {"string", "list", "set", "hash", "zset", "stream"};
@@ -139,24 +138,24 @@ static size_t rank_in_set(const struct tree *set, struct text name)
     return rank;
 }
 
-static bool stays_small(const struct collection *collection, struct item member)
+bool collection_stays_small(const struct collection *collection, struct item member, bool is_new)
 {
     return collection->items.tally.bytes + member.name.size + member.value.size <= SMALL_BYTES_MAX &&
-           (collection_count(collection) < SMALL_COUNT_MAX || collection_find(collection, member.name, NULL));
+           (collection_count(collection) < COLLECTION_SMALL_MAX || !is_new);
 }
 
 bool collection_put(struct collection *collection, struct item member)
 {
-    bool was_hashed = collection_by_hash(collection) != NULL,
-         is_hashed = was_hashed || !stays_small(collection, member);
+    size_t rank = 0;
+    bool was_hashed = collection_by_hash(collection) != NULL;
+    bool found = !was_hashed && tree_search(&collection->items, member.name, &rank);
+    bool is_hashed = was_hashed || !collection_stays_small(collection, member, !found);
     if (is_hashed && !was_hashed && collection->type == TYPE_ZSET)
         lengthen_heads(collection);
     if (is_hashed && !was_hashed)
         hash_all(collection);
     if (is_hashed)
         return collection->type == TYPE_ZSET ? put_scored(collection, member) : put_hashed(collection, member);
-    size_t rank = collection_count(collection);
-    bool found = collection_find(collection, member.name, &rank);
     if (collection->type != TYPE_ZSET) {
         if (!found && collection->type == TYPE_SET)
             rank = rank_in_set(&collection->items, member.name);

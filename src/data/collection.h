@@ -17,6 +17,8 @@
 
 #include "data/tree.h"
 
+#define COLLECTION_SMALL_MAX 128 /* members */
+
 /* These numbers are written to snapshots. */
 enum value_type { TYPE_STRING, TYPE_LIST, TYPE_SET, TYPE_HASH, TYPE_ZSET, TYPE_STREAM, TYPE_COUNT };
 
@@ -49,6 +51,9 @@ bool collection_find_score(const struct collection *zset, struct text name, doub
 /* Adds a member, or replaces the one of that name. Returns whether it is new. Its order counts only in a sorted set.
  * Its bytes must not be borrowed from this collection, but may be from a copy. */
 bool collection_put(struct collection *collection, struct item member);
+
+/* Returns whether collection_put() would leave a small collection small. Looks only at its tally. */
+bool collection_stays_small(const struct collection *collection, struct item member, bool is_new);
 
 bool collection_remove(struct collection *collection, struct text name); /* false: it was absent */
 size_t collection_remove_all(struct collection *collection, const struct text *names, size_t count); /* how many */

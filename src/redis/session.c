@@ -149,7 +149,9 @@ static bool may_pass_on(struct session *session)
 static void pass_on(struct session *session, const struct command *command, const struct text *arguments, size_t count)
 {
     finish_function *finish = local_counts_finish_of(session, command->op);
-    session_ask_store(session, command->op, arguments, count, finish, NULL, NULL);
+    enum store_op op = command_cheapest_op(command, arguments, count);
+    session_ask_store(session, op, arguments, count, finish, NULL, NULL);
+    session->current->only_reads |= op != command->op;
     session->current->is_plain = finish == NULL;
     session->current->is_fast = (command->flags & CMD_FAST) != 0;
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/memory.h"
 #include "resp/number.h"
 
@@ -82,6 +83,7 @@ void reply_put_integer(struct mailraft_buffer *out, int64_t number)
 void reply_begin_bulk(struct mailraft_buffer *out, size_t size)
 {
     assert(size <= INT64_MAX);
+    buffer_reserve(out, HEADER_BYTES_MAX + size + 2); /* a large buffer that grows in steps gets only fresh pages */
     put_header(out, '$', (int64_t)size);
 }
 

@@ -7,7 +7,7 @@ BASELINE        = $(lastword $(RELEASES))
 BASELINE_FOLDER = .build/baselines/$(BASELINE)
 
 BENCH_USUAL := PEERS SUBMIT ELECTIONS FAILOVER MEMBERS TLS MOVES
-BENCH_PARTS := $(BENCH_USUAL) GROWTH ROWS RELEASED EVICTION MEMORY LARGE STEADY VOLUME
+BENCH_PARTS := $(BENCH_USUAL) GROWTH ROWS RELEASED COMMANDS EVICTION MEMORY LARGE STEADY VOLUME
 BENCH_ASKED := $(foreach part,$(BENCH_PARTS),$(if $($(part)),$(part)))
 # $(call bench_if,PARTS,TEXT) is TEXT if one of these parts runs.
 bench_if      = $(if $(filter $(1),$(or $(strip $(BENCH_ASKED)),$(BENCH_USUAL))),$(2))
@@ -37,6 +37,7 @@ bench:
 	$(call bench_if,PEERS,$(call bench_script,main,$(BENCH_OPTIONS) $(ROUNDS:%=--rounds=%)) \
 	    $(if $(QUICK),$(B),test/bench))
 	$(call bench_if,ROWS,$(call bench_script,rows,$(BENCH_ROWS)) $(BASELINE)=$(BASELINE_FOLDER)/mailraftd)
+	$(call bench_if,COMMANDS,$(call bench_script,commands,$(BENCH_QUICK)))
 	$(call bench_if,EVICTION,$(call bench_script,eviction,$(BENCH_OPTIONS)))
 	$(call bench_if,MEMORY,$(call bench_script,memory,$(BENCH_OPTIONS)))
 	$(call bench_if,LARGE,$(call bench_script,$(LARGE),$(BENCH_OPTIONS) $(KEYS:%=--keys=%)))

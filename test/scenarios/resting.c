@@ -122,11 +122,18 @@ static void fill_memory(void)
 
 Test(resting, a_snapshot_hurries_for_a_stop_and_when_something_runs_short, IS_SLOW)
 {
-    static void (*const CAUSES[])(void) = {await_for_a_stop, need_for_healing, grow_log,
-                                           fill_memory,      fill_history,     fill_disk};
+    static void (*const CAUSES[])(void) = {await_for_a_stop, need_for_healing, fill_memory, fill_history, fill_disk};
     for (size_t i = 0; i < sizeof CAUSES / sizeof *CAUSES; i++) {
         cr_assert_gt(time_snapshot("GET missing", NULL), 3 * idle_us, "before cause %zu", i);
         cr_assert_lt(time_snapshot("GET missing", CAUSES[i]), idle_us * 5 / 4, "cause %zu", i);
         server->settings.headroom = NULL;
     }
+}
+
+Test(resting, a_snapshot_that_hurries_for_the_log_still_leaves_time_for_reads)
+{
+    int64_t resting_us = time_snapshot("GET missing", NULL), hurried_us = time_snapshot("GET missing", grow_log);
+    cr_assert_lt(time_snapshot(NULL, grow_log), idle_us * 5 / 4);
+    cr_assert(hurried_us > idle_us * 5 / 4 && hurried_us < resting_us * 3 / 4, "%lld, %lld and %lld us",
+              (long long)idle_us, (long long)hurried_us, (long long)resting_us);
 }

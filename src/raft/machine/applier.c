@@ -818,9 +818,9 @@ void applier_save(struct applier *applier, struct snapshot *snapshot)
     pile_put(applier->pile, LANE_INNER, letter);
 }
 
-void applier_hurry(struct applier *applier, bool hurries)
+void applier_hurry(struct applier *applier, enum snapshot_pace pace)
 {
-    snapshotter_hurry(applier->snapshotter, hurries);
+    snapshotter_hurry(applier->snapshotter, pace);
 }
 
 void applier_scrub(struct applier *applier, struct letter *step)

@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "base/pile.h"
 #include "mailraft/machine.h"
+#include "raft/machine/snapshotter.h"
 #include "raft/settings.h"
 #include "raft/machine/reply.h"
 #include "raft/requests/shortcut.h"
@@ -71,7 +72,7 @@ bool applier_has_snapshots(const struct mailraft_machine *machine);
 /* Begins a snapshot of the state after all entries that came before this call. The applier adds the times to the
  * description, and takes it over. The keeper must have reported the previous snapshot as saved or given up. */
 void applier_save(struct applier *applier, struct snapshot *snapshot);
-void applier_hurry(struct applier *applier, bool hurries); /* true: the snapshot must not rest (snapshotter.h) */
+void applier_hurry(struct applier *applier, enum snapshot_pace pace);
 
 /* Takes over a LETTER_SCRUB, and sends it back as a LETTER_SCRUBBED. The state machine must have snapshots. */
 void applier_scrub(struct applier *applier, struct letter *step);

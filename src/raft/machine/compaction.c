@@ -234,16 +234,17 @@ void compaction_save(struct server *server)
 }
 
 /* See Hurry in compaction.h. */
-static bool must_hurry(const struct server *server)
+static enum snapshot_pace choose_pace(const struct server *server)
 {
     const struct compaction *compaction = &server->compaction;
     uint64_t deleted = compaction->state_bytes - MIN(compaction->state_bytes, compaction->saving_bytes);
     uint64_t took_us = (uint64_t)(server->now_us - compaction->status.began_us);
     uint64_t growth_max =
         MIN(compaction->saving_bytes / RESTING_SHARE, RESTING_BURST_BYTES + RESTING_BYTES_PER_US * took_us);
-    return compaction->is_awaited || compaction->log_bytes > compaction->began_log_bytes + growth_max ||
-           is_disk_short(server, compaction->log_bytes + deleted) || outgrows_history(server) ||
-           headroom_is_below(server->settings.headroom, WATERMARK_TIGHT);
+    if (compaction->is_awaited || is_disk_short(server, compaction->log_bytes + deleted) || outgrows_history(server) ||
+        headroom_is_below(server->settings.headroom, WATERMARK_TIGHT))
+        return PACE_URGENT;
+    return compaction->log_bytes > compaction->began_log_bytes + growth_max ? PACE_HURRIED : PACE_RESTING;
 }
 
 void compaction_ask(struct server *server)
@@ -419,5 +420,5 @@ void compaction_go_on(struct server *server)
         server->applied_index > compaction->status.index && compaction_may_retry(server))
         begin_snapshot(server);
     if (compaction->status.saving)
-        applier_hurry(server->applier, must_hurry(server));
+        applier_hurry(server->applier, choose_pace(server));
 }

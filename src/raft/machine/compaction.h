@@ -12,7 +12,8 @@
  * Age:       in mailraftd, a snapshot is also due after half a day with changes, because the usual alerts for Redis
  *            expect a save each day.
  * Hurry:     a snapshot rests for the sake of clients (snapshotter.h), except in these cases:
- *              - since it began, the log has grown by over 8 MB a second, or by an eighth of the state;
+ *              - since it began, the log has grown by over 8 MB a second, or by an eighth of the state. Then it
+ *                still pauses for reads;
  *              - the disk, the memory or the history runs short;
  *              - somebody waits for it: a stop, SAVE, the library's backup, or a member that heals.
  * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).

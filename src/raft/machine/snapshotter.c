@@ -10,7 +10,7 @@
 #include "storage/snapshot.h"
 
 #define PORTION_BYTES      (64 * 1024)        /* of a snapshot */
-#define BUSY_PORTION_BYTES (16 * 1024)        /* likewise while entries keep coming, because they wait for it */
+#define BUSY_PORTION_BYTES (16 * 1024)        /* likewise while requests keep coming, because they wait for it */
 #define PORTIONS_AHEAD     64                 /* at most this many portions wait for the keeper: up to 4 MiB */
 #define PAUSE_FACTOR       2                  /* a pause lasts this many times as long as the portion before it took */
 #define PAUSE_US_MAX       50000              /* the process may have stood still during that portion */
@@ -29,7 +29,7 @@ struct snapshotter {
     struct pile *pile;
     struct mailraft_standing *standing;
     _Atomic uint64_t *calls;
-    atomic_bool hurries;
+    _Atomic enum snapshot_pace pace;
 
     /* The snapshot that is being written. */
     bool saving;
@@ -153,9 +153,9 @@ void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapsho
     snapshotter->rest_until_us = 0;
 }
 
-void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries)
+void snapshotter_hurry(struct snapshotter *snapshotter, enum snapshot_pace pace)
 {
-    atomic_store_explicit(&snapshotter->hurries, hurries, memory_order_relaxed);
+    atomic_store_explicit(&snapshotter->pace, pace, memory_order_relaxed);
 }
 
 void snapshotter_note_client(struct snapshotter *snapshotter)
@@ -191,7 +191,7 @@ static bool must_rest(struct snapshotter *snapshotter, int64_t now_us)
         snapshotter->rest_until_us =
             MIN(MAX(snapshotter->rest_until_us, now_us) + REST_PER_REQUEST_US, now_us + REST_AHEAD_US_MAX);
     snapshotter->asked_since = false;
-    return now_us < snapshotter->rest_until_us && !snapshotter->hurries &&
+    return now_us < snapshotter->rest_until_us && snapshotter->pace == PACE_RESTING &&
            snapshotter->standing->snapshot_bytes < KEPT_BYTES_LEAST;
 }
 
@@ -199,8 +199,9 @@ void snapshotter_write(struct snapshotter *snapshotter, int64_t began_us)
 {
     struct mailraft_buffer bytes = {.bytes = NULL};
     struct mailraft_error *failure = memory_new(sizeof *failure);
+    bool is_busy = snapshotter->applied_since || (snapshotter->asked_since && snapshotter->pace == PACE_HURRIED);
     bool rests = snapshotter->rests = must_rest(snapshotter, began_us);
-    size_t size = snapshotter->applied_since && !rests ? BUSY_PORTION_BYTES : PORTION_BYTES;
+    size_t size = is_busy && !rests ? BUSY_PORTION_BYTES : PORTION_BYTES;
     bool more = false;
     (*snapshotter->calls)++;
     bool good = snapshotter->machine->snapshot_write(snapshotter->machine->context, snapshotter->saved, size, &bytes,
@@ -222,7 +223,7 @@ void snapshotter_write(struct snapshotter *snapshotter, int64_t began_us)
     if (!good || !more)
         end_saving(snapshotter);
     int64_t ended_us = clock_now_us();
-    int64_t pause_us = rests || snapshotter->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0;
+    int64_t pause_us = rests || is_busy ? PAUSE_FACTOR * (ended_us - began_us) : 0;
     snapshotter->write_due_us = ended_us + (pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX);
     snapshotter->applied_since = false;
 }

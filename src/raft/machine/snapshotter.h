@@ -3,8 +3,8 @@
  *
  * Pace:      while clients are active, a snapshot *rests*: the pause after a portion is twice the time that the applier
  *            and the keeper took for it. It does not rest in a hurry, or while the state machine keeps a mebibyte for
- *            it. Then only the applier's time counts, and only if entries came since the last portion. There is no
- *            pause at all while the log grows too fast.
+ *            it. Then only the applier's time counts, and only if entries came since the last portion, or queries
+ *            unless the snapshot is urgent. There is no pause at all while the log grows too fast.
  * Threads:   the applier's thread, except for new, free and hurry.
  * Machine:   begin, scrub and load need a state machine that has snapshots (applier_has_snapshots). */
 #ifndef RAFT_SNAPSHOTTER_H
@@ -16,6 +16,12 @@
 #include "storage/snapshot_keeper.h"
 
 struct snapshotter;
+
+enum snapshot_pace {
+    PACE_RESTING,
+    PACE_HURRIED, /* because the log grows quickly */
+    PACE_URGENT   /* because somebody waits for the snapshot, or space is short */
+};
 
 /* Makes a snapshotter for the settings' machine and data_dir. The last three are the applier's: the pile to which the
  * keeper answers, what the state machine has last reported, and the count of applier_calls(). All are borrowed. */
@@ -32,7 +38,7 @@ void snapshotter_end(struct snapshotter *snapshotter);
 /* Begins a snapshot of the present state, and takes its description. No other one may be being written. */
 void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapshot);
 
-void snapshotter_hurry(struct snapshotter *snapshotter, bool hurries); /* true: the snapshot must not rest */
+void snapshotter_hurry(struct snapshotter *snapshotter, enum snapshot_pace pace);
 void snapshotter_note_client(struct snapshotter *snapshotter);         /* a query or a trial has come */
 
 /* Notes that entries were applied. They set the pace of a snapshot, and may end a scrub. */

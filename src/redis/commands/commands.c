@@ -10,6 +10,7 @@
 #include "resp/glob.h"
 #include "resp/number.h"
 #include "resp/reply.h"
+#include "store/call.h"
 
 #define NAME_BYTES_MAX 32 /* of a command, the final zero included; no name is longer */
 
@@ -85,6 +86,20 @@ static bool is_sentinels(const struct command *command)
         if (strcmp(command->name, NAMES[i]) == 0)
             return true;
     return false;
+}
+
+enum store_op command_cheapest_op(const struct command *command, const struct text *arguments, size_t count)
+{
+    enum store_op op = command->op == STORE_SORT                ? STORE_SORT_RO
+                       : command->op == STORE_BITFIELD          ? STORE_BITFIELD_RO
+                       : command->op == STORE_GEORADIUS         ? STORE_GEORADIUS_RO
+                       : command->op == STORE_GEORADIUSBYMEMBER ? STORE_GEORADIUSBYMEMBER_RO
+                                                                : command->op;
+    for (size_t i = 1; op != command->op && i < count; i++)
+        if (store_is_option(arguments[i], "STORE") || store_is_option(arguments[i], "STOREDIST") ||
+            store_is_option(arguments[i], "SET") || store_is_option(arguments[i], "INCRBY"))
+            return command->op;
+    return op;
 }
 
 bool command_is_offered(struct text name, bool by_sentinel)

@@ -105,6 +105,10 @@ extern const size_t COMMAND_COUNT;
  * name it. Does nothing if there is no such command. Call it before a thread starts. */
 void command_disable(struct text name);
 
+/* Returns the command's operation, or its _RO form if no argument could make it write. That needs no log entry.
+ * arguments: without the command's name. */
+enum store_op command_cheapest_op(const struct command *command, const struct text *arguments, size_t count);
+
 /* Returns whether clients know a command, or a subcommand such as "config|set". A Sentinel has only a few. */
 bool command_is_offered(struct text name, bool by_sentinel);
 

@@ -123,6 +123,8 @@ static bool check_request(const struct exchange *exchange, struct mailraft_buffe
         enum store_op op = store_contents_take_op(&contents, room + 1, &count);
         bool awaits = op == STORE_AWAIT; /* its first argument names the operation */
         struct text *words = room + awaits;
+        if (exchange->is_plain) /* it may have been sent as its _RO form, which has other permissions */
+            op = exchange->command->op;
         const char *name = name_of(awaits ? (enum store_op)text_u64(room[1], AWAIT_OP) : op);
         if (name == NULL)
             continue;

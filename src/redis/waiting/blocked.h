@@ -7,6 +7,8 @@
  * (receipts.h). If the client blocks again at once, its next command says that instead.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
+ * Backlog:   if a client's last XREAD found entries at once, its next one is tried as a plain read, which needs no
+ *            commit. One that reads from "$" on is not, because it must not miss an entry between the two tries.
  * Timeouts:  one errand ends all commands whose time is over. Its rate is limited,
  *            so that thousands of idle workers cause few entries and syncs. A timeout is late only if another one came
  *            just before, and then by a small part of its length. A short timeout never waits for an errand.

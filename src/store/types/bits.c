@@ -120,13 +120,40 @@ static struct text first_bytes(struct store_call *call, const struct key *key, s
     return bytes;
 }
 
+__attribute__((always_inline)) static inline int64_t sum_ones(struct text bytes)
+{
+    int64_t count = 0;
+    size_t i = 0;
+    for (uint64_t words[4]; i + sizeof words <= bytes.size; i += sizeof words) {
+        memcpy(words, bytes.bytes + i, sizeof words);
+        count += __builtin_popcountll(words[0]) + __builtin_popcountll(words[1]) + __builtin_popcountll(words[2]) +
+                 __builtin_popcountll(words[3]);
+    }
+    for (; i < bytes.size; i += 8)
+        count += __builtin_popcountll(word_at(bytes, i));
+    return count;
+}
+
+#ifdef __x86_64__ /* where the first processors have no such instruction */
+__attribute__((target("popcnt"))) static int64_t sum_ones_by_popcnt(struct text bytes)
+{
+    return sum_ones(bytes);
+}
+
+static int64_t ones_in(struct text bytes)
+{
+    return __builtin_cpu_supports("popcnt") ? sum_ones_by_popcnt(bytes) : sum_ones(bytes);
+}
+#else
+#define ones_in sum_ones
+#endif
+
 static int64_t count_ones(struct store_call *call, const struct key *key, struct range range)
 {
     int64_t count = 0;
     while (range.begin < range.end) {
         struct text bytes = first_bytes(call, key, range);
-        for (size_t i = 0; i < bytes.size; i += 8)
-            count += __builtin_popcountll(word_at(bytes, i));
+        count += ones_in(bytes);
         range.begin += 8 * bytes.size;
         if (bytes.size == 0)
             count += bit_at(key, range.begin++);

@@ -7,12 +7,13 @@
 #include "base/memory.h"
 #include "store/call.h"
 
-#define COPIES_BYTES   (60 * 1024)
-#define SLOTS_LEAST    512 /* enough for a collection that has just been hashed */
-#define INDEX_MASK     UINT64_C(0xffffffff)
-#define PREFETCHED     16     /* a name is loaded this many members before it is written */
-#define KEY_NAME_BYTES 7      /* this many bytes of a name fit into a key, beside their count */
-#define ARGUMENTS_MAX  262144 /* gathering this many takes about 12 MiB, which no limit counts */
+#define COPIES_BYTES    (60 * 1024)
+#define SLOTS_LEAST     64
+#define ARGUMENTS_LEAST 8 /* fewer are put faster one by one */
+#define INDEX_MASK      UINT64_C(0xffffffff)
+#define PREFETCHED      16     /* a name is loaded this many members before it is written */
+#define KEY_NAME_BYTES  7      /* this many bytes of a name fit into a key, beside their count */
+#define ARGUMENTS_MAX   262144 /* gathering this many takes about 12 MiB, which no limit counts */
 
 struct gathered {
     uint64_t key;   /* the hash of the name. Sorting overwrites it */
@@ -78,6 +79,10 @@ static bool gather(struct builder *builder, struct item member)
     uint64_t score;
     struct item hashed = collection_hashed_item(result, member, &score);
     uint64_t *slot = find_slot(builder, hashed.order, member.name);
+    if (builder->is_small && !collection_stays_small(result, member, *slot == 0)) {
+        builder->is_small = false;
+        result->items.tally.bytes += builder->count * sizeof hashed.order;
+    }
     if (*slot != 0) {
         member_in(builder, *slot)->order = member.order;
         return false;
@@ -85,6 +90,7 @@ static bool gather(struct builder *builder, struct item member)
     uint64_t order = result->type == TYPE_HASH ? member.value.size : member.order;
     builder->members[builder->count++] = (struct gathered){hashed.order, order, member.name};
     *slot = (hashed.order & ~INDEX_MASK) | builder->count;
+    hashed.order = builder->is_small ? 0 : hashed.order;
     count_item(&result->items, result->type == TYPE_ZSET ? member : hashed);
     if (result->type == TYPE_ZSET)
         count_item(&result->side, hashed);
@@ -95,6 +101,7 @@ static void begin_gathering(struct builder *builder)
 {
     struct tree_reader reader = {.tree = &builder->first.items};
     builder->first = collection_copy(builder->result);
+    builder->is_small = collection_by_hash(builder->result) == NULL;
     collection_clear(builder->result);
     for (size_t i = 0; i < collection_count(&builder->first); i++)
         gather(builder, tree_read(&reader, i));
@@ -103,17 +110,31 @@ static void begin_gathering(struct builder *builder)
 struct builder builder_for_arguments(struct collection *collection, size_t count)
 {
     return (struct builder){.result = collection,
-                            .is_direct = !collection_is_empty(collection) || count > ARGUMENTS_MAX};
+                            .is_direct =
+                                !collection_is_empty(collection) || count < ARGUMENTS_LEAST || count > ARGUMENTS_MAX};
+}
+
+static bool put_directly(struct builder *builder, struct item member)
+{
+    bool is_new = collection_put(builder->result, member);
+    if (!builder->is_direct && collection_by_hash(builder->result) != NULL)
+        begin_gathering(builder);
+    return is_new;
 }
 
 bool builder_put(struct builder *builder, struct item member)
 {
     if (builder->count > 0)
         return gather(builder, member);
-    bool is_new = collection_put(builder->result, member);
-    if (!builder->is_direct && collection_by_hash(builder->result) != NULL)
-        begin_gathering(builder);
-    return is_new;
+    if (builder->is_direct || builder->result->type != TYPE_SET || !collection_is_empty(builder->result))
+        return put_directly(builder, member);
+    begin_gathering(builder);
+    return gather(builder, member);
+}
+
+bool builder_is_hashed(const struct builder *builder)
+{
+    return builder->count > 0 && !builder->is_small;
 }
 
 static struct text copy_in_front(struct copies *copies, struct text text)
@@ -128,7 +149,7 @@ bool builder_put_copy(struct builder *builder, struct item member)
 {
     size_t size = member.name.size + member.value.size;
     if (builder->count == 0)
-        return builder_put(builder, member);
+        return put_directly(builder, member);
     if (builder->copies == NULL || builder->copies->left < size) {
         struct copies *copies = memory_resize(NULL, sizeof *copies + MAX(size, COPIES_BYTES));
         *copies = (struct copies){builder->copies, MAX(size, COPIES_BYTES)};
@@ -223,6 +244,27 @@ static void write_tree(struct builder *builder, struct tree *tree, bool by_hash)
     assert(tree->tally.bytes == bytes);
 }
 
+/* Writes a small set in the order of collection_put(): an integer before the first larger one, all else at the end. */
+static void write_small_set(struct builder *builder)
+{
+    struct tree_writer writer = {.forest = builder->result->forest, .tree = &builder->result->items};
+    uint8_t order[COLLECTION_SMALL_MAX];
+    int64_t numbers[COLLECTION_SMALL_MAX];
+    bool is_number[COLLECTION_SMALL_MAX];
+    for (size_t i = 0, rank = 0; i < builder->count; rank = ++i) {
+        is_number[i] = number_read(builder->members[i].name, &numbers[i]);
+        for (size_t at = i;
+             is_number[i] && at > 0 && (!is_number[order[at - 1]] || numbers[order[at - 1]] > numbers[i]); at--)
+            rank = is_number[order[at - 1]] ? at - 1 : rank;
+        memmove(order + rank + 1, order + rank, i - rank);
+        order[rank] = (uint8_t)i;
+    }
+    *writer.tree = (struct tree){.root = NULL};
+    for (size_t i = 0; i < builder->count; i++)
+        tree_write(&writer, (struct item){.name = builder->members[order[i]].name});
+    tree_flush(&writer);
+}
+
 static void release(struct builder *builder)
 {
     if (builder->count > 0)
@@ -239,7 +281,9 @@ void builder_end(struct builder *builder)
     struct collection *result = builder->result;
     memory_free(builder->slots); /* makes room for the trees */
     builder->slots = NULL;
-    if (builder->count > 0)
+    if (builder->is_small)
+        write_small_set(builder);
+    else if (builder->count > 0)
         write_tree(builder, result->type == TYPE_ZSET ? &result->side : &result->items, true);
     if (builder->count > 0 && result->type == TYPE_ZSET)
         write_tree(builder, &result->items, false);

@@ -15,7 +15,9 @@ struct builder {
     struct collection *result; /* its tallies always have the right count and bytes, but it must not be read yet */
     bool is_direct;            /* each member goes into the result at once */
 
-    /* A result that is not hashed takes its members directly, and these stay zero. */
+    /* A result that is not hashed takes its members directly, and these stay zero. But builder_put() gathers the
+     * members of a set from the first one on. */
+    bool is_small;           /* collection_put() would not have hashed that set yet */
     struct collection first; /* owns the names of the members that came until the result was hashed */
     struct gathered *members;
     size_t count;
@@ -34,6 +36,7 @@ bool builder_put(struct builder *builder, struct item member); /* works like col
  * the result. */
 bool builder_put_copy(struct builder *builder, struct item member);
 
+bool builder_is_hashed(const struct builder *builder); /* not for one that is direct */
 bool builder_find_score(const struct builder *builder, struct text name, double *score);
 
 void builder_end(struct builder *builder);     /* completes the result. The owner must call this or the next one */

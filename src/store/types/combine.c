@@ -8,12 +8,16 @@
 #include "base/memory.h"
 #include "store/types/builder.h"
 #include "store/types/intset.h"
+#include "store/types/lookup.h"
 #include "store/types/zsets.h"
+
+#define LOOKUPS_MAX 16 /* sources; each lookup takes up to 4 KiB */
 
 struct source {
     const struct collection *members;
     double weight;
-    size_t position; /* in the command */
+    size_t position;       /* in the command */
+    struct lookup *lookup; /* for sift(); may be NULL */
 };
 
 struct combining {
@@ -59,7 +63,7 @@ static bool open_sources(struct store_call *call, struct combining *job)
         struct text name = call->arguments[job->first_key + i];
         const struct key *key = keyspace_peek(call->keyspace, name);
         bool is_sorted = job->is_sorted && key != NULL && key_type(key) == TYPE_ZSET;
-        job->sources[i] = (struct source){store_open(call, name, is_sorted ? TYPE_ZSET : TYPE_SET), 1, i};
+        job->sources[i] = (struct source){store_open(call, name, is_sorted ? TYPE_ZSET : TYPE_SET), 1, i, NULL};
         if (job->sources[i].members == NULL)
             return false;
     }
@@ -131,7 +135,7 @@ static bool keep(struct combining *job, struct text name, double score)
     if (builder_put(&job->builder, (struct item){.order = order_of_score(score), .name = name})) {
         job->name_bytes += name.size;
         store_count_more(job->call, job->is_sorted ? ZSET_PUT_WORK : 0);
-    } else if (job->builder.count == 0) { /* a small result is searched from end to end */
+    } else if (!builder_is_hashed(&job->builder)) { /* a small result is searched from end to end */
         store_count_more(job->call, store_work_of_passing(job->call, collection_count(job->result)));
     }
     size_t bytes = count_of_trees(job->result);
@@ -141,25 +145,27 @@ static bool keep(struct combining *job, struct text name, double score)
     return !job->call->too_large;
 }
 
-static bool unite(struct combining *job, struct text name, double score)
+static bool unite(struct combining *job, struct item member, double score)
 {
     double so_far;
-    if (job->is_sorted && builder_find_score(&job->builder, name, &so_far))
+    if (job->is_sorted && builder_find_score(&job->builder, member.name, &so_far))
         score = aggregate(job, so_far, score);
-    return keep(job, name, score);
+    return keep(job, member.name, score);
 }
 
 /* Keeps or skips a member of the first source. An intersection keeps it if all other sources have it. A difference
  * keeps it if no other source has it. */
-static bool sift(struct combining *job, struct text name, double score)
+static bool sift(struct combining *job, struct item member, double score)
 {
+    struct text name = member.name;
     for (size_t i = 1; i < job->key_count; i++) {
         const struct source *other = &job->sources[i];
         if (!store_may_work(job->call, zset_work_of(name)))
             return false;
         double other_score = 1;
-        bool found = other->members->type == TYPE_ZSET ? collection_find_score(other->members, name, &other_score)
-                                                       : collection_find(other->members, name, NULL);
+        bool found = other->lookup != NULL               ? lookup_has(other->lookup, member)
+                     : other->members->type == TYPE_ZSET ? collection_find_score(other->members, name, &other_score)
+                                                         : collection_find(other->members, name, NULL);
         if (found != (job->kind == INTERSECTION))
             return true;
         if (found && job->is_sorted)
@@ -168,24 +174,24 @@ static bool sift(struct combining *job, struct text name, double score)
     return keep(job, name, score);
 }
 
-static bool subtract(struct combining *job, struct text name, double score)
+static bool subtract(struct combining *job, struct item member, double score)
 {
     (void)score;
-    if (collection_remove(job->result, name))
+    if (collection_remove(job->result, member.name))
         store_count_more(job->call, REMOVAL_WORK);
     return true;
 }
 
 /* Calls a function for each member of the sources from `first` to before `end`. */
 static bool visit(struct combining *job, size_t first, size_t end,
-                  bool (*function)(struct combining *job, struct text name, double score))
+                  bool (*function)(struct combining *job, struct item member, double score))
 {
     for (const struct source *source = job->sources + first; source < job->sources + end; source++) {
         struct tree_reader reader = {.tree = &source->members->items};
         for (size_t i = 0; i < collection_count(source->members) && (job->limit == 0 || job->found < job->limit); i++) {
             struct item member = tree_read(&reader, i);
             if (!store_may_work(job->call, zset_work_of(member.name)) ||
-                !function(job, member.name, zero_if_nan(weigh(source, member))))
+                !function(job, member, zero_if_nan(weigh(source, member))))
                 return false;
         }
     }
@@ -219,13 +225,24 @@ static int compare_sources(const void *left, const void *right)
     return (a->position > b->position) - (a->position < b->position);
 }
 
+static bool sift_all(struct combining *job)
+{
+    bool ends_soon = job->limit > 0 && job->limit <= 16;
+    for (size_t i = 1; i < job->key_count && i <= LOOKUPS_MAX && !ends_soon; i++)
+        job->sources[i].lookup = lookup_new(job->sources[i].members, job->sources[0].members);
+    bool good = visit(job, 0, 1, sift);
+    for (size_t i = 1; i < job->key_count; i++)
+        memory_free(job->sources[i].lookup);
+    return good;
+}
+
 static bool combine(struct combining *job)
 {
     if (job->kind != DIFFERENCE)
         qsort(job->sources, job->key_count, sizeof *job->sources, compare_sources);
     else if (!subtract_smaller(job))
         return false;
-    return job->kind == UNION ? visit(job, 0, job->key_count, unite) : visit(job, 0, 1, sift);
+    return job->kind == UNION ? visit(job, 0, job->key_count, unite) : sift_all(job);
 }
 
 static void put_result(struct store_call *call, const struct combining *job)

@@ -12,6 +12,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "resp/number.h"
+#include "store/feature.h"
 #include "store/types/builder.h"
 #include "store/types/zsets.h"
 
@@ -87,12 +88,18 @@ static int64_t interleave(int64_t column, int64_t row)
     return bits;
 }
 
+static int64_t score_of(struct place place)
+{
+    return interleave(line_of(place.longitude, LONGITUDE_MAX), line_of(place.latitude, LATITUDE_MAX));
+}
+
 /* Returns the middle of the column or row whose number is in the even bits. */
 static double degrees_of(int64_t bits, double edge)
 {
-    double line = 0;
+    uint64_t number = 0;
     for (int i = 62; i >= 0; i -= 2)
-        line = 2 * line + (double)(bits >> i & 1);
+        number = number << 1 | (bits >> i & 1);
+    double line = (double)number;
     double begin = line / GRID * (2 * edge) - edge, end = (line + 1) / GRID * (2 * edge) - edge;
     return fmin((begin + end) / 2, edge);
 }
@@ -182,7 +189,7 @@ static bool read_score(struct store_call *call, const struct text *arguments, do
     struct place place;
     if (!read_place(call, arguments, &place))
         return false;
-    *score = (double)interleave(line_of(place.longitude, LONGITUDE_MAX), line_of(place.latitude, LATITUDE_MAX));
+    *score = (double)score_of(place);
     return true;
 }
 
@@ -250,6 +257,7 @@ struct search {
     int direction;              /* 1: the nearest first; -1: the farthest first; 0: by score */
     int64_t count;              /* 0: all */
     const struct text *target;  /* the key for the result; NULL: the result is the answer */
+    int64_t centre_square;      /* the first score of the square that search_centre() has searched; -1: none */
     struct hit *hits;
     size_t hit_count, hit_room;
 };
@@ -405,20 +413,46 @@ static void add_hit(struct search *search, struct hit hit)
     search->hits[search->hit_count++] = hit;
 }
 
-/* Searches the square at x, y in a grid whose squares are `side` columns wide. */
-static bool search_square(struct store_call *call, struct search *search, int64_t x, int64_t y, int64_t side)
+/* Searches the places whose scores are from `first` to before `last`. */
+static bool search_scores(struct store_call *call, struct search *search, int64_t first, int64_t last)
 {
+    size_t wanted = search->any ? (size_t)search->count : SIZE_MAX;
+    if (search->hit_count >= wanted)
+        return true;
     struct tree_reader reader = {.tree = &search->zset->items};
-    int64_t first = interleave(x * side, y * side);
     size_t rank = zset_count_below(search->zset, order_of_score((double)first));
-    size_t end = zset_count_below(search->zset, order_of_score((double)(first + side * side)));
-    for (; rank < end && (!search->any || search->hit_count < (size_t)search->count); rank++) {
+    size_t end = zset_count_below(search->zset, order_of_score((double)last));
+    for (; rank < end && search->hit_count < wanted; rank++) {
         struct item member = tree_read(&reader, rank);
         if (!store_work_fits(call, 1))
             return false;
         store_count_work(call, 1);
         if (covers(search, place_of(member)))
-            add_hit(search, (struct hit){search->direction * distance_to(search, member), rank});
+            add_hit(search,
+                    (struct hit){search->direction == 0 ? 0 : search->direction * distance_to(search, member), rank});
+    }
+    return true;
+}
+
+/* Searches the square at x, y in a grid whose squares are `side` columns wide, unless search_centre() has done that. */
+static bool search_square(struct store_call *call, struct search *search, int64_t x, int64_t y, int64_t side)
+{
+    int64_t first = interleave(x * side, y * side);
+    return first == search->centre_square || search_scores(call, search, first, first + side * side);
+}
+
+/* Searches the square of the centre from the inside out, by doubling a smaller square around the centre. A search with
+ * ANY then finds its places at once, while a corner may have many that are too far away. */
+static bool search_centre(struct store_call *call, struct search *search, int64_t side)
+{
+    int64_t centre = score_of(search->centre), size = side * side, first = centre, last = centre;
+    search->centre_square = centre / size * size;
+    for (int64_t part = size > 16 ? size / 16 : size; part <= size; part *= 4) {
+        int64_t begin = centre / part * part;
+        if (!search_scores(call, search, last, begin + part) || !search_scores(call, search, begin, first))
+            return false;
+        first = begin;
+        last = begin + part;
     }
     return true;
 }
@@ -444,6 +478,10 @@ static bool search_area(struct store_call *call, struct search *search)
     while (east - west > 4 * side || north - south > 4 * side)
         side *= 2;
     int64_t around = GRID / side;
+    search->centre_square = -1;
+    if (search->any && (call->is_read || call->feature_level >= FEATURE_GEO_CENTRE) &&
+        !search_centre(call, search, side))
+        return false;
     for (int64_t y = south / side; y <= north / side; y++)
         for (int64_t x = west / side; x <= east / side && x < west / side + around; x++) {
             bool is_at_edge = x % around == 0; /* the eastern edge is the same meridian */

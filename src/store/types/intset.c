@@ -2,37 +2,45 @@
 
 #include <stdlib.h>
 
-static int compare_numbers(const void *one, const void *other, void *context)
+struct numbered {
+    int64_t number;
+    struct text name;
+};
+
+static int compare_numbers(const void *one, const void *other)
 {
-    const int64_t *numbers = context;
-    int64_t a = numbers[*(const uint16_t *)one], b = numbers[*(const uint16_t *)other];
+    int64_t a = ((const struct numbered *)one)->number, b = ((const struct numbered *)other)->number;
     return (a > b) - (a < b);
 }
 
-bool intset_sort(const struct collection *set, uint16_t ranks[INTSET_COUNT_MAX])
+bool intset_sort(const struct collection *set, struct text names[INTSET_COUNT_MAX])
 {
     struct tree_reader reader = {.tree = &set->items};
-    int64_t numbers[INTSET_COUNT_MAX];
-    size_t count = collection_count(set);
+    struct numbered members[INTSET_COUNT_MAX];
+    size_t count = set->items.tally.count;
     if (set->type != TYPE_SET || count > INTSET_COUNT_MAX)
         return false;
     for (size_t i = 0; i < count; i++) {
-        ranks[i] = (uint16_t)i;
-        if (!number_read(tree_read(&reader, i).name, &numbers[i]))
+        members[i].name = tree_read(&reader, i).name;
+        if (!number_read(members[i].name, &members[i].number))
             return false;
     }
-    qsort_r(ranks, count, sizeof *ranks, compare_numbers, numbers);
+    if (names != NULL)
+        qsort(members, count, sizeof *members, compare_numbers);
+    for (size_t i = 0; names != NULL && i < count; i++)
+        names[i] = members[i].name;
     return true;
 }
 
 void intset_put_members(struct store_call *call, const struct collection *set)
 {
-    uint16_t ranks[INTSET_COUNT_MAX];
-    reply_put_set(call->out, collection_count(set), call->resp3);
-    if (collection_by_hash(set) == NULL || !intset_sort(set, ranks)) {
+    struct text names[INTSET_COUNT_MAX];
+    size_t count = set->items.tally.count;
+    reply_put_set(call->out, count, call->resp3);
+    if (collection_by_hash(set) == NULL || !intset_sort(set, names)) {
         store_put_names(call, set);
         return;
     }
-    for (size_t i = 0; i < collection_count(set) && store_put_bulk(call, tree_at(&set->items, ranks[i]).name); i++)
+    for (size_t i = 0; i < count && store_put_bulk(call, names[i]); i++)
         continue;
 }

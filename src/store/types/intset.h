@@ -8,8 +8,9 @@
 
 #define INTSET_COUNT_MAX 512
 
-/* Returns whether Redis would keep this set as an intset. If so, fills in the ranks of its items in numerical order. */
-bool intset_sort(const struct collection *set, uint16_t ranks[INTSET_COUNT_MAX]);
+/* Returns whether Redis would keep this set as an intset. If so, fills in its members in numerical order, unless
+ * `names` is NULL. They are borrowed from the set. */
+bool intset_sort(const struct collection *set, struct text names[INTSET_COUNT_MAX]);
 
 void intset_put_members(struct store_call *call, const struct collection *set); /* of any set, with the reply's head */
 

@@ -303,7 +303,7 @@ static const char *collection_encoding(struct store_call *call, const struct key
     const struct collection *collection = store_open(call, key_name(key), type);
     if (type == TYPE_LIST)
         return is_short_list(collection) ? "listpack" : "quicklist";
-    if (intset_sort(collection, (uint16_t[INTSET_COUNT_MAX]){0}))
+    if (intset_sort(collection, NULL))
         return "intset";
     if (is_compact(collection))
         return fields_expiring(collection) > 0 ? "listpackex" : "listpack";

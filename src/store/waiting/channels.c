@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/memo.h"
 #include "resp/glob.h"
 #include "store/call.h"
 #include "store/feature.h"
@@ -240,11 +241,26 @@ static const struct collection *open_names(struct store_call *call, enum subscri
     return NULL;
 }
 
+static void add_fingerprint(struct survey *survey, const struct collection *counts)
+{
+    survey->sum += counts->items.tally.fingerprint;
+}
+
+/* Several processes may have the same pattern, so counting takes a set of all. It is needed only after a change. */
 void store_pubsub_numpat(struct store_call *call)
 {
-    const struct collection *names = open_names(call, SUBSCRIPTION_PATTERN);
-    if (names != NULL)
-        reply_put_integer(call->out, (int64_t)collection_count(names));
+    static struct memo pattern_counts;
+    struct survey survey = {.call = call, .visit = add_fingerprint};
+    uint64_t count;
+    take_survey(&survey);
+    if (!memo_get(&pattern_counts, survey.sum, &count)) {
+        const struct collection *names = open_names(call, SUBSCRIPTION_PATTERN);
+        if (names == NULL)
+            return;
+        count = collection_count(names);
+        memo_put(&pattern_counts, survey.sum, count);
+    }
+    reply_put_integer(call->out, (int64_t)count);
 }
 
 void store_pubsub_channels(struct store_call *call)

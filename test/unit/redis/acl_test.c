@@ -328,6 +328,7 @@ Test(acl, a_stale_request_is_checked_by_all_its_commands)
         {"SCRIPT FLUSH\r\n", "~* +@all -script|flush", "the 'script|flush' command"},
         {"ACL DELUSER eve\r\n", "~* +@all -@admin", "the 'acl|deluser' command"},
         {"BLPOP a b 0\r\n", "~a +@all", NO_KEY},
+        {"SORT a\r\n", "~* +@all -sort", "no permissions to run the 'sort' command"}, /* it was sent as SORT_RO */
     };
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
         char line[100];

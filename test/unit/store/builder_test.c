@@ -23,6 +23,21 @@ static struct text name_of(size_t number)
     return (struct text){name, head + digits + number % 10};
 }
 
+/* Two thirds of these are integers, which a small set keeps in order among the other names. */
+static struct text mixed_name_of(size_t number)
+{
+    const char *format = number % 3 == 0 ? "x%zu" : number % 3 == 1 ? "-%zu" : "%zu";
+    return (struct text){names[number], (size_t)sprintf((char *)names[number], format, number % 200)};
+}
+
+/* A set of these is hashed for its bytes, not for its count. */
+static struct text long_name_of(size_t number)
+{
+    return name_of(number % 30 * 100 + 99);
+}
+
+static struct text (*draw_name)(size_t number) = name_of;
+
 static void assert_same_size(const struct tree *built, const struct tree *plain)
 {
     cr_assert_eq(built->tally.count, plain->tally.count);
@@ -36,7 +51,7 @@ static void compare(enum value_type type, size_t puts, uint64_t scores)
     uint64_t random = puts;
     for (size_t i = 0; i < puts; i++) {
         struct item member = {.order = order_of_score((double)(store_next_random(&random) % scores) - 1),
-                              .name = name_of(store_next_random(&random) % NAMES)};
+                              .name = draw_name(store_next_random(&random) % NAMES)};
         double score = 0, plain_score = 0;
         if (type == TYPE_ZSET)
             cr_assert_eq(builder_find_score(&builder, member.name, &score),
@@ -60,6 +75,16 @@ Test(builder, gives_the_same_items_as_putting_one_member_after_the_other)
         compare(TYPE_SET, PUTS[i], 1);
         compare(TYPE_ZSET, PUTS[i], 3);
         compare(TYPE_ZSET, PUTS[i], 1000000);
+    }
+}
+
+Test(builder, gives_a_small_set_the_same_order_and_hashes_it_at_the_same_member)
+{
+    for (size_t puts = 1; puts < 200; puts++) {
+        draw_name = mixed_name_of;
+        compare(TYPE_SET, puts, 1);
+        draw_name = long_name_of;
+        compare(TYPE_SET, puts, 1);
     }
 }
 

@@ -1,3 +1,5 @@
+#include <stdio.h>
+
 #include "check.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/drawn.h"
@@ -42,4 +44,34 @@ Test(combine, a_result_without_room_changes_nothing)
     assert_answer("zunionstore y 1 z", "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_answer("exists y", ":0");
     assert_answer("zunionstore z 2 z z", ":2");
+}
+
+static void fill_with_multiples(const char *key, int factor, int count)
+{
+    char line[64];
+    for (int i = 0; i < count; i++) {
+        snprintf(line, sizeof line, "sadd %s %d", key, i * factor);
+        bare_ask(line);
+    }
+}
+
+Test(combine, sets_of_any_two_sizes_have_the_right_intersection_and_difference)
+{
+    static const int COUNTS[] = {3, 4, 128, 129, 600, 1500};
+    for (size_t i = 0; i < 6 * 6; i++) {
+        int twos = COUNTS[i / 6], threes = COUNTS[i % 6], common = 0;
+        char count[16];
+        bare_hash_mask = i % 5 == 0 ? UINT64_C(0xff00000000000006) : 0;
+        fill_with_multiples("a", 2, twos);
+        fill_with_multiples("b", 3, threes);
+        while (6 * common < 2 * twos && 6 * common < 3 * threes)
+            common++;
+        snprintf(count, sizeof count, ":%d", common);
+        assert_answer("sinterstore c a b", count);
+        assert_answer("sintercard 3 a b c", count);
+        snprintf(count, sizeof count, ":%d", twos - common);
+        assert_answer("sdiffstore c a b", count);
+        assert_answer("sintercard 2 b c", ":0");
+        assert_answer("del a b c", ":3");
+    }
 }

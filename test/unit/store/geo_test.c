@@ -1,4 +1,7 @@
+#include <stdio.h>
+
 #include "check.h"
+#include "store/feature.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/drawn.h"
 
@@ -52,4 +55,23 @@ Test(geo, a_stored_distance_has_the_same_bits_on_every_machine)
     assert_answer("geoadd g 13.4 52.5 near 151.2 -33.9 far", ":2");
     assert_answer("georadius g 2.35 48.85 20000 km storedist t", ":2");
     assert_answer("zmscore t near far", "*2 $17 877.0466205767574 $21 1.6967408245599745e+4");
+}
+
+Test(geo, any_begins_at_the_centre_but_a_stored_search_only_from_level_11_on)
+{
+    char line[64], all[16];
+    for (int i = 0; i < 10000; i++) {
+        snprintf(line, sizeof line, "geoadd g 179.%02d -0.%02d %d", i / 100, i % 100, i);
+        bare_ask(line);
+    }
+    snprintf(all, sizeof all, "%s", bare_ask("geosearchstore t g fromlonlat 179.9 -0.4 byradius 40 km"));
+    assert_answer("geosearchstore t g fromlonlat 179.9 -0.4 byradius 40 km count 99999 any", all);
+    assert_answer("geosearchstore t g fromlonlat 179.5 -0.5 byradius 40 km count 3 any", ":3");
+    uint64_t from_centre = bare_worked;
+    cr_assert_lt(from_centre, 30);
+    bare.feature_level = FEATURE_GEO_CENTRE - 1;
+    assert_answer("geosearchstore t g fromlonlat 179.5 -0.5 byradius 40 km count 3 any", ":3");
+    cr_assert_gt(bare_worked, 10 * from_centre);
+    bare_ask("geosearch g fromlonlat 179.5 -0.5 byradius 40 km count 3 any");
+    cr_assert_lt(bare_visited, 30);
 }

@@ -1,3 +1,5 @@
+#include <stdio.h>
+
 #include "check.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/drawn.h"
@@ -41,4 +43,23 @@ Test(hyperloglog, a_count_beyond_all_integers_is_the_largest_one)
     assert_answer("setrange a 0 HYLL", ":12304");
     assert_answer("bitfield a set u8 32 0", "*1 :255");
     assert_answer("pfcount a", ":9223372036854775807");
+}
+
+/* PFMERGE unpacks a dense value, and PFADD changes it in place. A count of two keys is never remembered. */
+Test(hyperloglog, adding_in_place_and_a_remembered_count_agree_with_merging)
+{
+    char line[32], expected[32];
+    assert_answer("setrange dense 12303 @", ":12304");
+    assert_answer("setrange dense 0 HYLL", ":12304");
+    assert_answer("copy dense merged", ":1");
+    for (int i = 0; i < 600; i++) {
+        snprintf(line, sizeof line, "pfadd %s %d", i % 2 == 0 ? "dense" : "sparse", i / 2);
+        bare_ask(line);
+        assert_answer("pfmerge merged sparse", "+OK");
+        snprintf(expected, sizeof expected, "%s", bare_ask("pfcount dense absent"));
+        assert_answer("pfcount dense", expected);
+        assert_answer("pfcount dense", expected);
+    }
+    assert_answer("bitop xor difference dense merged", ":12304");
+    assert_answer("bitcount difference", ":0");
 }
