@@ -493,3 +493,25 @@ Test(waiting, wait_ends_when_the_last_follower_has_the_write)
         }
     finish();
 }
+
+Test(waiting, a_reader_takes_its_backlog_without_entries_and_then_waits_through_a_failover)
+{
+    struct sim *own = served_cluster(1, 3);
+    raft_id leader = sim_leader(own), follower = leader % 3 + 1;
+    struct caller *reader = caller_open(own, follower), *writer = caller_open(own, follower);
+    for (int id = 1; id <= 50; id++)
+        caller_ask(writer, "XADD s %d f v", id);
+    raft_index before = sim_server(own, leader)->commit_index;
+    for (int id = 0; id < 50; id++)
+        cr_assert_eq(caller_ask(reader, "XREAD COUNT 1 BLOCK 0 STREAMS s %d", id)[0], '[');
+    cr_assert_lt(sim_server(own, leader)->commit_index, before + 10);
+    caller_say(reader, "XREAD BLOCK 0 STREAMS s 50");
+    sim_kill(own, leader);
+    sim_run_us(own, 2 * SECOND);
+    cr_assert_not(caller_has_answer(reader));
+    cr_assert_str_eq(caller_ask(writer, "XADD s 51 f v"), "\"51-0\"");
+    cr_assert_str_eq(caller_wait(reader), "[[\"s\", [[\"51-0\", [\"f\", \"v\"]]]]]");
+    caller_close(reader);
+    caller_close(writer);
+    sim_free(own);
+}

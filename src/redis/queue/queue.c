@@ -261,9 +261,10 @@ static void land(struct exchange *exchange)
 
 void queue_note_effect(struct exchange *exchange)
 {
+    if (exchange->needs != NEEDS_COMMAND)
+        return;
     exchange->is_begun = exchange->is_repeatable;
-    if (exchange->needs == NEEDS_COMMAND)
-        pipeline_place(exchange);
+    pipeline_place(exchange);
 }
 
 /* Lets an exchange in flight go on without the reply. Its request still counts until the reply comes, and so does the

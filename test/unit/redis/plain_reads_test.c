@@ -1,4 +1,6 @@
 /* Tests of commands that may write or wait, but are sent as plain reads if they do neither. */
+#include <stdio.h>
+
 #include "unit/lib/desk.h"
 
 static struct client *client;
@@ -67,4 +69,21 @@ Test(plain_reads, an_xread_from_now_on_is_never_tried_first)
 {
     find_backlog();
     cr_assert_str_eq(asked_for("XREAD BLOCK 0 STREAMS s t 0 $\r\n"), "AWAIT");
+}
+
+Test(plain_reads, an_xread_that_is_tried_first_can_be_unblocked)
+{
+    char line[64];
+    find_backlog();
+    cr_assert_str_eq(asked_for(XREAD), PLAIN);
+    struct client *other = client_open();
+    snprintf(line, sizeof line, "CLIENT UNBLOCK %llu\r\n", (unsigned long long)client_session(client)->id);
+    client_says(other, line);
+    cr_assert_str_eq(client_hears(other), "");
+    answer_last(OUTCOME_READ, "*-1\r\n");
+    cr_assert_str_eq(desk_asked(), "AWAIT");
+    answer_last(OUTCOME_APPLIED, "A*-1\r\n");
+    cr_assert_str_eq(client_hears(client), "*-1\r\n");
+    desk_pass(0);
+    cr_assert_str_eq(client_hears(other), ":1\r\n");
 }
