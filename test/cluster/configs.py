@@ -15,6 +15,7 @@ JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
 REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
                 "KEA", "warning", "x y", "a\tb"]
+NEW_SETTINGS = {"anonymous_sentinel", "ephemeral", "history-ms"}
 
 
 def last_release():
@@ -48,7 +49,7 @@ def names_in(page, heading):
 
 def v1_3_makes_the_same_of_json_configs():
     accepted = 0
-    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - {"feature_level_max"}:
+    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - NEW_SETTINGS - {"feature_level_max"}:
         for value in JSON_VALUES:
             settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
             outer, _, inner = path.partition(".")
@@ -61,7 +62,7 @@ def v1_3_makes_the_same_of_json_configs():
 def v1_3_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     accepted = 0
-    for name in set(names) - {"list-all-clients", "feature-level-max"}:  # a default and a range differ
+    for name in set(names) - NEW_SETTINGS - {"list-all-clients", "feature-level-max"}:  # a default and a range differ
         for value in REDIS_VALUES:
             Path("redis.conf").write_text(f"{name} {value or repr('')}\n")
             accepted += assert_alike("redis.conf")
@@ -79,7 +80,8 @@ def v1_3_answers_config_alike():
     shortest = "client-timeout-ms", "1"
 
     def settings_of(user):
-        return [pair for pair in user.config_get("*").items() if pair[0] not in ("loglevel", "save")]  # see below
+        repeated = "loglevel", "save", "appendonly", "appendfsync"  # these now read back as they were set
+        return [pair for pair in user.config_get("*").items() if pair[0] not in repeated]
 
     def answers(node):
         user = client()
@@ -108,7 +110,7 @@ def config_get_repeats_what_config_set_has_named_as_redis_does():
     user = client()
     assert user.config_get("loglevel", "save") == {"loglevel": "notice", "save": "3600 1"}
     pairs = [("loglevel", level) for level in ("verbose", "debug", "warning", "nothing", "notice")]
-    for name, value in [*pairs, ("save", "900 1 300 10"), ("save", ""), ("script-errors", "keep")]:
+    for name, value in [*pairs, ("save", "900 1 300 10"), ("save", ""), ("appendfsync", "no"), ("script-errors", "keep")]:
         assert user.config_set(name, value.upper())
         assert user.config_get(name) == {name: value}
     limit = user.info("memory")["maxmemory"]

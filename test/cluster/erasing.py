@@ -1,23 +1,22 @@
 """erasing.py TEST - deleted data leaves the disks by the steps of the manual. It is run as lone.py is."""
 import json
+import shlex
 import signal
+import subprocess
 from pathlib import Path
 
 from lib.daemon import client, error_of, main, start, stop
+from lib.manual import command
 from lib.nodes import configure, member, run_nodes
-from processes import end, nodes, wait_for
+from processes import WAIT_S, end, nodes, wait_for
 
-SECRET = "jane.doe-7c1f@example.com"
+*SEARCH, _ = shlex.split(command("backup-and-restore.md", "grep -r"))
+SECRET = SEARCH[-1]
 
 
 def holders(pattern):
-    def holds(path):
-        try:
-            return SECRET.encode() in path.read_bytes()
-        except (FileNotFoundError, IsADirectoryError):
-            return False
-
-    return [path for path in Path().glob(f"{pattern}/**/*") if holds(path)]
+    found = subprocess.run([*SEARCH, *Path().glob(pattern)], capture_output=True, text=True, timeout=WAIT_S)
+    return [Path(line) for line in found.stdout.splitlines()]
 
 
 def rewrite(user):
@@ -64,7 +63,7 @@ def a_standalone_node_without_history_erases_a_record_and_restarts():
         rewrite(user)
     assert sum(path.stat().st_size for path in Path("mailraft-data/log").glob("*.seg")) < 40 << 20
     assert "wrong number" in error_of(user, "BGREWRITEAOF", "now") and user.save()
-    assert not holders(".")
+    assert not holders("*")
     end(node)
     node = start()
     assert client().get("kept") == "value"

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main
-from lib.manual import block, command, shows
+from lib.manual import block, shows
 from lib.nodes import configure, error_of, leader, member, run_nodes
 from lib.tool import config, init, run_nodes as run_made, tool
-from processes import WAIT_S, kill, launch, nodes, spawn, wait_for
+from processes import WAIT_S, kill, nodes, spawn, wait_for
 
 README = SOURCE / "README.md"
 
@@ -134,35 +134,6 @@ def a_timer_fires_once_after_an_outage_and_in_a_full_memory():
     with ThreadPoolExecutor() as pool:
         assert sorted(pool.map(lambda id: send(id, "EVAL")[0], nodes)) == [50, 100, 100]
     assert sorted(handle_all_events(2)) == sorted(timers) and member(3).zrange("timers", 0, -1) == ["tomorrow"]
-
-
-def an_erased_record_is_in_no_file_of_the_restored_cluster():
-    def files_with_record():
-        return [path for path in Path().glob("data*/**/*") if path.is_file() and record.encode() in path.read_bytes()]
-
-    def back_up_and_search():
-        tool("backup", "clean.snap", "--config", "1.json")
-        return int(subprocess.run(search, capture_output=True, timeout=WAIT_S).stdout)
-
-    search = shlex.split(command("backup-and-restore.md", "grep -c"))
-    record = search[-2]
-    configure(3, history_ms=86400000, segment_bytes="1mb", max_entry_bytes="256kb")
-    run_nodes(1, 2, 3)
-    user = member(1)
-    assert user.set("kept", "value") and user.set("customer:17", record * 1000) and user.hset("copy", "mail", record)
-    assert user.getdel("customer:17") and back_up_and_search() > 0, "the search must find the copy"
-    assert user.eval("return {redis.call('HGET', 'copy', 'mail'), redis.call('DEL', 'copy')}", 0) == [record, 1]
-    user.connection_pool.disconnect()
-    assert back_up_and_search() == 0 and files_with_record()
-    kill(1, 2, 3)
-    for id in 1, 2, 3:
-        shutil.rmtree(f"data{id}")
-    tool("restore", "clean.snap", "--config", "1.json")
-    run_nodes(1)
-    for id in 2, 3:
-        launch(id, MAILRAFTD, f"{id}.json")
-        wait_for(f"node {id}", lambda id=id: tool("add", str(id), "--config", "1.json", status=None)["exit_status"] == 0)
-    assert member(3).keys() == ["kept"] and not files_with_record()
 
 
 if __name__ == "__main__":

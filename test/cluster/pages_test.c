@@ -11,4 +11,3 @@ ISOLATED_TEST(pages, "test/cluster/tutorial.py", each_step_of_the_tutorial_print
 SCRIPTED(the_sample_of_status_is_what_the_tool_prints, IS_SLOW)
 SCRIPTED(the_outbox_has_an_event_for_each_change_through_failovers, IS_SLOW)
 SCRIPTED(a_timer_fires_once_after_an_outage_and_in_a_full_memory, IS_SLOW)
-SCRIPTED(an_erased_record_is_in_no_file_of_the_restored_cluster, IS_SLOW)

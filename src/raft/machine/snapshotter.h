@@ -39,7 +39,7 @@ void snapshotter_end(struct snapshotter *snapshotter);
 void snapshotter_begin(struct snapshotter *snapshotter, struct snapshot *snapshot);
 
 void snapshotter_hurry(struct snapshotter *snapshotter, enum snapshot_pace pace);
-void snapshotter_note_client(struct snapshotter *snapshotter);         /* a query or a trial has come */
+void snapshotter_note_client(struct snapshotter *snapshotter); /* a query or a trial has come */
 
 /* Notes that entries were applied. They set the pace of a snapshot, and may end a scrub. */
 void snapshotter_applied(struct snapshotter *snapshotter, size_t entry_bytes);
