@@ -636,6 +636,17 @@ static bool asks_for_times(const uint8_t *bytes, size_t size)
     return false;
 }
 
+/* Cuts off the replies from the first error of an outage on. The node sends that error or closes the connection,
+ * depending on which later requests it has received (redis/queue/doubt.h). */
+static void end_at_outage(struct mailraft_buffer *heard)
+{
+    struct text rest = {heard->bytes, heard->size};
+    while (rest.size > 0 && !text_begins(rest, "-CLUSTERDOWN ") && !text_begins(rest, "-MASTERDOWN ") &&
+           !text_begins(rest, "-UNCERTAIN "))
+        text_take_until(&rest, '\n');
+    heard->size -= rest.size;
+}
+
 static void compare_pieces(const uint8_t *bytes, size_t size)
 {
     uint8_t seed = size > 0 ? bytes[--size] : 0;
@@ -646,6 +657,10 @@ static void compare_pieces(const uint8_t *bytes, size_t size)
     }
     struct mailraft_buffer pieces = hear(bytes, size, 1 + seed % 16u, seed);
 
+    if (whole.size != pieces.size) {
+        end_at_outage(&whole);
+        end_at_outage(&pieces);
+    }
     if (tells_of_present(&whole) || asks_for_times(bytes, size)) {
         assert(replies_count(whole.bytes, whole.size) == replies_count(pieces.bytes, pieces.size));
     } else {
