@@ -79,6 +79,7 @@ static struct desk {
     bool may_know;    /* as for a client, but for any of them */
     bool is_deaf;     /* subscribers get no messages, because their place among the answers depends on timing */
     bool has_tracked; /* so any client may get invalidations, whose number and place depend on timing */
+    bool has_script;  /* this store has no interpreter, so it rejects a script and the commands batched with it */
 } desk;
 
 static struct secret *password; /* set only if the input asks for it */
@@ -151,6 +152,7 @@ static void check_sound(const struct letter *letter)
     bool valid = store_contents_read(&contents, letter->request.bytes, letter->request.size, false);
     assert(valid);
     assert(letter->kind == LETTER_PROPOSE || !contents.changes);
+    desk.has_script |= contents.needs_trial;
     if (letter->kind == LETTER_READ)
         fuzz_reach(queried);
     else
@@ -449,7 +451,8 @@ static long count_owed(const struct session *session)
 }
 
 /* Each request has one reply, or still waits for it. A session that closes ignores the requests that follow, may
- * complain about the protocol once, and does not answer a blocking command. */
+ * complain about the protocol once, and does not answer a blocking command. One that closes in place of an outage error
+ * drops all replies from that one on (redis/queue/doubt.h). */
 static void check_paired(const struct client *client)
 {
     const struct session *session = client->session;
@@ -457,7 +460,9 @@ static void check_paired(const struct client *client)
 
     if (client->is_irregular || desk.has_tracked)
         return;
-    if (session->closing)
+    if (session->is_aborted)
+        assert(replies <= client->requests);
+    else if (session->closing)
         assert(replies >= client->taken - 1 && replies <= client->requests + 1);
     else
         assert(replies == client->requests);
@@ -615,11 +620,14 @@ static struct mailraft_buffer hear(const uint8_t *bytes, size_t size, size_t pie
 }
 
 /* Returns whether the answers depend on how many requests were unfinished, and so on the pieces. CLIENT LIST, INFO
- * and MEMORY STATS count them. INFO also leaves out the numbers of keys if it cannot ask for them at once. */
+ * and MEMORY STATS count them. INFO also leaves out the numbers of keys if it cannot ask for them at once, and
+ * CONFIG GET with several matches leaves out the saved settings. */
 static bool tells_of_present(const struct mailraft_buffer *heard)
 {
-    static const char *const MARKS[] = {"tot-mem=", "total_commands_processed:", "# Keyspace",
-                                        "mem_clients_normal:", "clients.normal"};
+    static const char *const MARKS[] = {"tot-mem=",       "total_commands_processed:",
+                                        "# Keyspace",     "mem_clients_normal:",
+                                        "clients.normal", "redeliver-pops",
+                                        "script-errors"};
 
     for (size_t i = 0; i < sizeof MARKS / sizeof *MARKS; i++)
         if (contains(heard, MARKS[i]))
@@ -661,7 +669,7 @@ static void compare_pieces(const uint8_t *bytes, size_t size)
         end_at_outage(&whole);
         end_at_outage(&pieces);
     }
-    if (tells_of_present(&whole) || asks_for_times(bytes, size)) {
+    if (tells_of_present(&whole) || tells_of_present(&pieces) || asks_for_times(bytes, size) || desk.has_script) {
         assert(replies_count(whole.bytes, whole.size) == replies_count(pieces.bytes, pieces.size));
     } else {
         assert(whole.size == pieces.size);
