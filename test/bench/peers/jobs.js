@@ -2,6 +2,7 @@
 //
 // Each line of the standard input gets one line as its answer:
 //   PORT COUNT jobs    runs this many jobs of BullMQ. The answer has the rate, and the 99th percentile in milliseconds.
+//                      With several ports, separated by commas, the adders take them in turn, and each has a worker.
 //   PORT COUNT mixed   does the same for calls that share one connection of ioredis.
 //   close              closes all connections.
 'use strict';
@@ -44,23 +45,24 @@ async function mix(port, count) {
     return figures(times, began);
 }
 
-async function open(port) {
-    const connection = {host: '127.0.0.1', port};
-    const queue = new Queue('bench', {connection});
-    const workers = Array.from({length: WORKERS},
-        () => new Worker('bench', async () => 1, {connection, concurrency: CONCURRENCY}));
-    await Promise.all([queue, ...workers].map(client => client.waitUntilReady()));
-    servers.set(port, {queue, workers});
+async function open(ports) {
+    const connections = ports.split(',').map(port => ({host: '127.0.0.1', port: Number(port)}));
+    const queues = connections.map(connection => new Queue('bench', {connection}));
+    const workers = Array.from({length: Math.max(WORKERS, connections.length)}, (_, i) =>
+        new Worker('bench', async () => 1, {connection: connections[i % connections.length], concurrency: CONCURRENCY}));
+    await Promise.all([...queues, ...workers].map(client => client.waitUntilReady()));
+    servers.set(ports, {queues, workers});
 }
 
-async function run({queue, workers}, count) {
+async function run({queues, workers}, count) {
     const times = [], began = performance.now();
     const completed = new Promise(resolve => workers.forEach(worker => worker.on('completed', job => {
         if (times.push(performance.now() - job.data.added) === count)
             resolve();
     })));
     let left = count;
-    await Promise.all(Array.from({length: ADDERS}, async () => {
+    await Promise.all(Array.from({length: ADDERS}, async (_, i) => {
+        const queue = queues[i % queues.length];
         while (left-- > 0)
             await queue.add('job', {text: TEXT, added: performance.now()}, {removeOnComplete: true});
     }));
@@ -71,17 +73,17 @@ async function run({queue, workers}, count) {
 
 async function answer(line) {
     if (line === 'close') {
-        const clients = [...servers.values()].flatMap(({queue, workers}) => [queue, ...workers]);
+        const clients = [...servers.values()].flatMap(({queues, workers}) => [...queues, ...workers]);
         servers.clear();
         await Promise.all(clients.map(client => client.close()));
         return 'closed';
     }
-    const [port, count] = line.split(' ').map(Number);
-    if (line.endsWith('mixed'))
-        return mix(port, count);
-    if (!servers.has(port))
-        await open(port);
-    return run(servers.get(port), count);
+    const [ports, count, kind] = line.split(' ');
+    if (kind === 'mixed')
+        return mix(Number(ports), Number(count));
+    if (!servers.has(ports))
+        await open(ports);
+    return run(servers.get(ports), Number(count));
 }
 
 (async () => {

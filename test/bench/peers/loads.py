@@ -41,7 +41,7 @@ def load_each(tools, ports, row, requests, keys):
 
 def load_zones(build, ports, row, requests, keys, waits):
     return tuple(map(float, output_of(f'{build}/zone-load', row.test, row.clients, row.at_once, requests, keys,
-                                      row.value_bytes, int(waits and row.test != 'get'), *ports).split()))
+                                      row.value_bytes, int(waits), *ports).split()))
 
 
 def load_etcd(folder, port, row, requests):
@@ -79,4 +79,5 @@ class Jobs:
         return answer
 
     def load(self, port, count, kind='jobs'):
+        """For jobs, `port` may be several ports with commas between them."""
         return tuple(map(float, self.ask(f'{port} {count} {kind}').split()))

@@ -32,9 +32,10 @@ SET_50 = Row('`SET`, 50 clients', 'set', 50, 1, 20000, 10000, 2500)
 SET_PIPELINED = Row('`SET`, 50 clients, 16 at once', 'set', 50, 16, 256000, 256000, 8000)
 GET_PIPELINED = Row('`GET`, 50 clients, 16 at once', 'get', 50, 16, 160000, 120000, 8000)
 MIXED = Row('ioredis, 50 callers on one connection', 'mixed', 0, 0, 12000, 6000)
+JOBS = Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000)
 WRITES = (SET_1, SET_50, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 3840), SET_PIPELINED,
           Row('`ZADD`, 50 clients', 'zadd', 50, 1, 20000, 10000),
-          Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000), MIXED)
+          JOBS, MIXED)
 READS = (Row('`GET` by lease, 50 clients, 16 at once', 'get', 50, 16, 200000, 200000, by_lease=True),
          Row('`GET`, 50 clients', 'get', 50, 1, 25000, 15000, 4000), GET_PIPELINED)
 SPREAD = (Row('`GET`, 1 client at a follower', 'get', 1, 1, 1500, 1500, at='follower'),
@@ -50,7 +51,8 @@ OTHERS = (Row('`GET`, 1 client', 'get', 1, 1, 3000, 500),
             for test in ('lpush', 'lpop', 'sadd', 'hset')))
 # A third cluster for leases, or longer values, would not fit into 24 GiB.
 LARGE = [row._replace(value_bytes=page.LARGE_VALUE_BYTES) for row in WRITES + READS if not row.by_lease]
-ZONES = [row._replace(at='zones') for row in WRITES + READS if row.clients > 1]
+GET_AND_SET = Row('80% `GET` and 20% `SET`, 50 clients', 'getset', 50, 1, 20000, 10000)
+ZONES = [row._replace(at='zones') for row in (*WRITES, *READS, GET_AND_SET) if row.clients > 1 or row == JOBS]
 PARTS = ('polling', 'fast', 'slow', 'far', 'zones', 'others', 'large')
 
 Turn = namedtuple('Turn', 'per_second p99_ms cpu_seconds')  # the processor time is for 100,000 requests
@@ -58,6 +60,10 @@ Turn = namedtuple('Turn', 'per_second p99_ms cpu_seconds')  # the processor time
 
 def shortened(rows):
     return [row._replace(requests=row.slow_requests) for row in rows]
+
+
+def ports_in_node_js(server, row, port):
+    return ','.join(map(str, server.zone_ports)) if row.at == 'zones' else port
 
 
 def version_of(program):
@@ -107,7 +113,7 @@ class Bench:
                 if isinstance(server, Etcd):
                     figures = loads.load_etcd(server.folder, port, row, requests)
                 elif row.test in IN_NODE_JS:
-                    figures = self.jobs.load(port, requests, row.test)
+                    figures = self.jobs.load(ports_in_node_js(server, row, port), requests, row.test)
                 elif row.at == 'zones':
                     figures = loads.load_zones(self.build, server.zone_ports, row, requests, keys, server.waits)
                 elif row.at == 'each':
@@ -126,10 +132,12 @@ class Bench:
     def measure_row(self, servers, row, rounds, keys):
         """Returns the turns by server and round."""
         chosen = {name: servers[LEASE] if name == OURS and row.by_lease else server for name, server in servers.items()
-                  if name != LEASE and (name != ETCD or row.etcd_requests)}
+                  if name != LEASE and (name != ETCD or row.etcd_requests) and
+                  (name != REDIS_WAITING or row.test not in IN_NODE_JS)}
         if row.test in IN_NODE_JS:
             for server in chosen.values():
-                self.jobs.load(wait_for(server.leader_port), row.slow_requests // self.divisor, row.test)
+                ports = ports_in_node_js(server, row, wait_for(server.leader_port))
+                self.jobs.load(ports, row.slow_requests // self.divisor, row.test)
         turns = {name: {} for name in chosen}
         for number in range(rounds):
             names = [name for name in chosen if name not in page.SIDES or number % SIDE_EVERY == 0]

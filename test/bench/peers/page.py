@@ -68,7 +68,7 @@ def ratio(turns, name):
 
 
 def ratio_and_range(turns, name):
-    return '**{1:.2f}** ({0:.2f} to {2:.2f})'.format(*quartiles(turns, name)) if turns else ''
+    return '**{1:.2f}** ({0:.2f} to {2:.2f})'.format(*quartiles(turns, name)) if turns and name in turns else ''
 
 
 # ---- The page ----
@@ -159,7 +159,8 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'Our clients use the node of their zone. Those of Redis use its '
         'primary, two thirds of them through the relay, whose work then counts against Redis. In the last column, they '
         'add `WAITAOF 1 1 0` to the writes that they send at once. That is the nearest promise to ours, though a '
-        f'failover may still lose such a write. `zone_load.c` plays the clients. Rounds: {zones.rounds}.',
+        'failover may still lose such a write. `zone_load.c` plays the clients, except for BullMQ, which has one '
+        f'worker in each zone and sends no `WAITAOF`. Rounds: {zones.rounds}.',
         by_server(zones, 'requests per second', (OURS, REDIS, REDIS_WAITING), rate),
         by_server(zones, '99 % of the replies within, ms', (OURS, REDIS, REDIS_WAITING), p99),
         '## Ten million keys',

@@ -1,9 +1,10 @@
 /* zone_load.c - the benchmark's clients in several zones. redis-benchmark takes only one port, and one command.
  *
- *     zone-load set|zadd|get CLIENTS AT_ONCE REQUESTS KEYS VALUE_BYTES WAITS PORT...
+ *     zone-load set|zadd|get|getset CLIENTS AT_ONCE REQUESTS KEYS VALUE_BYTES WAITS PORT...
  *
- * The clients take the ports in turn, and each sends an equal share of the requests. With WAITS 1, a WAITAOF follows
- * what they send at once. Prints the requests per second, and the 99th percentile in milliseconds. */
+ * The clients take the ports in turn, and each sends an equal share of the requests. Of five requests of getset, four
+ * are a GET and one is a SET. With WAITS 1, a WAITAOF follows the writes that a client sends at once.
+ * Prints the requests per second, and the 99th percentile in milliseconds. */
 #include <err.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -31,18 +32,21 @@ static char value[4096];
 
 static void send_next(struct client *client)
 {
+    bool waits = false;
     for (long i = 0; i < given[AT_ONCE]; i++) {
         long key = random() % given[KEYS];
-        if (strcmp(command, "set") == 0)
+        const char *name = strcmp(command, "getset") != 0 ? command : random() % 5 == 0 ? "set" : "get";
+        waits |= given[WAITS] != 0 && strcmp(name, "get") != 0;
+        if (strcmp(name, "set") == 0)
             redisAppendCommand(client->context, "SET key:%012ld %b", key, value, (size_t)given[VALUE_BYTES]);
-        else if (strcmp(command, "zadd") == 0)
+        else if (strcmp(name, "zadd") == 0)
             redisAppendCommand(client->context, "ZADD myzset %ld element:%012ld", random() % given[KEYS], key);
         else
             redisAppendCommand(client->context, "GET key:%012ld", key);
     }
-    if (given[WAITS] != 0)
+    if (waits)
         redisAppendCommand(client->context, "WAITAOF 1 1 0");
-    client->replies_left = given[AT_ONCE] + (given[WAITS] != 0);
+    client->replies_left = given[AT_ONCE] + waits;
     client->sends_left--;
     client->sent_us = clock_now_us();
     for (int done = 0; !done;)
@@ -103,7 +107,7 @@ int main(int count, char **arguments)
         given[i] = strtol(arguments[i], NULL, 10);
     if (count <= FIRST_PORT || given[CLIENTS] < 1 || given[AT_ONCE] < 1 || given[KEYS] < 1 ||
         (size_t)given[VALUE_BYTES] > sizeof value)
-        errx(2, "usage: zone-load set|zadd|get CLIENTS AT_ONCE REQUESTS KEYS VALUE_BYTES WAITS PORT...");
+        errx(2, "usage: zone-load set|zadd|get|getset CLIENTS AT_ONCE REQUESTS KEYS VALUE_BYTES WAITS PORT...");
     command = arguments[COMMAND];
     srandom((unsigned)getpid()); /* otherwise each later turn of ZADD would change nothing */
     for (size_t i = 0; i < sizeof value; i++)
