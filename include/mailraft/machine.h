@@ -115,6 +115,10 @@ struct mailraft_proposal {
      * request. Otherwise the log fills up, and the cluster stands still until somebody makes room. */
     enum mailraft_room room;
     uint8_t random[MAILRAFT_RANDOM_BYTES]; /* unpredictable, and different for each request */
+
+    /* A client may already have the reply to an entry that this node has not applied yet. Then prepare should leave
+     * decisions that depend on the state to apply. Always false in a program with the library. */
+    bool is_behind;
 };
 
 /* A committed entry of the log. */

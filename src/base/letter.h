@@ -277,6 +277,9 @@ struct letter {
             int64_t due_us;      /* LETTER_BARRIER: the server notes here when it stops waiting for the index */
             uint64_t client;     /* the queries with the same number from the same node are answered in their order */
             struct mailraft_buffer answer; /* LETTER_PROPOSE: the answer from its last trial */
+            /* The last vouched_count entries up to `index` were only vouched for when the request arrived. Responses to
+             * report_round, or to a later round of heartbeats, may let the request skip them (raft/vouch.h). */
+            uint64_t vouched_count, report_round;
         };
         struct {
             struct mailraft_trial given;

@@ -12,9 +12,10 @@ static raft_index acknowledgeable(const struct server *server)
     return durable < server->proven_index ? durable : server->proven_index;
 }
 
-static void name_request(struct message *answer, const struct link *link)
+static void fill_response(const struct server *server, struct message *answer, const struct link *link)
 {
     answer->type_of_message = RESPONSE_APPEND_ENTRIES;
+    answer->commit_index = server->commit_index;
     answer->request_incarnation = link->incarnation;
     answer->request_connection = link->connection;
     answer->request_channel = (uint32_t)link->channel;
@@ -23,7 +24,7 @@ static void name_request(struct message *answer, const struct link *link)
 void append_refuse(struct server *server)
 {
     struct message answer = {.curr_term = server->current_term};
-    name_request(&answer, &server->letter->link);
+    fill_response(server, &answer, &server->letter->link);
     server_answer(server, &answer);
 }
 
@@ -42,7 +43,7 @@ static void reject(struct server *server)
                              .conflict_index = raft_log_last_index(log) + 1};
     if (answer.conflict_term > 0)
         answer.conflict_index = terms_first_of(&log->terms, prev_index);
-    name_request(&answer, &server->letter->link);
+    fill_response(server, &answer, &server->letter->link);
     server_answer(server, &answer);
 }
 
@@ -62,16 +63,24 @@ static void acknowledge(struct server *server, raft_id to, const struct link *li
                              .wants_snapshot = server->digests.parted,
                              .round = round,
                              .digest = digest_newest(server)};
-    name_request(&answer, link);
+    fill_response(server, &answer, link);
     server_send(server, to, &answer);
     if (answer.match_index >= server->proven_index)
         server->answer_owed = false;
 }
 
+static void commit_vouched(struct server *server)
+{
+    commit_advance(server, MIN(server->vouched_index, acknowledgeable(server)));
+}
+
 void append_saved(struct server *server)
 {
-    if (server->answer_owed && server->role == FOLLOWER && server->leader_id != NO_ONE && !server->waiting)
+    if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting)
+        return;
+    if (server->answer_owed)
         acknowledge(server, server->leader_id, &server->append_link, 0);
+    commit_vouched(server);
 }
 
 /* ---- Entries ---- */
@@ -160,6 +169,10 @@ void append_take(struct server *server)
      * entry that this leader has proven, our log may hold others than its own. */
     raft_index committed = MAX(request->commit_index, server->forwarding.committed_index);
     commit_advance(server, MIN(committed, server->proven_index));
+    vouch_take(server);
+    commit_vouched(server);
+    if (entries == NULL && request->vouched_index != 0)
+        return; /* a vouch alone needs no response */
     if (entries != NULL && server->raft_log.durable_index < proven) {
         server->answer_owed = true;
         server->append_link = server->letter->link;

@@ -29,6 +29,8 @@ static void adopt_ballot(struct server *server)
         server->leader_id = NO_ONE;
         server->proven_index = server->forwarding.committed_index = 0;
         server->answer_owed = false;
+        vouch_end_term(server);
+        barriers_end_term(server);
         log_set_state(server->log, server->current_term, ROLE_NAMES[server->role]);
         log_info(server->log, "Current Term: %" PRIu64 " cause=\"%s\"", server->current_term, server->saving.cause);
     }
@@ -255,6 +257,7 @@ static void note_saved(struct server *server)
         return;
     }
     replication_count(server);
+    vouch_send(server);
     if (server->handover.successor_id != 0)
         succession_answered(server);
 }

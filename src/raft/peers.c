@@ -13,6 +13,7 @@ static void begin_incarnation(struct server *server, struct peer *peer, uint64_t
     links_forget(server, (int)(peer - server->peers));
     peer->incarnation = incarnation;
     peer->has_answered = false;
+    vouch_lose_holder(server, &peer->vouch);
     peer->keeps_up_us = 0;
     peer->has_been_member = peer->place >= 0;
     peer->probed_us = 0;

@@ -14,6 +14,7 @@
 #include "raft/succession.h"
 #include "raft/progress.h"
 #include "raft/quorum.h"
+#include "raft/vouch.h"
 
 struct server;
 
@@ -73,6 +74,7 @@ struct peer {
     struct min_rtt min_rtt;   /* of its answers */
     int64_t bound_us;         /* until when we count on its promise, by the boot clock (lease.h) */
     struct progress progress; /* how far its log is */
+    struct vouch vouch;
     struct install install;
     raft_index goal_index;      /* the entry that it should reach next. It was our last one ... */
     int64_t goal_us;            /* ... at this time */

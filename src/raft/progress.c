@@ -61,6 +61,12 @@ bool progress_acknowledged(struct progress *progress, raft_index match_index, in
     return news;
 }
 
+void progress_end_rest(struct progress *progress)
+{
+    progress->late_answers = 0;
+    progress->rest_until_us = 0;
+}
+
 void progress_probe(struct progress *progress, raft_index next_index, int64_t now_us)
 {
     if (next_index <= progress->match_index)

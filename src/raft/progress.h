@@ -48,6 +48,8 @@ void progress_tell(struct progress *progress, raft_index commit_index, raft_inde
 /* Notes that everything up to match_index is durable there. Returns whether this is news. */
 bool progress_acknowledged(struct progress *progress, raft_index match_index, int64_t now_us);
 
+void progress_end_rest(struct progress *progress);
+
 /* Takes all messages in flight for lost. The next message is a probe, which begins at next_index, or at match_index + 1
  * if that is higher. */
 void progress_probe(struct progress *progress, raft_index next_index, int64_t now_us);

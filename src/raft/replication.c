@@ -37,24 +37,29 @@ void replication_begin(struct server *server)
 
 /* ---- Sending ---- */
 
+struct message replication_request(const struct server *server, int position)
+{
+    return (struct message){.type_of_message = REQUEST_APPEND_ENTRIES,
+                            .curr_term = server->current_term,
+                            .commit_index = server->commit_index,
+                            .data_id = quorum_data_id(server, position),
+                            .time_epoch = server->downtime.epoch,
+                            .time_us = cluster_time_now(&server->time, server->now_us)};
+}
+
 static void send_batch(struct server *server, int position, struct batch *entries)
 {
     struct progress *progress = &server->peers[position].progress;
-    raft_index prev_index = entries->list[0]->index - 1;
-    struct message request = {.type_of_message = REQUEST_APPEND_ENTRIES,
-                              .curr_term = server->current_term,
-                              .prev_index = prev_index,
-                              .prev_term = raft_log_term_at(&server->raft_log, prev_index),
-                              .commit_index = server->commit_index,
-                              .entry_count = (uint32_t)entries->count,
-                              .data_id = quorum_data_id(server, position),
-                              .time_epoch = server->downtime.epoch,
-                              .time_us = cluster_time_now(&server->time, server->now_us)};
+    struct message request = replication_request(server, position);
+    request.prev_index = entries->list[0]->index - 1;
+    request.prev_term = raft_log_term_at(&server->raft_log, request.prev_index);
+    request.entry_count = (uint32_t)entries->count;
     if (progress->match_index == 0) /* the follower may not have had a heartbeat yet */
         rollback_put_evidence(server, &request);
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);
     server->peers[position].install.sent_bytes += entries->bytes;
     progress_tell(progress, server->commit_index, entries->list[entries->count - 1]->index);
+    vouch_put(server, position, &request);
     server_send_over(server, server->peers[position].id, CHANNEL_BULK, &request, entries);
 }
 
@@ -154,9 +159,7 @@ void replication_send(struct server *server)
 
 void replication_end_rest(struct server *server, int position)
 {
-    struct progress *progress = &server->peers[position].progress;
-    progress->late_answers = 0;
-    progress->rest_until_us = 0;
+    progress_end_rest(&server->peers[position].progress);
     send_to(server, position, false);
 }
 

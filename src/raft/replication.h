@@ -28,6 +28,9 @@
  * term. */
 void replication_begin(struct server *server);
 
+/* Returns a REQUEST_APPEND_ENTRIES for a follower's bulk channel, without entries so far. */
+struct message replication_request(const struct server *server, int position);
+
 /* Sends to every follower what may leave. */
 void replication_send(struct server *server);
 

@@ -177,6 +177,7 @@ struct server {
     int64_t led_us;               /* when we last led: until when a majority followed us */
     int64_t election_deadline_us; /* follower, candidate: when to stand (again) */
     struct succession succession; /* succession.h */
+    raft_index vouched_index; /* highest entry that we have vouched for, or got a vouch for, in this term (vouch.h) */
 
     /* The message that the role handles. */
     struct letter *letter; /* freed by the next inbox_take() unless server_keep_mail() put it back */
@@ -209,6 +210,7 @@ struct server {
     struct heartbeats heartbeats;    /* heartbeat.h */
     raft_index term_begin_index;     /* first entry of our term */
     int64_t term_begin_us;           /* the time of that entry */
+    raft_index lost_vouch_index;     /* highest entry vouched for to a process that is gone (vouch.h) */
     struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
     struct handover handover;        /* transfer.h */
     struct disk_stall disk_stall;    /* disk_stall.h */

@@ -106,11 +106,13 @@ static void check_cell(raft_id node, enum kind kind, int expected)
 
 enum place { AT_LEADER, AT_VOTER, AT_LEARNER };
 
-static void check_row(int count, enum place place, int write, int read, int read_by_lease)
+/* With leases, a follower commits nothing by itself (raft/vouch.h). */
+static void check_row(int count, enum place place, int usual_write, int read, int read_by_lease)
 {
     for (int has_lease = 0; has_lease <= 1; has_lease++) {
         begin(count, has_lease ? 140 * MS : 0, TRIP_US);
         raft_id node = place == AT_LEADER ? leader : follower;
+        int write = has_lease && place == AT_VOTER ? 2 : usual_write;
         if (place == AT_LEARNER) {
             sim_order(sim, leader, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, node, 0});
             sim_run_us(sim, 5 * SECOND);
@@ -135,7 +137,7 @@ Test(round_trips, at_the_leader, IS_SLOW)
 
 Test(round_trips, at_another_one_of_three_voters, IS_SLOW)
 {
-    check_row(3, AT_VOTER, 2, 1, 1);
+    check_row(3, AT_VOTER, 1, 1, 1);
 }
 
 Test(round_trips, at_another_one_of_five_voters, IS_SLOW)

@@ -305,6 +305,7 @@ static void tell_tally(const struct rare_tally *tally)
            " lost power just then\n",
            tally->garbled_blocks, tally->starts, tally->starts_with_removals, tally->cuts_in_removals);
     printf("%" PRIu64 " log files were late, and only reserved\n", tally->reserved_files);
+    printf("%" PRIu64 " entries were committed by a follower first\n", tally->own_commits);
 }
 
 /* Returns false if a situation is too rare. Few seeds may lack one by chance, so they are not judged. */

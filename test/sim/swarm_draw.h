@@ -35,6 +35,7 @@ struct traits {
     bool library;      /* the nodes run inside programs (clients/embedder.c), only with a counter */
     bool proxies;      /* they hide power cuts while the faults last */
     bool recovery;     /* the run ends with one (survivor.h) */
+    bool zones;        /* about three voters that count as far, so that followers commit by themselves */
 
     /* These count only with the service. */
     bool scripts, rovers, workers, broadcast, cachers, restorer; /* kinds of clients */

@@ -75,6 +75,8 @@ static void add_append(struct description *description, const struct message *me
         " round_trip_max_us=%" PRIu32 " time_us=%" PRId64,
         message->prev_index, message->prev_term, message->commit_index, message->entry_count,
         message->round_trip_max_us, message->time_us);
+    if (message->vouched_index != 0)
+        add(description, " vouched_index=%" PRIu64, message->vouched_index);
     if (message->is_log_full || message->is_stalled)
         add(description, " is_log_full=%d is_stalled=%d", message->is_log_full, message->is_stalled);
 }

@@ -11,16 +11,17 @@
 
 /* ---- Beginning ---- */
 
-static bool is_next_ready(const struct server *server)
-{
-    const struct letter *next = server->trials.waiting.first;
-    return next != NULL && next->index <= server->handed_index;
-}
-
 /* Returns whether the applier has yet to get the effects of a trial that has ended. */
 static bool is_ahead_of_applier(const struct server *server)
 {
     return server->trials.certain.term == server->current_term && server->trials.certain.index > server->handed_index;
+}
+
+/* The next trial sees the entries that the applier has got, and the one that it assumes. */
+static bool is_next_ready(const struct server *server)
+{
+    const struct letter *next = server->trials.waiting.first;
+    return next != NULL && reads_awaited_index(server, next) <= server->handed_index + is_ahead_of_applier(server);
 }
 
 /* One very long time counts as SLOW_US. Otherwise it would decide about the next dozens of trials. */
@@ -280,6 +281,9 @@ static void end_certain_trial(struct server *server)
 static void log_trial(struct server *server)
 {
     enum trial_logging logging = trial_log_go_on(server);
+    for (const struct letter *each = server->trials.tried.first; each != NULL; each = each->next)
+        if (logging == TRIAL_LOGGED && each->proposer.is_tagged && !each->proposer.is_left_out)
+            vouch_await(server, each->proposer.link.peer, raft_log_last_index(&server->raft_log));
     if (logging == TRIAL_UNFINISHED)
         server->trials.exclusive = true;
     else if (logging == TRIAL_GIVEN_UP)

@@ -18,6 +18,7 @@ static void forget(struct server *server, int position)
     while (peer->answers.first != NULL)
         letter_free(letter_list_take(&peer->answers));
     mailbox_hang_up(server->mailbox, peer->id);
+    vouch_lose_holder(server, &peer->vouch);
     begin_peer(server, position, 0);
 }
 

@@ -86,7 +86,8 @@ static bool prepare(struct server *server, const void *request, size_t size, str
                                          .room = server->room.clients,
                                          .memory_bytes =
                                              applier_memory_bytes(server->applier) + server->proposals.pending_bytes,
-                                         .memory_bytes_max = configuration_memory(&server->configuration)};
+                                         .memory_bytes_max = configuration_memory(&server->configuration),
+                                         .is_behind = server->vouched_index > server->applied_index};
     draw_random(server, proposal.random);
     growth_decide(server);
     return machine->prepare(machine->context, &proposal, command);
@@ -120,6 +121,8 @@ static void log_command(struct server *server, struct mailraft_buffer *command, 
     if (proposer->is_tagged)
         tag_put(command, (struct tag){proposer->link.incarnation, proposer->number});
     proposals_log(server, proposer->is_tagged ? ENTRY_TAGGED : ENTRY_COMMAND, command, proposer);
+    if (proposer->is_tagged)
+        vouch_await(server, proposer->link.peer, raft_log_last_index(&server->raft_log));
     if (proposer->is_ordered)
         trials_sender(server, proposer)->logged_index = raft_log_last_index(&server->raft_log);
     if (proposer->link.peer != 0)
@@ -133,7 +136,8 @@ static bool needs_trial(const struct server *server, const struct mailraft_buffe
            machine->needs_trial(machine->context, command->bytes, command->size);
 }
 
-/* Keeps a request or command for later. A trial must see all that is committed now, because it may end as a query. */
+/* Keeps a request or command for later. A trial must see all that any node may have committed by now, because it may
+ * end as a query or a refusal, and because its effects watch neither the settings nor the subscriptions. */
 static void keep(struct server *server, struct letter_list *list, const void *bytes, size_t size,
                  const struct proposer *proposer)
 {
@@ -141,9 +145,7 @@ static void keep(struct server *server, struct letter_list *list, const void *by
     mailraft_buffer_put(&letter->request, bytes, size);
     letter->number = ++server->trials.last_number;
     letter->proposer = *proposer;
-    letter->index = reads_index(server);
-    if (proposer->is_ordered && trials_sender(server, proposer)->logged_index > letter->index)
-        letter->index = trials_sender(server, proposer)->logged_index;
+    reads_set_index(server, letter, proposer->is_ordered ? trials_sender(server, proposer)->logged_index : 0);
     letter->time_us = cluster_time_now(&server->time, server->now_us) + server->settings.machine_stall_us;
     letter_list_add(list, letter);
 }

@@ -6,9 +6,8 @@
  *               is answered, or between far nodes after an interval (base/min_rtt.h).
  *   confirming  it waits until a majority has answered that round. While a lease holds, it skips this (lease.h).
  *               So does a client's query from a voter that is a majority with us (barriers.h, "Majority").
- *   confirmed   it waits until its index has been handed to the applier. Its index is the commit index when it came,
- *               but at least the first entry of our term, because a new leader does not know before that what is
- *               committed. A query behind commands of the same client waits for them, too.
+ *   confirmed   it waits until its index has been handed to the applier. Its index is reads_index() when it came.
+ *               A query behind commands of the same client waits for them, too.
  * Then the applier answers it from the state that the last applied entry has left. If the query meets something that is
  * due to expire, it first waits there for an entry that tells the time (raft/machine/deferral.h).
  *
@@ -28,10 +27,19 @@ struct reads {
     struct letter_list confirmed;  /* they wait for an entry to be handed to the applier */
     int64_t began_us;              /* of the last round for queries */
     int64_t awaited_us;            /* the latest time for which a query has waited in the applier; 0: none */
+    bool wants_reports;            /* a request needs a round to skip vouched entries, even if no query has gathered */
 };
 
-/* Returns the entry that must be applied before a query that arrives now. */
+/* Returns the entry that must be applied before anything that arrives now reads the leader's state: a query, a barrier,
+ * a trial or a read by lease. No node has committed a later entry. It is the highest of the commit index, the vouched
+ * index (raft/vouch.h), and the first entry of our term, before whose commit a new leader knows no commit index. */
 raft_index reads_index(const struct server *server);
+
+/* Notes reads_index() in a request that arrives now. own_index: another entry that the request must see, or 0. */
+void reads_set_index(struct server *server, struct letter *request, raft_index own_index);
+
+/* Returns the index of such a request, less the vouched entries that no follower had committed when it arrived. */
+raft_index reads_awaited_index(const struct server *server, const struct letter *request);
 
 /* Returns the permit with which another thread may answer queries while the server waits (shortcut.h). */
 struct read_permit reads_permit(const struct server *server);
@@ -50,7 +58,7 @@ void reads_take_forwarded(struct server *server, const struct request *query, co
  * round. */
 void reads_take_barrier(struct server *server, struct letter *barrier, bool is_confirmed);
 
-/* Returns whether queries have gathered, and their round may begin. It then begins before the server waits. */
+/* Returns whether requests wait for a round, and that round may begin. It then begins before the server waits. */
 bool reads_want_round(const struct server *server);
 int64_t reads_next_us(const struct server *server); /* when that will become true by itself, or CLOCK_NEVER */
 

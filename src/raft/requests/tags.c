@@ -35,13 +35,23 @@ static void collect_answers(struct server *server, const struct entry *entry)
     }
 }
 
+/* Ends a lap of a waiting command. The leader's laps replace these if its reply comes first. */
+static void end_lap(struct server *server, uint64_t number, enum lap lap)
+{
+    struct forwarded *forwarded = slots_find(&server->forwarding.requests, number);
+    if (forwarded != NULL)
+        stopwatch_lap(&forwarded->proposer.stopwatch, lap, server->now_us);
+}
+
 static bool find_tried(struct server *server, const struct entry *entry, struct wait *wait)
 {
     collect_answers(server, entry);
     if (server->tags.tried_replies.first == NULL)
         return false;
-    for (struct letter *reply = server->tags.tried_replies.first; reply != NULL; reply = reply->next)
+    for (struct letter *reply = server->tags.tried_replies.first; reply != NULL; reply = reply->next) {
         reply->reply.index = entry->index;
+        end_lap(server, reply->number, LAP_MAJORITY);
+    }
     *wait = (struct wait){.index = entry->index, .proposer = {.pile = server->pile}};
     letter_list_join(&wait->replies, &server->tags.tried_replies);
     return true;
@@ -60,6 +70,7 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
         return false;
     *wait = (struct wait){.index = entry->index, .proposer = {.pile = server->pile, .number = tag_of(entry).number}};
     wait->is_own = true;
+    end_lap(server, wait->proposer.number, LAP_MAJORITY);
     return true;
 }
 
@@ -71,6 +82,7 @@ static bool accept_own_answer(struct server *server, uint64_t number, const stru
     struct forwarded *forwarded = server->digests.parted ? NULL : slots_find(&server->forwarding.requests, number);
     if (forwarded != NULL)
         forwarded->proposer.stopwatch.laps.run_us = laps->run_us;
+    end_lap(server, number, LAP_APPLY);
     return forwarded != NULL;
 }
 

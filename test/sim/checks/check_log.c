@@ -86,6 +86,8 @@ static void check_majority_holds(const struct sim *sim, const struct server *ser
 
 static void choose(struct sim *sim, const struct server *server, const struct known *known)
 {
+    if (server->role == FOLLOWER)
+        check_own_commit(server, known->index);
     if (sim->chosen_count == sim->chosen_room) {
         sim->chosen_room = sim->chosen_room == 0 ? 256 : 2 * sim->chosen_room;
         sim->chosen = realloc(sim->chosen, sim->chosen_room * sizeof *sim->chosen);

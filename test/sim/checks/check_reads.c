@@ -6,6 +6,8 @@
  * - A voter has followed the leader if it has answered, in this term, a round that first left after the read arrived.
  *   The voter that has forwarded the read in this term counts, too.
  * - A read stops waiting only if it is confirmed, or if the leader refuses all reads.
+ * - If a follower is the first to commit an entry (raft/vouch.h), a read that then arrives at its leader waits for that
+ *   entry, whatever the followers report later.
  *
  * A read that breaks these rules seldom returns a stale value, because that also needs a new leader at just this time.
  * An answer that passes none of the leader's stages is not seen here. Only its stale value would show it.
@@ -93,6 +95,41 @@ static void check_confirmed(const struct machine *leader, const struct server *s
     the_sim->confirmations[how]++;
 }
 
+/* ---- Entries that a follower commits first ---- */
+
+static bool has_probe(const struct read_record *record, const struct server *leader)
+{
+    return leader->role == LEADER && leader->current_term == record->probe_term &&
+           leader->commit_index < record->probe_index;
+}
+
+static void check_probe(const struct read_record *record, const struct server *leader)
+{
+    if (has_probe(record, leader) && reads_awaited_index(leader, &record->probe) < record->probe_index)
+        sim_fail("a read on leader %d skips entry %" PRIu64 ", which a follower has committed", leader->settings.id,
+                 record->probe_index);
+}
+
+void check_own_commit(const struct server *follower, raft_index index)
+{
+    struct server *leader = follower->leader_id != NO_ONE ? sim_server(the_sim, follower->leader_id) : NULL;
+
+    if (leader == NULL || leader->role != LEADER || leader->current_term != follower->current_term)
+        return;
+    struct read_record *record = &sim_machine(the_sim, follower->leader_id)->life->reads;
+    bool wants_reports = leader->reads.wants_reports;
+
+    the_sim->tally.own_commits++;
+    if (reads_index(leader) < index)
+        sim_fail("node %d has committed entry %" PRIu64 ", but reads on its leader do not wait for it",
+                 follower->settings.id, index);
+    reads_set_index(leader, &record->probe, 0);
+    leader->reads.wants_reports = wants_reports; /* the probe must not change the run */
+    record->probe_index = index;
+    record->probe_term = leader->current_term;
+    check_probe(record, leader);
+}
+
 /* ---- The reads that wait ---- */
 
 /* Returns the record for a read that arrives now. Its sender does not count if the FORWARD has another term. A query
@@ -143,6 +180,7 @@ void check_reads_step(const struct machine *machine, const struct server *server
     if (!the_sim->scripted && count != machine->life->reads.waiting_count)
         sim_fail("node %d has %zu reads that are neither confirmed nor refused, but %zu wait", machine->id,
                  machine->life->reads.waiting_count, count);
+    check_probe(&machine->life->reads, server);
 }
 
 /* ---- The wrapped functions ---- */

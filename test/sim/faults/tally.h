@@ -37,6 +37,7 @@ struct rare_tally {
     uint64_t dilemmas;             /* elections that depended on a damaged node (dilemma.h) */
     uint64_t garbled_blocks;       /* by power cuts */
     uint64_t reserved_files;       /* log files that were late, and so not filled with zeros */
+    uint64_t own_commits;          /* entries that a follower committed before its leader (raft/vouch.h) */
     uint64_t starts;
     uint64_t starts_with_removals; /* they had several files of the log to remove, ... */
     uint64_t cuts_in_removals;     /* ... and lost power after they had begun with it */
@@ -54,6 +55,7 @@ static inline void rare_tally_add(struct rare_tally *sum, const struct rare_tall
     sum->dilemmas += tally->dilemmas;
     sum->garbled_blocks += tally->garbled_blocks;
     sum->reserved_files += tally->reserved_files;
+    sum->own_commits += tally->own_commits;
     sum->starts += tally->starts;
     sum->starts_with_removals += tally->starts_with_removals;
     sum->cuts_in_removals += tally->cuts_in_removals;
