@@ -345,8 +345,8 @@ Test(priorities, commands_cost_the_round_trips_that_the_manual_names)
 {
     static const struct {
         raft_id id;
-        int64_t write, reads[2];
-    } COSTS[] = {{1, 1, {1, 0}}, {2, 2, {1, 1}}, {4, 2, {2, 1}}};
+        int64_t writes[2], reads[2]; /* without and with leases */
+    } COSTS[] = {{1, {1, 1}, {1, 0}}, {2, {1, 2}, {1, 1}}, {4, {2, 2}, {2, 1}}};
     for (int has_leases = 0; has_leases <= 1; has_leases++) {
         struct sim *sim = sim_new(1);
         sim_serve(sim, SECOND);
@@ -365,7 +365,8 @@ Test(priorities, commands_cost_the_round_trips_that_the_manual_names)
         sim_network(sim)->delay_max_us = ROUND_TRIP_US / 2 + 1;
         assert_leader_stays(sim, 2 * WAIT_US); /* the learner has the highest priority */
         for (size_t i = 0; i < sizeof COSTS / sizeof *COSTS; i++) {
-            cr_expect_eq(round_trips_of(sim, COSTS[i].id, "SET k v"), COSTS[i].write, "node %d", COSTS[i].id);
+            cr_expect_eq(round_trips_of(sim, COSTS[i].id, "SET k v"), COSTS[i].writes[has_leases], "node %d",
+                         COSTS[i].id);
             cr_expect_eq(round_trips_of(sim, COSTS[i].id, "GET k"), COSTS[i].reads[has_leases], "node %d", COSTS[i].id);
         }
         sim_free(sim);

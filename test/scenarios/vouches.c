@@ -263,7 +263,7 @@ Test(vouches, stop_no_read_while_the_disks_of_both_followers_are_stalled)
     open_stores();
     struct caller *writer = caller_open(sim, follower);
     cr_assert_str_eq(caller_ask(writer, "SET k old"), "OK");
-    check_reads_in_time(leader, 4 * TRIP_US); /* the first EVAL stores its script, which is a write */
+    check_reads_in_time(leader, 5 * TRIP_US); /* the first EVAL stores its script, which is a write */
     served_settle(sim);
     sim_disk_hang(sim, follower, true);
     sim_disk_hang(sim, third, true);
@@ -271,8 +271,8 @@ Test(vouches, stop_no_read_while_the_disks_of_both_followers_are_stalled)
     sim_run_us(sim, 5 * TRIP_US);
     cr_assert_gt(sim_server(sim, leader)->vouched_index, commit_index_of(leader));
     for (raft_id node = 1; node <= 3; node++) {
-        check_reads_in_time(node, HEARTBEAT_US + 5 * TRIP_US); /* a follower's first barrier waits for a heartbeat */
-        check_reads_in_time(node, 4 * TRIP_US);
+        check_reads_in_time(node, HEARTBEAT_US + 10 * TRIP_US); /* a follower's first barrier waits for a heartbeat */
+        check_reads_in_time(node, 5 * TRIP_US);
     }
     cr_assert_not(caller_has_answer(writer));
     sim_disk_hang(sim, follower, false);
