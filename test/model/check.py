@@ -26,6 +26,7 @@ class Bounds(NamedTuple):
     empty_folders: int = 0
     voters: int = 3
     changes: int = 0
+    vouches: int = 0
 
 
 class Fault(NamedTuple):
@@ -48,11 +49,16 @@ SEARCHES = {
     "three-voters": Bounds(2, 2, damages=1, changes=1),
     "more-changes": Bounds(1, 3, damages=1, voters=2, changes=1),
     "lost-folder-and-changes": Bounds(1, 3, empty_folders=1, changes=1),
+    "vouches": Bounds(3, 2, vouches=1),
+    "vouches-and-damage": Bounds(2, 2, damages=1, vouches=1),
+    "vouches-and-a-lost-folder": Bounds(2, 3, empty_folders=1, vouches=1),
+    "vouches-and-changes": Bounds(1, 3, damages=1, changes=1, vouches=1),
 }
 
 # A fault stays within the bounds of a search. Otherwise its counterexample could be one of the true rules.
 DAMAGE, PAIR, TRIO = SEARCHES["damage"], SEARCHES["more-changes"], SEARCHES["three-voters"]
 LOSS = SEARCHES["lost-folder"]._replace(proposals=3)
+VOUCH, VOUCH_LOSS = SEARCHES["vouches"], SEARCHES["vouches-and-a-lost-folder"]
 # A fault has the name of its patch in test/sim/mutants, if there is one.
 FAULTS = {
     "debtor-stands": Fault(DAMAGE, "node[f].debt != 0 | !lists(node[f].log, f)", "!lists(node[f].log, f)"),
@@ -79,8 +85,13 @@ FAULTS = {
                                 SINGLE),
     "outsider-wins": Fault(LOSS, "| !lists(node[f].log, f) then", "| node[f].log = 0 then", SINGLE),
     "folder-replaced-in-one-entry": Fault(LOSS, "? 0 : asking", "? asking : asking"),
-    "two-changes-at-once": Fault(LOSS, " & is_settled(node[leader].log)", ""),
+    "two-changes-at-once": Fault(LOSS, " & is_settled(node[leader].log);", ";"),
     "change-before-no-op": Fault(LOSS, " & committed / 10 = term", ""),
+    "vouch-before-sync": Fault(VOUCH, "match[leader] := later(match[leader], e);", ""),
+    "vouch-before-no-op": Fault(VOUCH, " & committed >= 10 * term", ""),
+    "vouch-survives-the-term": Fault(VOUCH, "      clear vouched;\n", ""),
+    "vouched-commit-before-sync": Fault(VOUCH, "committed % 10 & has(node[f].log, e)", "committed % 10"),
+    "vouch-of-a-lost-folder": Fault(VOUCH_LOSS, "      counts(node[leader].log, f) & (", "("),
 }
 
 

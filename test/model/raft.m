@@ -1,5 +1,5 @@
--- raft.m - Raft with mailraft's rules for damaged logs and lost data folders, in Murphi, for the model checker Rumur.
--- Each rule names the functions that it stands for. check.py sets the bounds, and plants faults.
+-- raft.m - Raft with mailraft's rules for damaged logs, lost data folders and vouches, in Murphi, for the model checker
+-- Rumur. Each rule names the functions that it stands for. check.py sets the bounds, and plants faults.
 --
 -- Folders:   the actors are data folders, each with its process. Folders 1 to 3 have founded the cluster as members 1
 --            to 3. Folder 4 is an empty one for member 1, and folder 5 for member 2. A lost folder simply takes no
@@ -23,6 +23,7 @@ const
   EMPTY_FOLDERS: 0;
   VOTERS: 3;        -- at the start; the other members are learners
   CHANGES: 0;       -- 1: an operator may change the voters
+  VOUCHES: 0;       -- 1: the leader may vouch for entries
 
   UNBOUNDED: 9;     -- as an index: any entry of the term
 
@@ -44,6 +45,7 @@ var
   term: Term;
   leader: 0..3 + EMPTY_FOLDERS;                        -- 0: it has died or resigned
   match: array [Folder] of Entry;                      -- as acknowledged to the leader, or as synced by itself
+  vouched: array [Folder] of Entry;                    -- in the present term; it outlives the leader
   committed: Entry;
 
   node: array [Folder] of record
@@ -227,6 +229,7 @@ ruleset candidate: Folder; a: Folder; b: Folder do
       cover "a folder that has rejoined leads" candidate > 3;
       if term = TERMS then return; end;
       step_down();
+      clear vouched;
       term := term + 1;
       for f: Folder do
         node[f].voted_for := f = candidate | f = a | f = b ? member(candidate) : 0;
@@ -287,6 +290,34 @@ ruleset i: Index do
         cover "a folder that has rejoined helps to commit" f > 3 & match[f] >= e & counts(node[leader].log, f);
         if f != leader & match[f] <= e then match[f] := 0; end;
       end;
+    end;
+  end;
+end;
+
+-- The leader syncs an entry of its term, and vouches for it to a folder with which it is a majority. The first entry of
+-- its term and its newest CONFIG entry must be committed: `is_safe`, `due_index`, `vouch_take`.
+ruleset f: Folder; i: Index do
+  alias e: 10 * term + i do
+    rule "vouch"
+      VOUCHES > 0 & leader != 0 & f != leader & e > later(committed, vouched[f]) & has(node[leader].log, e) &
+      counts(node[leader].log, f) & (counts(node[leader].log, leader) | voters(node[leader].log) = 1) &
+      is_settled(node[leader].log) & committed >= 10 * term
+    ==> begin
+      match[leader] := later(match[leader], e);
+      vouched[f] := e;
+    end;
+  end;
+end;
+
+-- A follower commits a part of the vouched log that it has, even if the leader has died since: `commit_vouched`.
+ruleset f: Folder; i: Index do
+  alias e: entry_at(vouched[f], i) do
+    rule "commit alone"
+      e % 10 = i & i > committed % 10 & has(node[f].log, e)
+    ==> begin
+      cover "a follower commits after its leader has died" leader = 0;
+      cover "a follower commits behind an open CONFIG entry" leader != 0 & !is_settled(node[leader].log);
+      committed := e;
     end;
   end;
 end;
@@ -413,6 +444,7 @@ ruleset first: 1..1 + EMPTY_FOLDERS do
     clear node;
     clear history;
     clear match;
+    clear vouched;
     clear c;
     proposals := 0;
     damages := 0;
