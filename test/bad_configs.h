@@ -159,7 +159,7 @@ static const struct bad_config {
     {WITH_MEMBERS("{'id':-1,'peer':'a:1'}"),
      "cluster.members[0].id: -1 is invalid; expected a whole number from 1 to 2147483647"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1','port':1}"), "cluster.members[0].port: unknown setting; the settings here are "
-                                                     "id, peer, client, admin, sentinel, priority, zone"},
+                                                     "id, peer, client, admin, sentinel, priority, zone, hidden"},
     {WITH_MEMBERS("{'id':1,'peer':'a:1'},{'id':2,'peer':'foo'}"), "cluster.members[1].peer: 'foo' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:0'}"), "cluster.members[0].peer: 'a:0' " ADDRESS_RIGHT},
     {WITH_MEMBERS("{'id':1,'peer':'a:99999'}"), "cluster.members[0].peer: 'a:99999' " ADDRESS_RIGHT},

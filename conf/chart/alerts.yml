@@ -128,6 +128,16 @@ groups:
           summary: >-
             Node {{ $labels.member }} of {{ $labels.job }} is not keeping up with the leader. Run mailraft status.
 
+      # The leader reports a learner's lag, and so does the learner itself, in case the voters are gone.
+      - alert: MailraftLearnerLags
+        expr: max by (job, member) (mailraft_member_lag_seconds{role="learner"}) > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The copy on learner {{ $labels.member }} of {{ $labels.job }} is {{ $value | humanizeDuration }} old. Run
+            mailraft status.
+
       # All nodes hold the same data under the same limit, so one alert stands for the cluster. Keys that may be
       # evicted do not count, because a cache is full by design. A node's real memory may set a lower limit. Nodes of
       # earlier versions may lack the metrics for these two.

@@ -17,7 +17,9 @@ struct json_object;
  *   failure_tolerance  how many more voters may fail; null without a leader, or if that is older than version 1.0
  * Each member gets:
  *   role       leader, follower, candidate, learner or silent
- *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing */
+ *   lag_us     how old its copy is (raft/report/lag.h), by the leader or else by its own account; may be missing
+ *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing
+ * If the survey has the flag "only_voters", the troubles of learners are listed, but do not change the tone. */
 void attention_add(struct json_object *survey);
 
 /* Returns whether a member with this state of RAFT MEMBERS is lost for the majority. */

@@ -36,7 +36,7 @@ static bool has_stuck_link_to_leader(const struct status *status)
 }
 
 enum probe { LIVE = 1, READY = 2, HEALTHY = 4 };
-enum { CHECK_COUNT = 13 };
+enum { CHECK_COUNT = 14 };
 
 struct checks {
     struct check {
@@ -65,6 +65,7 @@ static struct checks check(const struct facts *facts)
         {"data", READY | HEALTHY, !status->parted && !status->is_contradicted,
          status->is_contradicted ? "the node has writes that the leader lost in a rollback"
                                  : "the node's dataset does not match the cluster's checksum, and is being replaced"},
+        {"memory", READY | HEALTHY, !status->is_memory_full, "the dataset does not fit the node's memory"},
         {"leader", READY, health_has_leader(facts), "the node cannot reach a leader"},
         {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a network link to or from the leader is stuck"},
         {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},

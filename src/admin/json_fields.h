@@ -7,12 +7,21 @@
 #define ADMIN_JSON_FIELDS_H
 
 #include <json-c/json.h>
+#include <stdio.h>
 
 #include "base/cargo/member.h"
 
 static inline void add_number(struct json_object *object, const char *key, uint64_t number)
 {
     json_object_object_add(object, key, json_object_new_uint64(number));
+}
+
+/* Adds a number with three decimals. */
+static inline void add_decimal(struct json_object *object, const char *key, double number)
+{
+    char text[32];
+    snprintf(text, sizeof text, "%.3f", number);
+    json_object_object_add(object, key, json_object_new_double_s(number, text));
 }
 
 static inline void add_flag(struct json_object *object, const char *key, bool flag)
@@ -93,13 +102,15 @@ static inline struct json_object *item_of(const struct json_object *list, int64_
     return NULL;
 }
 
-/* Adds "priority" and "zone", as far as the placement names them. */
+/* Adds "priority", "zone" and "hidden", as far as the placement names them. */
 static inline void add_placement(struct json_object *object, const struct placement *placement)
 {
     if (placement->has_priority)
         add_number(object, "priority", placement->priority);
     if (placement->zone[0] != '\0')
         add_text(object, "zone", placement->zone);
+    if (placement->is_hidden)
+        add_flag(object, "hidden", true);
 }
 
 #endif

@@ -213,6 +213,17 @@ static void put_members(struct mailraft_buffer *out, const struct facts *facts)
                    each->id == facts->id ? 0 : status->last_index - each->match_index);
 }
 
+/* The leader knows the lags of all members, and any other node only its own. */
+static void put_lags(struct mailraft_buffer *out, const struct status *status)
+{
+    put_head(out, "mailraft_member_lag_seconds",
+             "Age of the member's copy of the data. The leader reports all members, and other nodes only themselves.");
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++)
+        if (each->lag_us >= 0)
+            buffer_print(out, "mailraft_member_lag_seconds{member=\"%d\",role=\"%s\"} %.3f\n", each->id,
+                         each->learner ? "learner" : "voter", (double)each->lag_us / 1e6);
+}
+
 static void put_stuck(struct mailraft_buffer *out, raft_id peer, const char *direction, channel_set stuck)
 {
     for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
@@ -373,6 +384,7 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
         put_members(body, facts);
     else if (!has_leader && strcmp(facts->status->role, "LEADER") != 0)
         put_states(body, facts->status, false);
+    put_lags(body, facts->status);
     put_links(body, facts->status);
     put_disk(body, facts);
     put_history(body, &facts->status->history);

@@ -12,7 +12,7 @@
  * @typedef {{at: number, role: string}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View, zone?: string,
- *     priority?: number}} Member
+ *     priority?: number, lag_us?: number}} Member
  * @typedef {{term: number, leader: number, at: number}} Election
  * @typedef {{cluster: string, id: number, now: number, gathering: boolean, members: Member[], leader?: number,
  *     summary: {tone: string, headline: string, lines: string[]}, elections: Election[], why: string}} Cluster
@@ -245,6 +245,7 @@ function memberRow(cluster, member) {
         'State': make('span', `state ${tone}`, state),
         'Term': member.answers ? `${member.term ?? '–'}` : '–',
         'Lag': view?.lag === undefined ? '–' : rounded(view.lag),
+        'Copy age': member.lag_us === undefined ? '–' : `${rounded(member.lag_us / 1e6)} s`,
         'Round trip': duration(isLeader ? undefined : view?.round_trip_us),
         'Memory': size(figures?.memory_bytes),
         'Disk free': size(figures?.free_bytes),

@@ -58,7 +58,7 @@ static void add_command_times(struct json_object *figures, const struct client_s
         json_object_array_add(list, json_object_new_uint64(counts[i]));
 }
 
-/* Adds how this node sees each member. Only a leader knows lags and round trips. */
+/* Adds how this node sees each member. Only a leader knows the others' lags and round trips. */
 static void add_views(struct json_object *figures, const struct status *status)
 {
     struct json_object *list = add_list(figures, "views");
@@ -68,10 +68,12 @@ static void add_views(struct json_object *figures, const struct status *status)
         add_text(view, "state", each->state);
         if (each->seems_stalled)
             add_flag(view, "disk_seems_stalled", true);
-        if (!each->has_answered || !each->connected)
-            continue;
-        add_number(view, "lag", each->id == status->leader_id ? 0 : status->last_index - each->match_index);
-        add_number(view, "round_trip_us", (uint64_t)each->round_trip_us);
+        if (each->has_answered && each->connected) {
+            add_number(view, "lag", each->id == status->leader_id ? 0 : status->last_index - each->match_index);
+            add_number(view, "round_trip_us", (uint64_t)each->round_trip_us);
+        }
+        if (each->lag_us >= 0)
+            add_number(view, "lag_us", (uint64_t)each->lag_us);
     }
 }
 
@@ -260,8 +262,14 @@ static void put_figures(const void *context, const struct status *status, struct
     put_json(figures, text);
 }
 
+static uint64_t memory_limit(const void *context, uint64_t capacity)
+{
+    return client_stats_limit(((const struct facts *)context)->stats, capacity);
+}
+
 void survey_offer(const struct facts *facts)
 {
+    facts->board->memory_limit = memory_limit;
     facts->board->put_figures = put_figures;
     facts->board->figures_context = facts;
 }

@@ -36,9 +36,11 @@ struct member_report {
 struct board {         /* all zeros at first */
     int64_t period_us; /* the server publishes its status this often; 0: never. Set before the node runs */
 
-    /* Appends this node's figures as text. The server's thread calls it, so it must not wait. NULL: there are none.
-     * Both are set before the node runs. */
+    /* The first function appends this node's figures as text. The second returns the state machine's memory limit,
+     * given that of the voters. The server's thread calls them, so they must not wait. Both may be NULL, and are set
+     * before the node runs. */
     void (*put_figures)(const void *context, const struct status *status, struct mailraft_buffer *text);
+    uint64_t (*memory_limit)(const void *context, uint64_t capacity);
     const void *figures_context;
 
     _Atomic int64_t reports_wanted_until_us; /* the admin's thread writes this */

@@ -9,6 +9,13 @@
 
 #define SOCKET_RESERVE_BYTES (8 * 1024 * 1024) /* the buffers of sockets may grow by this between two looks */
 
+bool headroom_runs_out(const struct headroom *headroom, int64_t *best)
+{
+    int64_t left = headroom_above(headroom, WATERMARK_CRITICAL);
+    *best = MAX(*best, left);
+    return left < 0 && left < *best - headroom->margin_bytes / 16;
+}
+
 int64_t headroom_margin_of(uint64_t limit)
 {
     return (int64_t)MIN(limit / SMALL_MARGIN_SHARE, limit / LARGE_MARGIN_SHARE + LARGE_MARGIN_BYTES);

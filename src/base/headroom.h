@@ -22,6 +22,7 @@ enum watermark {
     WATERMARK_RECLAIM = 4,   /* free pages are returned, and the data are defragmented (mailraftd/memory_watch.h) */
     WATERMARK_OUTPUT = 2,    /* large answers wait */
     WATERMARK_GROWTH = 0,    /* the data stop growing (raft/repair/growth.h) */
+    WATERMARK_RETURN = -1,   /* a full learner does not resume (raft/repair/overflow.h) */
     WATERMARK_CRITICAL = -2, /* a write cannot even take the place of evicted keys, and large scripts are undone */
     WATERMARK_LAST = -3      /* the clients with most output are closed, even if they read */
 };
@@ -52,6 +53,10 @@ static inline bool headroom_is_below(const struct headroom *headroom, enum water
 {
     return headroom_above(headroom, mark) < 0;
 }
+
+/* Returns whether memory is critical, and has become shorter since an earlier call. Memory that was just freed stays
+ * resident for a while, so the level alone does not tell. *best: the highest headroom so far, or at first INT64_MIN. */
+bool headroom_runs_out(const struct headroom *headroom, int64_t *best);
 
 int64_t headroom_margin_of(uint64_t limit);
 int64_t headroom_usable_of(uint64_t limit); /* returns the headroom of a process that takes no memory */

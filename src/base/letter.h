@@ -227,6 +227,7 @@ struct letter {
         struct {
             struct snapshot *snapshot;
             bool received;                  /* it came from the leader; otherwise this node has written it */
+            bool may_abandon;               /* LETTER_LOAD_SNAPSHOT: the load ends if memory runs out */
             struct mailraft_error *failure; /* why it was given up; NULL: it is durable */
         } saved;
         struct {
@@ -240,6 +241,7 @@ struct letter {
         struct {
             struct part part;
             int follower; /* in a LETTER_READ_PART: its position among the server's peers */
+            bool yields;  /* LETTER_READ_PART: see keeper_read_part() */
         };
         struct fetch fetch;
         struct scrub_step scrub;
@@ -253,6 +255,7 @@ struct letter {
             raft_index index;    /* the last entry that has been applied */
             size_t entry_bytes;  /* the size of the entries that were applied since the last such letter */
             unsigned loads;      /* how many snapshots were loaded since then */
+            bool is_partial;     /* the last load was abandoned (raft/repair/overflow.h) */
             int64_t deadline_us; /* these two: as in struct mailraft_standing (mailraft/machine.h) */
             size_t memory_bytes;
             struct digest digest; /* the newest that was noted (raft/repair/digest.h) */

@@ -56,6 +56,7 @@ static const struct config_key MEMBER[] = {
     {"sentinel", KEY_REACHABLE, KEY_IN(struct member, sentinel)},
     {"priority", KEY_PRIORITY, KEY_IN(struct member, placement)},
     {"zone", KEY_ZONE, KEY_IN(struct member, placement)},
+    {"hidden", KEY_FLAG, KEY_IN(struct member, placement.is_hidden)},
     {.name = NULL},
 };
 

@@ -288,6 +288,11 @@ bool load_looks_ahead(const struct load *load)
     return load->stage == COUNTING;
 }
 
+size_t load_bytes(const struct load *load)
+{
+    return databases_bytes(load->databases);
+}
+
 size_t load_held_bytes(const struct load *load)
 {
     return load->leaves.forest->bytes + (load->large != NULL ? key_value_size(load->large) : 0);

@@ -106,6 +106,7 @@ void load_pass_keys(struct load *load, void (*see)(void *context, const struct l
  * ahead: the caller must repeat all portions that it has given while load_looks_ahead() was true. */
 void load_pass_portions(struct load *load);
 bool load_looks_ahead(const struct load *load);
+size_t load_bytes(const struct load *load);      /* the counted size of the keys so far */
 size_t load_held_bytes(const struct load *load); /* of the present key */
 
 /* Reads the next portion, exactly as snapshot_codec_write() made it. */

@@ -171,6 +171,7 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.sentinel = write_address(&said.sentinel, sentinel);
     hello_packet.priority_plus_one = said.placement.has_priority ? said.placement.priority + 1U : 0;
     hello_packet.zone = said.placement.zone;
+    hello_packet.is_hidden = said.placement.is_hidden;
     Mailraft__RaftMessage packet = MAILRAFT__RAFT_MESSAGE__INIT;
     packet.type_of_message = HELLO;
     packet.server_id = said.sender;
@@ -410,6 +411,7 @@ static bool read_address(const char *text, struct address *address, struct mailr
 
 static bool read_placement(const Mailraft__Hello *said, struct placement *placement, struct mailraft_error *err)
 {
+    placement->is_hidden = said->is_hidden;
     if (said->priority_plus_one != 0 && !placement_set_priority(placement, said->priority_plus_one - 1))
         return error_raise(err, &PROTOCOL_ERROR, "a hello names the priority %" PRIu32, said->priority_plus_one - 1);
     return placement_set_zone(placement, said->zone) ||

@@ -57,10 +57,11 @@ static void acknowledge(struct server *server, raft_id to, const struct link *li
                              .room = server->room.own,
                              .growth_bytes = growth.bytes,
                              .is_memory_critical = growth.is_critical,
-                             .loading = server_loads(server),
+                             .loading = server_loads(server) || server->overflow.phase != OVERFLOW_NONE,
+                             .is_memory_full = server->overflow.phase == OVERFLOW_FULL,
                              .is_damaged = healing_is_due(server),
                              .needs_drain = departure_needs_drain(server),
-                             .wants_snapshot = server->digests.parted,
+                             .wants_snapshot = server_wants_snapshot(server),
                              .round = round,
                              .digest = digest_newest(server)};
     fill_response(server, &answer, link);
@@ -155,6 +156,8 @@ void append_take(struct server *server)
 {
     const struct message *request = server->message;
     const struct batch *entries = server->letter->entries;
+    if (entries != NULL && server->overflow.phase == OVERFLOW_FULL)
+        return;
     if (!has_previous(server)) {
         reject(server);
         return;

@@ -68,12 +68,12 @@ static void read_old(struct server *server)
     server->handing.read_number = server_read_entries(server, &place, COMMIT_BATCH_BYTES);
 }
 
-static void hand_over_all(struct server *server)
+void commit_hand_over(struct server *server)
 {
     struct raft_log *log = &server->raft_log;
     raft_index handed_index = server->handed_index;
     while (next_index(server) <= server->commit_index && server->handing.read_number == 0 &&
-           server->handing.applying_bytes < COMMIT_AHEAD_BYTES) {
+           server->handing.applying_bytes < COMMIT_AHEAD_BYTES && !overflow_holds_entries(server)) {
         raft_index next = next_index(server);
         if (raft_log_has(log, next))
             take(server, raft_log_slice(log, next, server->commit_index, COMMIT_BATCH_BYTES));
@@ -113,7 +113,7 @@ void commit_advance(struct server *server, raft_index index)
     }
     if (server->role != LEADER) /* clients wait for our disk, so the scribe must get a core before the applier */
         server_save_entries(server);
-    hand_over_all(server);
+    commit_hand_over(server);
 }
 
 void commit_read(struct server *server)
@@ -127,7 +127,7 @@ void commit_read(struct server *server)
         take(server, entries);
         reads_hand_over(server);
     }
-    hand_over_all(server);
+    commit_hand_over(server);
 }
 
 void commit_load(struct server *server, struct snapshot *snapshot)
@@ -144,7 +144,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
     server->time.wall_offset_us = snapshot->wall_offset_us;
     server->machine.loads++;
     server_drop_parts(server);
-    applier_load(server->applier, snapshot);
+    applier_load(server->applier, snapshot, overflow_begin_load(server));
 }
 
 void commit_applied(struct server *server)
@@ -154,14 +154,19 @@ void commit_applied(struct server *server)
     server->machine.loads -= letter->applied.loads;
     if (server->machine.loads > 0) /* what was applied until now will be replaced by a snapshot */
         return;
+    server->machine.bytes = letter->applied.memory_bytes;
+    if (letter->applied.is_partial) {
+        overflow_abandon_load(server);
+        return;
+    }
     assert(letter->applied.index > server->applied_index && letter->applied.index <= server->handed_index);
     if (server->settings.is_embedded && server->role == LEADER && server->applied_index < server->term_begin_index &&
         letter->applied.index >= server->term_begin_index)
         server->routing.members_changed = true; /* the program waits for a status, to learn that we have caught up */
     server->applied_index = letter->applied.index;
     server->machine.deadline_us = letter->applied.deadline_us;
-    server->machine.bytes = letter->applied.memory_bytes;
+    overflow_go_on(server);
     digest_applied(server);
     tags_fence(server);
-    hand_over_all(server);
+    commit_hand_over(server);
 }

@@ -28,6 +28,9 @@ struct handing {
  * entries to the scribe before the committed ones to the applier. */
 void commit_advance(struct server *server, raft_index index);
 
+/* Gives the applier as many committed entries as it may get now. */
+void commit_hand_over(struct server *server);
+
 /* Hands the entries of a LETTER_ENTRIES_READ to the applier, if they are for it. Takes them out of the letter. */
 void commit_read(struct server *server);
 

@@ -35,6 +35,7 @@ static void hear_leader(struct server *server)
         digest_heard(server);
         healing_heard(server);
         room_heard(server);
+        overflow_heard(server);
         backpressure_heard(server);
         server->hint.round_trip_us = server->message->round_trip_max_us;
     }
@@ -50,7 +51,9 @@ static void answer_append(struct server *server)
     }
     hear_leader(server);
     catchup_heard(server);
+    overflow_go_on(server);
     append_take(server);
+    lag_heard(server);
     if (server->commit_index >= server->message->commit_index)
         membership_tell_others(server);
     if (server->stop_phase != RUNNING) /* we led and handed over, and this is our successor */
@@ -69,7 +72,7 @@ static bool may_stand(struct server *server, bool is_told)
     else if (server_machine_hangs(server))
         log_info(server->log, "Not standing cause=\"the state machine has not answered for %" PRId64 " ms\"",
                  (server->now_us - server->machine.alive_us) / 1000);
-    else if (server_loads(server))
+    else if (server_loads(server) || (server->overflow.is_partial && quorum_is_voter(server, server->self)))
         log_info(server->log, "Not standing cause=\"the state machine loads a snapshot\"");
     else if (healing_has_debt(server))
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");

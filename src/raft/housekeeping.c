@@ -48,6 +48,7 @@ int64_t housekeeping_before_wait(struct server *server)
     succession_watch(server);
     namesakes_go_on(server);
     catchup_go_on(server);
+    overflow_go_on(server);
     int64_t probe_us = links_go_on(server);
 
     /* 2. Serve the clients, whose route depends on that. While a ballot is being saved, nothing is known of the new

@@ -183,6 +183,7 @@ static void meet_deadlines(struct server *server)
     if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);
         growth_decide(server);
+        lag_measure(server);
         downtime_watch_clock(server);
         succession_prefer(server);
         heartbeat_send(server);

@@ -14,6 +14,7 @@
 #include "raft/succession.h"
 #include "raft/progress.h"
 #include "raft/quorum.h"
+#include "raft/report/lag.h"
 #include "raft/vouch.h"
 
 struct server;
@@ -45,6 +46,7 @@ struct peer {
     struct link_loss loss;
     struct voter_record record;
     bool is_down, is_gone; /* liveness.h */
+    struct copy_age lag;
 
     /* About its present process, for operators (tolerance.h). */
     bool has_been_member;
@@ -81,6 +83,7 @@ struct peer {
     int64_t keeps_up_us;        /* until when it counts as one that has caught up (server_keeps_up) */
     bool loading;               /* it loads a snapshot, as it said when it last answered */
     bool is_damaged;            /* it has not healed damage to its files yet, as it said when it last answered */
+    bool is_memory_full;        /* it takes no entries, as it said when it last answered (repair/overflow.h) */
     enum mailraft_room room;    /* of its disk, as it said when it last answered */
     struct growth_limit growth; /* likewise for its memory (repair/growth.h) */
     struct digest digest;       /* the newest that it has reported */

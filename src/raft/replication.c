@@ -92,6 +92,7 @@ static void read_old(struct server *server, struct progress *progress)
 static bool may_send(const struct server *server, int position)
 {
     return server_has_follower(server, position) && server->peers[position].reached[CHANNEL_BULK] != 0 &&
+           !server->peers[position].is_memory_full &&
            (quorum_is_voter(server, position) || server->commit_index >= server->term_begin_index);
 }
 
@@ -347,6 +348,7 @@ static void note_pace(const struct server *server, struct peer *peer)
     int64_t timeout_us = server->settings.election_timeout_max_us;
     raft_index last = raft_log_last_index(&server->raft_log);
     peer->loading = server->message->loading;
+    peer->is_memory_full = server->message->is_memory_full;
     if (peer->progress.match_index < peer->goal_index)
         return;
     if (peer->progress.match_index == last || (peer->goal_index > 0 && server->now_us - peer->goal_us < timeout_us))
@@ -375,6 +377,8 @@ static void acknowledged(struct server *server, int position)
     int64_t sent_us = progress->moved_us;
     bool news = progress_acknowledged(progress, answer->match_index, server->now_us);
     note_pace(server, &server->peers[position]);
+    if (answer->is_memory_full)
+        install_forget(server, position);
     install_note_acknowledged(server, position);
     if (news) {
         install_note_entries(server, position);

@@ -75,6 +75,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
         return false;
     }
     downtime_begin(server, opened);
+    lag_begin(server);
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");

@@ -134,6 +134,12 @@ bool server_loads(const struct server *server)
     return server->machine.loads > 0;
 }
 
+bool server_wants_snapshot(const struct server *server)
+{
+    return server->overflow.phase == OVERFLOW_NONE ? server->digests.parted
+                                                   : server->overflow.phase == OVERFLOW_RETURNING;
+}
+
 size_t server_entry_bytes_max(const struct server *server)
 {
     size_t own = server->settings.entry_bytes_max;

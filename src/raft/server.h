@@ -64,6 +64,7 @@
 #include "raft/repair/healing.h"
 #include "raft/repair/links.h"
 #include "raft/repair/growth.h"
+#include "raft/repair/overflow.h"
 #include "raft/repair/room.h"
 #include "raft/repair/scrub.h"
 #include "raft/report/catchup.h"
@@ -211,6 +212,8 @@ struct server {
     raft_index term_begin_index;     /* first entry of our term */
     int64_t term_begin_us;           /* the time of that entry */
     raft_index lost_vouch_index;     /* highest entry vouched for to a process that is gone (vouch.h) */
+    int64_t vouched_us;              /* when we last vouched while all earlier vouches were committed */
+    int64_t vouch_pause_us;          /* until when we vouch for nothing, because the machine has rejected a request */
     struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
     struct handover handover;        /* transfer.h */
     struct disk_stall disk_stall;    /* disk_stall.h */
@@ -277,6 +280,7 @@ struct server {
     struct room room;
     struct growth growth;
     struct regrowth regrowth;
+    struct overflow overflow;
     struct healing healing;
     struct scrub scrub;
     struct digests digests;
@@ -363,6 +367,9 @@ void server_send_over(struct server *server, raft_id to, enum channel channel, s
 
 /* Returns whether the state machine is still loading a snapshot. */
 bool server_loads(const struct server *server);
+
+/* Returns whether this node asks the leader for a snapshot although its log may be complete. */
+bool server_wants_snapshot(const struct server *server);
 
 /* Returns how large an entry with a client's command may be now, head included. */
 size_t server_entry_bytes_max(const struct server *server);

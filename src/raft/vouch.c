@@ -5,14 +5,27 @@
 #include "raft/replication.h"
 #include "raft/server.h"
 
+#define STRAGGLER_US 100000
+
 /* ---- Vouching ---- */
+
+/* If the holder of a vouch died, reads would have to wait until such a voter has caught up. */
+static bool has_straggler(const struct server *server)
+{
+    for (int i = 0; i < server->peer_count; i++)
+        if (quorum_is_voter(server, i) && server_is_answered(server, i) &&
+            (server->peers[i].install.sending || lag_us(server, i) > 2 * server->peers[i].min_rtt.us + STRAGGLER_US))
+            return true;
+    return false;
+}
 
 /* Vouches do not pay between near nodes. If a disk is short of room, the entry may never be committed. */
 static bool is_worthwhile(const struct server *server, int position)
 {
     return min_rtt_interval_us(server->heartbeats.majority_rtt_us, server->settings.far_us) != 0 &&
            server->peers[position].vouch.is_wanted && server->configuration.lease_us == 0 &&
-           server->room.least == MAILRAFT_ROOM_ENOUGH;
+           server->room.least == MAILRAFT_ROOM_ENOUGH && server->now_us >= server->vouch_pause_us &&
+           !has_straggler(server);
 }
 
 /* The leader must be the first to commit a CONFIG entry, because it changes the majority. The same holds for the first
@@ -55,6 +68,8 @@ void vouch_put(struct server *server, int position, struct message *request)
     if (request->vouched_index == 0)
         return;
     server->peers[position].vouch.index = request->vouched_index;
+    if (server->vouched_index <= server->commit_index)
+        server->vouched_us = server->now_us;
     server->vouched_index = MAX(server->vouched_index, request->vouched_index);
 }
 
@@ -91,7 +106,8 @@ raft_index vouch_commit_bound(const struct server *server, uint64_t round)
 bool vouch_is_overdue(const struct server *server)
 {
     int64_t usual_us = 2 * server->heartbeats.majority_rtt_us + REPLICATION_REST_US;
-    return server->vouched_index > server->commit_index && server->now_us - server->heartbeats.committed_us > usual_us;
+    return server->vouched_index > server->commit_index &&
+           server->now_us - MAX(server->heartbeats.committed_us, server->vouched_us) > usual_us;
 }
 
 /* ---- Taking and ending ---- */

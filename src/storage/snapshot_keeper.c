@@ -20,6 +20,7 @@
 struct sent {
     struct snapshot snapshot; /* index 0: this place is free */
     int64_t read_us;          /* when a part was last wanted */
+    bool yields;              /* see keeper_read_part() */
 
     /* Only for a client. */
     uint64_t transfer;             /* see struct fetch */
@@ -65,6 +66,13 @@ static void remove_temporary(const struct snapshot_keeper *keeper, const char *n
     disk_unlink(temporary_path(keeper, name, path), &ignored);
 }
 
+static void stop_sending(struct sent *sent)
+{
+    transcoder_close(sent->transcoder);
+    snapshot_fini(&sent->snapshot);
+    *sent = (struct sent){.read_us = 0};
+}
+
 /* ---- Letters ---- */
 
 static struct mailraft_error *copy_error(const struct mailraft_error *err)
@@ -81,6 +89,9 @@ static void tell_saved(struct snapshot_keeper *keeper, struct snapshot *snapshot
     struct letter *letter = letter_new(LETTER_SNAPSHOT_SAVED);
     if (failure == NULL) /* the older file is gone, and must not take space any longer */
         snapshot_reader_close(&keeper->scrubbed);
+    for (struct sent *sent = keeper->sent; sent < keeper->sent + PEERS_MAX && failure == NULL; sent++)
+        if (sent->yields)
+            stop_sending(sent);
     letter->saved.snapshot = snapshot;
     snapshot->file_bytes = file_bytes;
     letter->saved.received = received;
@@ -255,13 +266,6 @@ static void save_part(struct snapshot_keeper *keeper, const struct part *part)
 
 /* ---- Sending to followers ---- */
 
-static void stop_sending(struct sent *sent)
-{
-    transcoder_close(sent->transcoder);
-    snapshot_fini(&sent->snapshot);
-    *sent = (struct sent){.read_us = 0};
-}
-
 /* Makes sure that a follower's place has this snapshot open. Returns false if it is gone. index 0: the newest one. */
 static bool open_sent(struct snapshot_keeper *keeper, struct sent *sent, raft_index index)
 {
@@ -307,6 +311,7 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
     letter->number = request->number;
     if (!read_part(keeper, &keeper->sent[request->follower], &request->part, &letter->part))
         letter->part = (struct part){.index = 0};
+    keeper->sent[request->follower].yields = request->yields;
     pile_put(keeper->answers, LANE_INNER, letter);
 }
 
@@ -591,11 +596,13 @@ void keeper_save_part(struct snapshot_keeper *keeper, struct part *part)
     pile_put(keeper->pile, LANE_INNER, letter);
 }
 
-void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, int follower, const struct part *part)
+void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, int follower, const struct part *part,
+                      bool yields)
 {
     struct letter *letter = letter_new(LETTER_READ_PART);
     letter->number = number;
     letter->follower = follower;
+    letter->yields = yields;
     letter->part = (struct part){.index = part->index, .term = part->term, .offset = part->offset};
     pile_put(keeper->pile, LANE_INNER, letter);
 }

@@ -47,8 +47,10 @@ void keeper_write(struct snapshot_keeper *keeper, struct pile *applier, struct s
 void keeper_save_part(struct snapshot_keeper *keeper, struct part *part);
 
 /* Asks for the part at part->offset of the snapshot that it names. index 0: of the newest one, from the beginning.
- * follower: its position among the server's peers. */
-void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, int follower, const struct part *part);
+ * follower: its position among the server's peers. yields: the transfer ends as soon as a newer snapshot has replaced
+ * the file, so that its space is freed. */
+void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, int follower, const struct part *part,
+                      bool yields);
 
 /* Asks for a part for a client. The answer goes to fetch->asker, with this number. */
 void keeper_fetch(struct snapshot_keeper *keeper, uint64_t number, const struct fetch *fetch);

@@ -9,6 +9,7 @@
 
 #include "admin/attention.h"
 #include "base/clock.h"
+#include "raft/repair/overflow.h"
 #include "tool/roster.h"
 
 #define TIMEOUT_S       120
@@ -296,6 +297,18 @@ static void warn_of_other_place(struct tool *tool, const struct json_object *old
     }
 }
 
+static void warn_of_small_learner(struct tool *tool, const struct json_object *learner)
+{
+    char own_text[SIZE_TEXT_MAX], limit_text[SIZE_TEXT_MAX];
+    uint64_t own = (uint64_t)number_at(learner, "max_memory_bytes");
+    uint64_t limit = answer_info_count(contact_query(tool, (const char *[]){"INFO", "memory", NULL}), "maxmemory");
+    if (overflow_is_too_small(own, limit))
+        tool_warn(tool,
+                  "node %" PRId64 " can hold only %s of data, but the cluster's memory limit is %s. If the dataset "
+                  "outgrows the node, it stops replicating. Give it more memory or a higher max_memory_bytes",
+                  number_at(learner, "id"), size_text(own, own_text), size_text(limit, limit_text));
+}
+
 static int report_result(struct tool *tool, const struct change *change)
 {
     struct json_object *roster = await_result(tool, change);
@@ -313,6 +326,8 @@ static int report_result(struct tool *tool, const struct change *change)
     if (change->leaving_id != 0)
         tool_say(tool, "Node %" PRId64 " has been removed. Stop it, and delete its data directory.",
                  change->leaving_id);
+    if (change->kind == ADD_LEARNER && is_seen)
+        warn_of_small_learner(tool, item_of(roster, change->id));
     int voters = count_voters(roster, false), working = count_voters(roster, true);
     if (!is_seen)
         tool_warn(tool, "the leader confirmed the change, but the list of members could not be read afterwards");

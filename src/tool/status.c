@@ -28,6 +28,9 @@ static void add_member(struct json_object *list, const struct json_object *membe
     add_text(row, "state", view != NULL ? text_at(view, "state") : "unknown");
     keep(row, "change", member, "change");
     keep(row, "lag", view, "lag");
+    json_object_object_add(row, "lag_seconds", NULL);
+    if (field_at(member, "lag_us") != NULL)
+        add_decimal(row, "lag_seconds", (double)number_at(member, "lag_us") / 1e6);
     keep(row, "round_trip_us", strcmp(text_at(member, "role"), "leader") != 0 ? view : NULL, "round_trip_us");
     keep(row, "memory_bytes", figures, "memory_bytes");
     keep(row, "free_disk_bytes", figures, "free_bytes");
@@ -110,17 +113,20 @@ static const char *placement_cells(const struct json_object *rows, const char *z
 
 static void print_members(struct tool *tool)
 {
-#define ROW "%-5s %-10s %-14s %8s %11s %10s %10s  %-8s %s%s%s%s"
+#define ROW "%-5s %-10s %-14s %8s %9s %11s %10s %10s  %-8s %s%s%s%s"
     const struct json_object *rows = field_at(tool->result, "members");
     char placement[PLACEMENT_CELLS_MAX];
-    tool_say(tool, "\n" ROW, "NODE", "ROLE", "STATE", "LAG", "ROUND TRIP", "MEMORY", "DISK FREE", "VERSION",
+    tool_say(tool, "\n" ROW, "NODE", "ROLE", "STATE", "LAG", "COPY AGE", "ROUND TRIP", "MEMORY", "DISK FREE", "VERSION",
              placement_cells(rows, "ZONE", "PRIORITY", placement), "ADDRESS", "", "");
     JSON_FOR_EACH (row, rows) {
-        char round_trip[CELL_MAX] = "-", memory[SIZE_TEXT_MAX], disk[SIZE_TEXT_MAX];
+        char age[CELL_MAX] = "-", round_trip[CELL_MAX] = "-", memory[SIZE_TEXT_MAX], disk[SIZE_TEXT_MAX];
+        double age_s = json_object_get_double(field_at(row, "lag_seconds"));
+        if (field_at(row, "lag_seconds") != NULL)
+            snprintf(age, sizeof age, "%.*f s", age_s > 0 && age_s < 10 ? 2 : 0, age_s);
         if (field_at(row, "round_trip_us") != NULL)
             snprintf(round_trip, sizeof round_trip, "%.2f ms", (double)number_at(row, "round_trip_us") / 1000);
         tool_say(tool, ROW, plain_cell(row, "id"), plain_cell(row, "role"), plain_cell(row, "state"),
-                 plain_cell(row, "lag"), round_trip, size_cell(row, "memory_bytes", memory),
+                 plain_cell(row, "lag"), age, round_trip, size_cell(row, "memory_bytes", memory),
                  size_cell(row, "free_disk_bytes", disk), plain_cell(row, "version"),
                  placement_cells(rows, plain_cell(row, "zone"), plain_cell(row, "priority"), placement),
                  plain_cell(row, "client"), field_at(row, "change") != NULL ? ", " : "", text_at(row, "change"));
@@ -214,6 +220,7 @@ static int run_status(struct tool *tool)
 
 static const struct tool_option OPTIONS[] = {
     {"wait", "SECONDS", "wait up to this long for the cluster to become healthy, for example after a restart"},
+    {"voters", NULL, "judge only the voters, so that a learner that is down does not halt a rolling restart"},
     {.name = NULL},
 };
 

@@ -298,6 +298,19 @@ tests:
           - exp_labels: {job: mailraft, member: "3", severity: warning}
             exp_annotations: {summary: "Node 3 of mailraft is not keeping up with the leader. Run mailraft status."}
 
+  # The leader is gone, so only the learner reports its lag.
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_member_lag_seconds{job="mailraft",instance="d",member="4",role="learner"}', values: 0+60x5}
+      - {series: 'mailraft_member_lag_seconds{job="mailraft",instance="b",member="2",role="voter"}', values: 0+60x5}
+    alert_rule_test:
+      - {alertname: MailraftLearnerLags, eval_time: 2m, exp_alerts: []}
+      - alertname: MailraftLearnerLags
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: mailraft, member: "4", severity: warning}
+            exp_annotations: {summary: "The copy on learner 4 of mailraft is 3m 0s old. Run mailraft status."}
+
   - interval: 1m
     input_series:
       - {series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="a",le="0.065536"}', values: 0+950x30}

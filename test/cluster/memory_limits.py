@@ -31,14 +31,14 @@ serials = itertools.count(step=10000)
 
 # ---- Nodes ----
 
-def run_limited(mib_by_id, program=MAILRAFTD):
+def run_limited(mib_by_id, program=MAILRAFTD, awaits=True):
     for id, mib in mib_by_id.items():
         limits[id] = mib * MIB
         Path(f"group{id}").mkdir(exist_ok=True)
         Path(f"group{id}/memory.max").write_text(str(limits[id]))
         enter = f'ln -sfn . group{id}/memory; mount --bind group{id} /sys/fs/cgroup; exec "$@"'  # for both versions
         launch(id, "unshare", "-m", "sh", "-ec", enter, "-", program, f"{id}.json")
-    for id in mib_by_id:
+    for id in mib_by_id if awaits else ():
         wait_for("a node", lambda id=id: member(id).dbsize() >= 0)
 
 
@@ -423,6 +423,35 @@ def deletions_make_room_only_for_values_that_fill_their_gaps():
     thin_out(25)
     wait_for("room", lambda: succeeds(user.set, "new", b"v" * 1024))
     run_watched(large_values_after_small_deletions)
+
+
+def a_small_learner_stops_instead_of_being_killed():
+    def await_state(state):
+        wait_for(state, lambda: f"state={state} " in str(member(1).execute_command("RAFT MEMBERS")[1]))
+        assert bytes_of(nodes[2].pid, "VmHWM") < limits[2]
+
+    def restart(mib):
+        kill(2)
+        run_limited({2: mib}, awaits=False)
+
+    start(2048, 2048, max_memory_bytes="400mb", election_timeout_ms={"min": 1500, "max": 2500})
+    member(1).execute_command("RAFT TRANSFER 1")
+    member(1).execute_command("RAFT REMOVE 2")
+    member(1).execute_command("RAFT ADD 2 LEARNER")
+    restart(128)
+    await_state("ok")
+    firsts = fill(2000, 0.5)
+    await_state("memory-full")
+    restart(2048)
+    await_state("ok")
+    assert member(2).dbsize() == member(1).dbsize() and member(2).save()
+    restart(128)  # now its own snapshot does not fit
+    await_state("memory-full")
+    assert "memory ran out while a snapshot was loaded" in Path("log2").read_text()
+    for first in firsts[len(firsts) // 10:]:
+        member(1).delete(*range(first, first + batch_of(2000)))
+    await_state("ok")
+    assert member(2).dbsize() == member(1).dbsize() > 0 and capacity() == 400 * MIB
 
 
 def requests_of_32_mib_need_the_memory_of_all_members():

@@ -6,6 +6,7 @@
 
 #define HEARTBEAT_US (50 * MS)
 #define TRIP_US      (2 * MS)
+#define DUE_US       1800 /* long enough for a write between near nodes, but its vouch is not overdue yet */
 
 static struct sim *sim;
 static raft_id leader, follower, third;
@@ -41,7 +42,7 @@ static bool replies_alone(void)
     raft_index before = commit_index_of(leader);
     hands_lose(ANYBODY, leader, RESPONSE_APPEND_ENTRIES);
     cr_assert(sim_propose_anywhere(sim, follower, "add 1"));
-    sim_run_us(sim, 10 * MS);
+    sim_run_us(sim, DUE_US);
     cr_assert_eq(commit_index_of(leader), before);
     return sim_not_answered(sim, follower) == 0;
 }
@@ -59,6 +60,16 @@ Test(vouches, are_not_sent_between_near_nodes)
 {
     sim = hands_open(1, 3);
     name_nodes(3);
+    cr_assert_not(replies_alone());
+    hands_close(sim);
+}
+
+Test(vouches, are_not_sent_while_the_other_follower_is_behind)
+{
+    open_counters(3);
+    hands_lose(leader, third, ENTRIES);
+    cr_assert(sim_propose(sim, leader, "add 1"));
+    sim_run_us(sim, SECOND);
     cr_assert_not(replies_alone());
     hands_close(sim);
 }
@@ -130,7 +141,7 @@ Test(vouches, for_a_barrier_commit_nothing_before_the_followers_sync)
     sim_disk_hang(sim, follower, true);
     sim_disk_hang(sim, third, true);
     cr_assert(sim_propose_anywhere(sim, follower, "add 1"));
-    sim_run_us(sim, 10 * MS);
+    sim_run_us(sim, DUE_US);
     sim_ask_barrier(sim, third);
     sim_run_us(sim, 10 * MS);
     cr_assert_gt(sim_server(sim, third)->vouched_index, before);
@@ -181,7 +192,7 @@ Test(vouches, for_entries_that_the_next_leader_lacks_hold_up_no_barrier)
     hands_lose(leader, ANYBODY, ENTRIES);
     for (int i = 0; i < 5; i++)
         cr_assert(sim_propose_anywhere(sim, third, "add 1"));
-    sim_run_us(sim, 10 * MS);
+    sim_run_us(sim, DUE_US);
     sim_ask_barrier(sim, follower);
     sim_run_us(sim, 2 * HEARTBEAT_US);
     raft_index missed_index = sim_server(sim, follower)->barriers.missed_index;
@@ -271,7 +282,6 @@ Test(vouches, stop_no_read_while_the_disks_of_both_followers_are_stalled)
     sim_run_us(sim, 5 * TRIP_US);
     cr_assert_gt(sim_server(sim, leader)->vouched_index, commit_index_of(leader));
     for (raft_id node = 1; node <= 3; node++) {
-        check_reads_in_time(node, HEARTBEAT_US + 10 * TRIP_US); /* a follower's first barrier waits for a heartbeat */
         check_reads_in_time(node, 5 * TRIP_US);
     }
     cr_assert_not(caller_has_answer(writer));
@@ -285,6 +295,7 @@ Test(vouches, stop_no_read_while_the_disks_of_both_followers_are_stalled)
 /* Returns the leader's reply to a command that arrives just after the follower has replied to another one. */
 static const char *ask_in_window(struct caller *writer, const char *write, struct caller *asker, const char *command)
 {
+    sim_run_us(sim, VOUCH_PAUSE_US);
     cr_assert_neq(caller_ask(writer, "%s", write)[0], '-');
     cr_assert_gt(commit_index_of(follower), commit_index_of(leader));
     return caller_ask(asker, "%s", command);
@@ -302,6 +313,26 @@ Test(vouches, let_no_old_memory_figure_reject_a_write)
     cr_assert_str_eq(ask_in_window(writer, "CONFIG SET maxmemory 0", asker, "SET other 1"), "OK");
     caller_close(writer);
     caller_close(asker);
+    sim_free(sim);
+}
+
+Test(vouches, let_no_rejected_writes_fill_the_log)
+{
+    open_stores();
+    struct caller *writer = caller_open(sim, follower), *worker = caller_open(sim, follower);
+    caller_ask(writer, "SETRANGE large 300000 x");
+    cr_assert_str_eq(caller_ask(writer, "CONFIG SET maxmemory 200000"), "OK");
+    sim_run_us(sim, SECOND);
+    raft_index before = hands_last_index(sim, leader);
+    for (int i = 0; i < 50; i++) {
+        caller_say(worker, "DEL job");
+        sim_run_us(sim, TRIP_US / 4);
+        cr_assert_not_null(strstr(caller_ask(writer, "SET k 1"), "OOM"));
+        cr_assert_str_eq(caller_wait(worker), "0");
+    }
+    cr_assert_leq(hands_last_index(sim, leader) - before, 55, "rejected writes were logged");
+    caller_close(writer);
+    caller_close(worker);
     sim_free(sim);
 }
 

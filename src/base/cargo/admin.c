@@ -64,6 +64,10 @@ static void put_member(struct mailraft_buffer *buffer, const struct status *stat
         buffer_print(buffer, " priority=%d", known->placement.priority);
     if (known->placement.zone[0] != '\0')
         buffer_print(buffer, " zone=%s", known->placement.zone);
+    if (known->placement.is_hidden)
+        buffer_print(buffer, " hidden=1");
+    if (known->learner && known->memory_bytes_max != 0)
+        buffer_print(buffer, " max_memory_bytes=%" PRIu64, known->memory_bytes_max);
     put_channels(buffer, " stuck_to=", known->stuck_to);
     put_channels(buffer, " stuck_from=", known->stuck_from);
     put_channels(buffer, " lossy_to=", known->is_lossy ? channels_of(CHANNEL_BULK) : 0);

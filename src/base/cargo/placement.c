@@ -29,10 +29,11 @@ void placement_override(struct placement *placement, const struct placement *str
         placement_set_priority(placement, stronger->priority);
     if (stronger->zone[0] != '\0')
         placement_set_zone(placement, stronger->zone);
+    placement->is_hidden |= stronger->is_hidden;
 }
 
 bool placement_equal(const struct placement *left, const struct placement *right)
 {
     return left->has_priority == right->has_priority && left->priority == right->priority &&
-           strcmp(left->zone, right->zone) == 0;
+           strcmp(left->zone, right->zone) == 0 && left->is_hidden == right->is_hidden;
 }

@@ -1,6 +1,6 @@
 /* placement.h - where a member runs, and how much it is wanted as the leader (raft/succession.h).
  *
- * Both come from the member's config, and travel in its hellos. No entry and no file has them. */
+ * All of it comes from the member's config, and travels in its hellos. No entry and no file has it. */
 #ifndef BASE_PLACEMENT_H
 #define BASE_PLACEMENT_H
 
@@ -11,10 +11,11 @@
 #define PRIORITY_MAX   100
 #define ZONE_MAX       65 /* bytes, with the final zero */
 
-struct placement { /* all zeros: the member names neither */
+struct placement { /* all zeros: the member names nothing */
     bool has_priority;
     uint8_t priority; /* 0 to PRIORITY_MAX, if it has one */
     char zone[ZONE_MAX];
+    bool is_hidden; /* while it is a learner, Sentinel and Cluster clients are not told of it */
 };
 
 static inline int placement_priority(const struct placement *placement)

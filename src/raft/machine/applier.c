@@ -69,6 +69,7 @@ struct applier {
     bool has_warned;        /* of a deadline of 0 */
     bool ends;              /* it was told to end */
     unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
+    bool is_partial;        /* the last load was abandoned */
     int64_t command_us;     /* for each entry of the last run that ended with a command */
     size_t run_max;         /* how many entries the next run may have */
     struct snapshotter *snapshotter;
@@ -545,7 +546,7 @@ static size_t memory_after_load(const struct mailraft_machine *machine, const st
     return snapshot->file_bytes; /* an estimate, until the next entry is applied */
 }
 
-static void load(struct applier *applier, struct snapshot *snapshot)
+static void load(struct applier *applier, struct snapshot *snapshot, bool may_abandon)
 {
     struct mailraft_error err = {.class = &DAMAGED_ERROR}; /* a machine fills in only some of its fields */
     if (!applier_has_snapshots(applier->machine)) {
@@ -553,18 +554,23 @@ static void load(struct applier *applier, struct snapshot *snapshot)
         fail(applier, &err);
         return;
     }
-    if (!snapshotter_load(applier->snapshotter, snapshot, &err)) {
+    enum load_result result =
+        snapshotter_load(applier->snapshotter, snapshot, may_abandon ? applier->headroom : NULL, &err);
+    if (result == LOAD_FAILED) {
         fail(applier, &err);
         return;
     }
+    applier->standing.memory_bytes = memory_after_load(applier->machine, snapshot);
+    applier->loads++;
+    applier->is_partial = result == LOAD_ABANDONED;
+    if (applier->is_partial)
+        return;
     applier->applied_index = snapshot->index;
     applier->time_us = snapshot->time_us;
     applier->wall_offset_us = snapshot->wall_offset_us;
     applier->feature_level = configuration_level(snapshot->config);
     applier->noted_second = snapshot->time_us / 1000000;
     applier->digest = (struct digest){.index = 0};
-    applier->standing.memory_bytes = memory_after_load(applier->machine, snapshot);
-    applier->loads++;
     show_applied(applier, snapshot->index);
     if (applier->watcher != NULL)
         send_news(applier);
@@ -612,6 +618,7 @@ static void say_applied(struct applier *applier, size_t entry_bytes)
     letter->applied.memory_bytes = applier->standing.memory_bytes;
     letter->applied.digest = applier->digest;
     letter->applied.loads = applier->loads;
+    letter->applied.is_partial = applier->is_partial;
     applier->loads = 0;
     pile_put(applier->answers, LANE_INNER, letter);
 }
@@ -692,7 +699,7 @@ static size_t handle(struct applier *applier, struct letter *letter)
         begin_saving(applier, letter);
         break;
     case LETTER_LOAD_SNAPSHOT:
-        load(applier, letter->saved.snapshot);
+        load(applier, letter->saved.snapshot, letter->saved.may_abandon);
         break;
     default: /* LETTER_APPLY */
         apply(applier, letter);
@@ -828,9 +835,10 @@ void applier_scrub(struct applier *applier, struct letter *step)
     pile_put(applier->pile, LANE_INNER, step);
 }
 
-void applier_load(struct applier *applier, struct snapshot *snapshot)
+void applier_load(struct applier *applier, struct snapshot *snapshot, bool may_abandon)
 {
     struct letter *letter = letter_new(LETTER_LOAD_SNAPSHOT);
+    letter->saved.may_abandon = may_abandon;
     letter->saved.snapshot = memory_new(sizeof *snapshot);
     *letter->saved.snapshot = *snapshot;
     snapshot->file = NULL;

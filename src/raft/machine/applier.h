@@ -81,8 +81,9 @@ void applier_scrub(struct applier *applier, struct letter *step);
 void applier_check_fragmentation(struct applier *applier);
 
 /* Replaces the state by a snapshot. Copies its description, but takes over the open file. The next entry to apply is
- * the one after it. A LETTER_APPLIED tells when this is done. */
-void applier_load(struct applier *applier, struct snapshot *snapshot);
+ * the one after it. A LETTER_APPLIED tells when this is done. may_abandon: the load ends early if memory runs out.
+ * The caller must then send no entries until it knows the result. */
+void applier_load(struct applier *applier, struct snapshot *snapshot, bool may_abandon);
 
 /* How many calls of the state machine have begun and how many have ended, together. So the number is odd during a call.
  * While it stays the same, that call goes on. */

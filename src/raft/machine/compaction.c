@@ -188,6 +188,8 @@ static const char *find_obstacle(const struct server *server, const struct entry
 {
     if (server->digests.parted)
         return "our data is wrong";
+    if (server->overflow.is_partial)
+        return "the dataset does not fit this node's memory";
     if (server_loads(server))
         return "the state machine loads a snapshot";
     if (!applier_has_snapshots(server->settings.machine))
@@ -275,7 +277,7 @@ static void note_advance(struct server *server)
 static bool catches_up(const struct server *server)
 {
     bool awaits_leader = server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
-                         server->room.own == MAILRAFT_ROOM_ENOUGH;
+                         server->room.own == MAILRAFT_ROOM_ENOUGH && server->overflow.phase != OVERFLOW_FULL;
     bool is_busy = server->handing.read_number != 0 || server->handing.applying_bytes > 0;
     bool replays = server->leader_id == NO_ONE && server->handed_index < server->commit_index && is_busy;
     return (awaits_leader || replays) && server->now_us < server->compaction.advanced_us + STALL_US;
@@ -316,11 +318,15 @@ void compaction_saved(struct server *server)
 
 /* Returns whether the entries behind this one are few enough to keep them for a follower. A link that is faster than
  * the writes carries a snapshot before they have logged as much again. Beyond that, the next snapshot is the shorter
- * way. The log's padding does not count for this, because it does not travel. A small log is kept in any case. */
-static bool is_worth_holding(const struct server *server, const struct install *install, raft_index index)
+ * way. The log's padding does not count for this, because it does not travel. A small log is kept in any case. But a
+ * learner must not fill a voter's disk, so its entries may take no more than the space that is still spare. */
+static bool is_worth_holding(const struct server *server, int position, raft_index index)
 {
-    return server->raft_log.appended_bytes <= install->sent_bytes + 2 * server->machine.bytes ||
-           compaction_bytes_after(server, index) / 8 <= server->settings.snapshot_log_bytes;
+    uint64_t held_bytes = compaction_bytes_after(server, index);
+    if (!quorum_is_voter(server, position) && held_bytes > server->compaction.surplus_bytes)
+        return false;
+    return server->raft_log.appended_bytes <= server->peers[position].install.sent_bytes + 2 * server->machine.bytes ||
+           held_bytes / 8 <= server->settings.snapshot_log_bytes;
 }
 
 /* Returns up to which entry the log may go. That is `index`, or less if later entries are still needed: by our state
@@ -332,7 +338,7 @@ static raft_index unneeded(const struct server *server, raft_index index)
     for (int i = 0; i < server->peer_count && server->room.own == MAILRAFT_ROOM_ENOUGH; i++) {
         raft_index held = install_held_index(server, i);
         if (held > 0 && held >= raft_log_base_index(&server->raft_log) && held < index &&
-            is_worth_holding(server, &server->peers[i].install, held))
+            is_worth_holding(server, i, held))
             index = held;
     }
     return index;
@@ -406,7 +412,8 @@ void compaction_go_on(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
     save_if_asked(server);
-    if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->digests.parted)
+    if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->digests.parted ||
+        server->overflow.is_partial)
         return;
     spare_room(server);
     rewrite_go_on(server, MAX(place(server), 0));

@@ -18,13 +18,16 @@ void install_forget(struct server *server, int position)
     server->peers[position].install = (struct install){.sending = false};
 }
 
+/* A replaced snapshot takes disk space while it is being sent. A learner gets that space only if there is plenty. */
 static void read_part(struct server *server, int position)
 {
+    const struct compaction *compaction = &server->compaction;
+    bool yields = !quorum_is_voter(server, position) && compaction->surplus_bytes / 2 < compaction->status.file_bytes;
     struct install *install = &server->peers[position].install;
     install->read_number = ++server->read_number;
     install->sent_us = server->now_us;
     install->connection = server->peers[position].reached[CHANNEL_CLIENTS];
-    keeper_read_part(server->keeper, install->read_number, position, &install->part);
+    keeper_read_part(server->keeper, install->read_number, position, &install->part, yields);
 }
 
 /* Returns whether the last part, or the answer to it, has been on its way for so long that it must be lost. On a slow
@@ -116,7 +119,8 @@ void install_heal(struct server *server)
         return; /* before the first commit of our term, the follower may know of more commits than we do */
     if (!install->sending && install->needed_index == 0)
         want_new(server, install);
-    send(server, position, "its data is wrong");
+    bool is_returning = server->message->loading && !server->peers[position].parted;
+    send(server, position, is_returning ? "the dataset fits it again" : "its data is wrong");
 }
 
 static struct peer *find_reader(struct server *server, uint64_t number)
@@ -276,12 +280,12 @@ void install_take(struct server *server)
     const struct message *request = server->message;
     struct part part = {request->prev_index, request->prev_term, request->part_offset, request->file_bytes,
                         server->letter->large};
-    if (part.file_bytes == 0) /* no snapshot is empty */
+    if (part.file_bytes == 0 || server->overflow.phase == OVERFLOW_FULL) /* no snapshot is empty */
         return;
     server->installing.link = server->letter->link;
     raft_index newest = server->compaction.status.index;
-    if (!server->digests.parted && (part.index <= newest || (part.index <= server->commit_index &&
-                                                             part.index <= server->raft_log.durable_index))) {
+    if (!server_wants_snapshot(server) && (part.index <= newest || (part.index <= server->commit_index &&
+                                                                    part.index <= server->raft_log.durable_index))) {
         note_proven(server, part.index);
         answer(server, &part, part.index, false);
         return;
@@ -327,7 +331,7 @@ static void take(struct server *server, struct snapshot *snapshot)
         return;
     if (!known)
         replace_log(server, snapshot);
-    if (!known || server->digests.parted || snapshot->index > server->handed_index) {
+    if (!known || server_wants_snapshot(server) || snapshot->index > server->handed_index) {
         digest_forget(server);
         commit_load(server, snapshot);
     }

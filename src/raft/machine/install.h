@@ -10,7 +10,8 @@
  *            heartbeats and votes, and acknowledges entries, but does not stand for election.
  * Holding:   the leader's log keeps the entries behind the snapshot until the follower has caught up. Otherwise a
  *            follower on a slow link would need one snapshot after the other. The log does not wait for a follower
- *            that gets no further, and compaction.h limits how much it keeps.
+ *            that gets no further, and compaction.h limits how much it keeps. If the leader's disk is tight, a
+ *            learner's transfer starts over with each new snapshot.
  * Healing:   a follower whose data differs from that of the majority asks for a snapshot, too, and so does one that got
  *            a damaged file. The leader writes a new snapshot for it. A follower whose log is right keeps it, and
  *            applies what follows the snapshot again. If a follower refuses the file, or a part cannot be read, the

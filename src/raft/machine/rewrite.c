@@ -102,7 +102,7 @@ static bool waits_for_follower(const struct server *server)
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
         if (server_has_follower(server, i) && peer->progress.match_index < server->rewrite.last_index &&
-            server->now_us < peer->answered_sent_us + SILENT_US)
+            server->now_us < peer->answered_sent_us + SILENT_US && !peer->is_memory_full)
             return true;
     }
     return false;

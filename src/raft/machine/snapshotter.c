@@ -255,47 +255,48 @@ void snapshotter_portion_saved(struct snapshotter *snapshotter, const struct let
 
 /* Every snapshot is checked before it is loaded, so this damage is new. The old state is gone, and the node cannot go
  * on. But its next start heals the damage, so the error must not keep a supervisor from starting it. */
-static bool fail_reading(struct mailraft_error *err)
+static enum load_result fail_reading(struct mailraft_error *err)
 {
     err->class = &SERVER_ERROR;
-    return error_prefix(err, "The snapshot has gone bad since it was checked, so start the node again");
+    error_prefix(err, "The snapshot has gone bad since it was checked, so start the node again");
+    return LOAD_FAILED;
 }
 
-static bool load_portions(struct snapshotter *snapshotter, struct snapshot_reader *reader, struct mailraft_error *err)
+static enum load_result load_portions(const struct mailraft_machine *machine, struct snapshot_reader *reader,
+                                      const struct headroom *headroom, struct mailraft_error *err)
 {
-    const struct mailraft_machine *machine = snapshotter->machine;
     const uint8_t *bytes;
     size_t size;
     bool last = false;
+    int64_t best_headroom = INT64_MIN;
     for (bool first = true; !last; first = false) {
+        if (headroom_runs_out(headroom, &best_headroom))
+            return LOAD_ABANDONED;
         if (!snapshot_reader_next(reader, &bytes, &size, &last, err))
             return fail_reading(err);
-        if (!machine->restore(machine->context, bytes, size, first, last, err))
-            return error_prefix(err, "%s", reader->path);
+        if (!machine->restore(machine->context, bytes, size, first, last, err)) {
+            error_prefix(err, "%s", reader->path);
+            return LOAD_FAILED;
+        }
     }
-    return true;
+    return LOAD_DONE;
 }
 
-static bool load_file(struct snapshotter *snapshotter, struct snapshot *wanted, struct mailraft_error *err)
+enum load_result snapshotter_load(struct snapshotter *snapshotter, struct snapshot *wanted,
+                                  const struct headroom *headroom, struct mailraft_error *err)
 {
+    abandon_saving(snapshotter);
+    end_scrubbing(snapshotter);
     char path[DISK_PATH_MAX];
     struct snapshot snapshot;
     struct snapshot_reader *reader = memory_new(sizeof *reader);
     snapshot_path(snapshotter->data_dir, wanted->index, wanted->term, path);
-    bool good = snapshot_reader_open(reader, wanted->file, path, "", &snapshot, err) || fail_reading(err);
+    bool is_open = snapshot_reader_open(reader, wanted->file, path, "", &snapshot, err);
     wanted->file = NULL;
-    if (good) {
+    if (is_open)
         snapshot_fini(&snapshot);
-        good = load_portions(snapshotter, reader, err);
-    }
+    enum load_result result = is_open ? load_portions(snapshotter->machine, reader, headroom, err) : fail_reading(err);
     snapshot_reader_close(reader);
     memory_free(reader);
-    return good;
-}
-
-bool snapshotter_load(struct snapshotter *snapshotter, struct snapshot *snapshot, struct mailraft_error *err)
-{
-    abandon_saving(snapshotter);
-    end_scrubbing(snapshotter);
-    return load_file(snapshotter, snapshot, err);
+    return result;
 }

@@ -23,6 +23,8 @@ enum snapshot_pace {
     PACE_URGENT   /* because somebody waits for the snapshot, or space is short */
 };
 
+enum load_result { LOAD_DONE, LOAD_ABANDONED, LOAD_FAILED };
+
 /* Makes a snapshotter for the settings' machine and data_dir. The last three are the applier's: the pile to which the
  * keeper answers, what the state machine has last reported, and the count of applier_calls(). All are borrowed. */
 struct snapshotter *snapshotter_new(const struct node_settings *settings, struct snapshot_keeper *keeper,
@@ -59,7 +61,8 @@ bool snapshotter_is_due(const struct snapshotter *snapshotter); /* reads the clo
 void snapshotter_portion_saved(struct snapshotter *snapshotter, const struct letter *letter);
 
 /* Replaces the state by a snapshot, and closes that one's file. Gives up a snapshot that is being written or scrubbed.
- * After an error, the old state may be gone. */
-bool snapshotter_load(struct snapshotter *snapshotter, struct snapshot *snapshot, struct mailraft_error *err);
+ * Abandons the load if the headroom runs out, unless that is NULL. Only after LOAD_DONE is there a usable state. */
+enum load_result snapshotter_load(struct snapshotter *snapshotter, struct snapshot *wanted,
+                                  const struct headroom *headroom, struct mailraft_error *err);
 
 #endif

@@ -274,7 +274,8 @@ uint64_t configuration_memory(const struct configuration *configuration)
 {
     uint64_t least = UINT64_MAX;
     for (int i = 0; i < configuration->members.count; i++)
-        if (configuration->memory_bytes_max[i] != 0 && configuration->memory_bytes_max[i] < least)
+        if (configuration->suffrages[i] == VOTER && configuration->memory_bytes_max[i] != 0 &&
+            configuration->memory_bytes_max[i] < least)
             least = configuration->memory_bytes_max[i];
     return least;
 }

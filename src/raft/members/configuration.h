@@ -59,7 +59,7 @@ struct configuration {
     uint32_t format;                         /* the highest one that all members know, or 0; only grows */
     char version[CONFIGURATION_VERSION_MAX]; /* of the program that raised either, for errors of older ones */
     uint32_t lease_us;                       /* how long a promise lasts (lease.h); 0: there are no leases */
-    bool has_large_entries;                  /* all members take entries of LARGE_ENTRY_BYTES */
+    bool has_large_entries;                  /* all voters take entries of LARGE_ENTRY_BYTES */
     struct members members;
     struct data_id data_ids[MEMBERS_MAX]; /* by position in members, like the next ones */
     uint64_t memory_bytes_max[MEMBERS_MAX];
@@ -90,8 +90,8 @@ struct node_settings;
 bool configuration_check_machine(const struct configuration *configuration, const struct node_settings *settings,
                                  const char *subject, struct mailraft_error *err);
 
-/* Returns how much memory the state machine's state may take: as much as the member with the least memory has for it,
- * even if that member is down. UINT64_MAX: no limit is known. */
+/* Returns how much memory the state machine's state may take: as much as the voter with the least memory has for it,
+ * even if that voter is down. UINT64_MAX: no limit is known. */
 uint64_t configuration_memory(const struct configuration *configuration);
 
 /* Returns the format that a CONFIG entry puts in force. The entry must be valid. */

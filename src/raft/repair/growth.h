@@ -1,4 +1,4 @@
-/* growth.h - the leader stops the growth of the state before any member runs out of memory.
+/* growth.h - the leader stops the growth of the state before any voter runs out of memory.
  *
  * All members hold the same state, so they would be killed together. The counted size of the state cannot prevent that,
  * because it leaves out buffers and the gaps between values. So each member reports, with each acknowledgement, the
@@ -13,7 +13,8 @@
  * the gaps. If its real memory grows by a step, the state stops again, at its present size. If that memory is
  * freed, as after a snapshot, the first stop counts again.
  *
- * Learners count, too. A member that is silent or loads a snapshot does not. Below FORMAT_SIZES there is no limit. */
+ * Learners do not count (overflow.h), and neither does a voter that is silent or loads a snapshot. Below FORMAT_SIZES
+ * there is no limit. */
 #ifndef RAFT_GROWTH_H
 #define RAFT_GROWTH_H
 

@@ -47,7 +47,8 @@ static void find_least(struct server *server)
 {
     enum mailraft_room least = server->room.own;
     for (int i = 0; i < server->peer_count; i++)
-        if (server_has_follower(server, i) && server_is_answered(server, i) && server->peers[i].room > least)
+        if (i != server->self && quorum_is_voter(server, i) && server_is_answered(server, i) &&
+            server->peers[i].room > least)
             least = server->peers[i].room;
     if (set_least(server, least))
         server->heartbeats.due_us = server->now_us;

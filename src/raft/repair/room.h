@@ -20,7 +20,7 @@ struct room {
     int64_t own_since_us;       /* ... and since when */
     enum mailraft_room clients; /* leader: what clients may write ... */
     int64_t clients_since_us;   /* ... and when that last changed; 0: never */
-    enum mailraft_room least;   /* among the members that answer the leader. Heartbeats carry it */
+    enum mailraft_room least;   /* among the voters that answer the leader. Heartbeats carry it */
 };
 
 /* Notes the present LETTER_ROOM, which is about our own disk, and logs it. */

@@ -29,7 +29,8 @@ static bool seems_down(const struct server *server, int position)
         return true;
     if (server->role != LEADER)
         return peer->probed_us != 0 && server->now_us - peer->probed_us >= links_patience_us(server);
-    return links_are_stuck(server, position) || (peer->is_down && (!peer->has_answered || peer->loading)) ||
+    return links_are_stuck(server, position) || peer->is_memory_full ||
+           (peer->is_down && (!peer->has_answered || peer->loading)) ||
            (!server_is_answered(server, position) && server->now_us - peer->answered_sent_us >= SILENT_US);
 }
 

@@ -4,7 +4,7 @@
  *
  * Down:      a member is down if it is not connected to the leader, has a stuck link with it, or has not answered for a
  *            second or an election timeout, whichever is longer. It stays down until it has answered, and has loaded
- *            its snapshot.
+ *            its snapshot. A learner whose memory is full counts as down too.
  * Gone:      a member is gone if the leader has not heard from it for a minute. If it still runs, it serves no clients.
  * Spreading: the leader names these members in its probes (raft/repair/links.h).
  * Threads:   the server's thread. */

@@ -78,6 +78,7 @@ static void draw_random(struct server *server, uint8_t random[MAILRAFT_RANDOM_BY
 static bool prepare(struct server *server, const void *request, size_t size, struct mailraft_buffer *command)
 {
     const struct mailraft_machine *machine = server->settings.machine;
+    bool has_deferred = false, is_behind = server->vouched_index > server->applied_index;
     struct mailraft_proposal proposal = {.request = request,
                                          .size = size,
                                          .time_us = cluster_time_now(&server->time, server->now_us),
@@ -87,10 +88,13 @@ static bool prepare(struct server *server, const void *request, size_t size, str
                                          .memory_bytes =
                                              applier_memory_bytes(server->applier) + server->proposals.pending_bytes,
                                          .memory_bytes_max = configuration_memory(&server->configuration),
-                                         .is_behind = server->vouched_index > server->applied_index};
+                                         .deferred = is_behind ? &has_deferred : NULL};
     draw_random(server, proposal.random);
     growth_decide(server);
-    return machine->prepare(machine->context, &proposal, command);
+    bool is_prepared = machine->prepare(machine->context, &proposal, command);
+    if (!is_prepared || has_deferred) /* otherwise the requests of a full cluster would keep filling its log */
+        server->vouch_pause_us = server->now_us + VOUCH_PAUSE_US;
+    return is_prepared;
 }
 
 void proposals_log(struct server *server, enum entry_kind kind, const struct mailraft_buffer *payload,

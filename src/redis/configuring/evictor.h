@@ -23,7 +23,7 @@ void evictor_note_budgets(struct sessions *sessions, const uint64_t budgets[DATA
 /* Returns how far CONFIG SET may raise maxmemory beyond the config. 0: not at all. */
 uint64_t evictor_capacity_max(const struct sessions *sessions);
 
-bool evictor_is_alone(const struct sessions *sessions); /* this is a standalone node, or a cluster of one */
+bool evictor_is_alone(const struct sessions *sessions); /* this is a standalone node, or the only voter */
 bool evictor_is_declaring(struct sessions *sessions);   /* the store has yet to get the settings of the config */
 
 /* Returns the settings to show to a client. A declaration that is under way counts already.

@@ -44,12 +44,15 @@ static void announce_members(struct sessions *sessions)
 {
     struct announcer *announcer = &sessions->announcer;
     const struct members *members = &sessions->settings.members, *known = &announcer->members;
-    member_set down = 0;
+    member_set down = 0, listed = 0;
     for (int i = 0; i < members->count; i++) {
         const struct member *member = &members->list[i];
-        if (member->client.port == 0)
+        if (!roles_is_listed(sessions, member))
             continue;
+        listed |= 1U << i;
         int place = members_find(known, member->id);
+        if (place >= 0 && (announcer->listed >> place & 1U) == 0)
+            place = -1;
         bool is_down = member->id != sessions->status.leader_id && !roles_is_connected(sessions, member->id),
              was_down = place >= 0 && (announcer->down >> place & 1U) != 0;
         down |= (member_set)is_down << i;
@@ -59,11 +62,11 @@ static void announce_members(struct sessions *sessions)
             announce_replica(sessions, is_down ? "+sdown" : "-sdown", &member->client);
     }
     for (int i = 0; i < known->count; i++)
-        if (members_find(members, known->list[i].id) < 0 && known->list[i].client.port != 0 &&
-            (announcer->down >> i & 1U) == 0)
+        if (members_find(members, known->list[i].id) < 0 && ((announcer->listed & ~announcer->down) >> i & 1U) != 0)
             announce_replica(sessions, "+sdown", &known->list[i].client);
     announcer->members = *members;
     announcer->down = down;
+    announcer->listed = listed;
 }
 
 void announcer_repeat(struct sessions *sessions, int64_t now_us)

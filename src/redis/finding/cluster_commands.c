@@ -236,7 +236,7 @@ static void finish_info(struct session *session)
     bool is_up = roles_of(sessions).has_master;
     int known = 0;
     for (int i = 0; i < sessions->settings.members.count; i++)
-        known += sessions->settings.members.list[i].client.port != 0;
+        known += roles_is_listed(sessions, &sessions->settings.members.list[i]);
     buffer_print(&text,
                  "cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%d\r\ncluster_slots_pfail:0\r\n"
                  "cluster_slots_fail:%d\r\ncluster_known_nodes:%d\r\ncluster_size:1\r\n"

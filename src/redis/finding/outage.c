@@ -55,6 +55,8 @@ static const char *hindrance_of(const struct sessions *sessions)
         return "this node's data is wrong";
     if (sessions->status.is_contradicted)
         return "other members were rolled back";
+    if (sessions->status.is_memory_full)
+        return "the dataset does not fit this node's memory";
     if (sessions->status.excluded)
         return "this node is not a member";
     if (sessions->status.holds_back)

@@ -16,6 +16,12 @@ bool roles_is_connected(const struct sessions *sessions, raft_id id)
     return status->liveness == LIVENESS_UNKNOWN ? status->connected : status->liveness == LIVENESS_UP;
 }
 
+bool roles_is_listed(const struct sessions *sessions, const struct member *member)
+{
+    const struct member_status *status = status_of(sessions, member->id);
+    return member->client.port != 0 && (status == NULL || !status->is_hidden);
+}
+
 static raft_id master_id_of(const struct sessions *sessions)
 {
     const struct sessions_settings *settings = &sessions->settings;
@@ -25,7 +31,7 @@ static raft_id master_id_of(const struct sessions *sessions)
         return sessions->status.leader_id;
     for (int i = 0; i < settings->members.count; i++) {
         const struct member *member = &settings->members.list[i];
-        if (member->client.port != 0 && roles_is_connected(sessions, member->id))
+        if (roles_is_listed(sessions, member) && roles_is_connected(sessions, member->id))
             return member->id;
     }
     return settings->id;
@@ -59,7 +65,7 @@ struct roles roles_of(const struct sessions *sessions)
     roles.is_master = roles.master.id == settings->id;
     for (int i = 0; i < settings->members.count && !is_standalone; i++) {
         const struct member *member = &settings->members.list[i];
-        if (member->id != roles.master.id && member->client.port != 0)
+        if (member->id != roles.master.id && roles_is_listed(sessions, member))
             roles.replicas[roles.replica_count++] = show(sessions, member->id);
     }
     return roles;

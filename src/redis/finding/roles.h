@@ -30,6 +30,9 @@ struct roles roles_of(const struct sessions *sessions); /* by the newest status 
 
 const char *roles_mode(const struct session *session); /* what kind of server this is, in the words of INFO and HELLO */
 
+/* Returns whether clients are told of a member: it has a client address, and is not a hidden learner. */
+bool roles_is_listed(const struct sessions *sessions, const struct member *member);
+
 /* Returns whether a member is this node, or is up in the leader's view. Without that view, our connection decides. */
 bool roles_is_connected(const struct sessions *sessions, raft_id id);
 

@@ -56,13 +56,14 @@ struct others {
     } list[MEMBERS_MAX];
 };
 
-static struct others others_of(const struct sessions_settings *settings, raft_id but, bool as_sentinels)
+static struct others others_of(const struct sessions *sessions, raft_id but, bool as_sentinels)
 {
+    const struct sessions_settings *settings = &sessions->settings;
     struct others others = {.count = 0};
     for (int i = 0; i < settings->members.count; i++) {
         const struct member *member = &settings->members.list[i];
         const struct address *address = as_sentinels ? &member->sentinel : &member->client;
-        if (member->id != but && address->port != 0)
+        if (member->id != but && address->port != 0 && roles_is_listed(sessions, member))
             others.list[others.count++] = (struct other){member->id, address};
     }
     return others;
@@ -70,20 +71,17 @@ static struct others others_of(const struct sessions_settings *settings, raft_id
 
 static struct others replicas_of(const struct session *session)
 {
-    return others_of(&session->sessions->settings, master_id(session->sessions), false);
+    return others_of(session->sessions, master_id(session->sessions), false);
 }
 
 static struct others sentinels_of(const struct session *session)
 {
-    return others_of(&session->sessions->settings, session->sessions->settings.id, session->is_sentinel);
+    return others_of(session->sessions, session->sessions->settings.id, session->is_sentinel);
 }
 
 static int majority_of(const struct sessions *sessions)
 {
-    int voters = sessions->settings.members.count;
-    for (int i = 0; i < sessions->status.member_count; i++)
-        voters -= sessions->status.members[i].learner;
-    return voters / 2 + 1;
+    return (sessions->settings.members.count - status_count_learners(&sessions->status)) / 2 + 1;
 }
 
 /* ---- Facts about one master, replica or sentinel: a map of names and texts ---- */

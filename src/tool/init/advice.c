@@ -76,7 +76,8 @@ static void advise_joins(struct advice *advice, int first)
     tool_say(advice->tool, "\nAdd the new nodes to the cluster:");
     for (int i = first; i < advice->setup->layout.count; i++) {
         char words[32];
-        snprintf(words, sizeof words, "add %d", advice->setup->layout.sites[i].member.id);
+        const struct member *member = &advice->setup->layout.sites[i].member;
+        snprintf(words, sizeof words, "add %d%s", member->id, member->placement.is_hidden ? " --learner" : "");
         advise_tool(advice, words);
     }
 }

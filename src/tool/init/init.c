@@ -30,6 +30,7 @@ static const struct tool_option OPTIONS[] = {
     {"grow", "DATA_DIR", "convert a standalone node into a cluster. The first HOST must be that node's host"},
     {"add", NULL, "create directories for additional nodes of an existing cluster"},
     {"replace", "ID", "create a directory for a node that replaces node ID, with the same zone and priority"},
+    {"hidden", NULL, "with --add: keep the new learners out of Sentinel and Cluster discovery"},
     {"renew", NULL, "issue new certificates for all nodes"},
     {"name", "NAME", "the name of a new cluster. Default: " DEFAULT_NAME},
     {"data-dir", "PATH", "the data directory of new nodes. Default: data, in the directory of the config"},
@@ -67,6 +68,8 @@ static bool take_mode(struct init *init)
         return refuse(tool, "--cloud is only for a new cluster; added nodes get the timeouts of the existing nodes");
     if ((renews || adds) && tool_flag(tool, "queues"))
         return refuse(tool, "--queues is only for a new cluster; added nodes get the settings of the existing nodes");
+    if (tool_flag(tool, "hidden") && !tool_flag(tool, "add"))
+        return refuse(tool, "--hidden can be used only with --add, because only a learner can be hidden");
     if (tool_flag(tool, "replace") && tool->count != 1)
         return refuse(tool, "--replace needs the id of the old node, and one new host");
     if (!renews && tool->count < 1 + grows)
@@ -249,6 +252,8 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
         add_text(json_object_object_get(setup->config, "cluster"), "birth", "never");
     if (!layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err))
         return false;
+    for (int i = setup->layout.first_new; i < setup->layout.count; i++)
+        setup->layout.sites[i].member.placement.is_hidden = tool_flag(tool, "hidden");
     if (init->mode == MODE_GROW)
         lone_node_place(&init->lone, &setup->layout);
     return check_data_dirs(init) && take_predecessor(init) && take_list(init, "priorities", set_priority) &&
@@ -294,7 +299,7 @@ static int run_init(struct tool *tool)
     struct init *init = memory_new(sizeof *init);
     init->tool = tool;
     bool good = take_options(init) && work(init);
-    if (good && init->mode == MODE_ADD)
+    if (good && init->mode == MODE_ADD && !tool_flag(tool, "hidden"))
         warn_if_unplaced(init);
     if (good) {
         warn_of_shared_hosts(init);

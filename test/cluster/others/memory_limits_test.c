@@ -10,6 +10,7 @@ TestSuite(memory_limits, NEEDS("namespaces"), .timeout = 900);
 SCRIPTED(no_load_takes_more_than_128_mib)
 SCRIPTED(a_node_keeps_no_large_buffer_for_a_former_leader)
 SCRIPTED(one_small_member_stops_the_growth_of_all)
+SCRIPTED(a_small_learner_stops_instead_of_being_killed)
 SCRIPTED(the_guard_follows_a_resized_container)
 SCRIPTED(after_a_start_with_less_memory_a_cache_evicts_and_its_budget_still_starts)
 SCRIPTED(after_a_start_with_less_memory_other_data_stay_whole_and_cannot_grow)

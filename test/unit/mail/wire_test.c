@@ -253,7 +253,7 @@ Test(wire, every_field_of_a_hello_comes_back_as_it_was_written)
 
 Test(wire, a_hello_with_a_wrong_priority_or_zone_is_refused)
 {
-    static const struct placement WRONG[] = {{true, PRIORITY_MAX + 1, ""}, {false, 0, "a\r\nb"}};
+    static const struct placement WRONG[] = {{true, PRIORITY_MAX + 1, "", false}, {false, 0, "a\r\nb", false}};
     for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++) {
         struct hello hello = full_hello();
         hello.placement = WRONG[i];

@@ -143,7 +143,7 @@ Test(snapshot_keeper, a_snapshot_that_is_given_up_leaves_the_last_one_alone)
 static struct part read_part(raft_index index, uint64_t offset)
 {
     keeper_read_part(scene.leader, 77, scene.follower_position,
-                     &(struct part){.index = index, .term = index > 0 ? 3 : 0, .offset = offset});
+                     &(struct part){.index = index, .term = index > 0 ? 3 : 0, .offset = offset}, false);
     struct letter *letter = expect(scene.server, LANE_INNER, LETTER_PART_READ);
     struct part part = letter->part;
     cr_assert_eq(letter->number, 77);

@@ -1,0 +1,127 @@
+#include "raft/repair/overflow.h"
+
+#include <sys/param.h>
+
+#include "raft/server.h"
+
+/* ---- On the leader ---- */
+
+uint64_t overflow_cluster_limit(const struct server *server)
+{
+    const struct board *board = server->settings.board;
+    uint64_t capacity = configuration_memory(&server->configuration);
+    return board != NULL && board->memory_limit != NULL ? board->memory_limit(board->figures_context, capacity)
+                                                        : capacity;
+}
+
+static uint64_t less_a_tenth(uint64_t bytes)
+{
+    return bytes - bytes / 10;
+}
+
+bool overflow_is_too_small(uint64_t node_limit, uint64_t cluster_limit)
+{
+    return node_limit != 0 && node_limit < less_a_tenth(cluster_limit);
+}
+
+void overflow_put_size(const struct server *server, int position, struct message *heartbeat)
+{
+    if (quorum_is_voter(server, position))
+        return;
+    heartbeat->state_bytes = MAX(server->machine.bytes, 1);
+    heartbeat->cluster_limit = MIN(overflow_cluster_limit(server), INT64_MAX - 1);
+}
+
+/* ---- On a learner ---- */
+
+void overflow_heard(struct server *server)
+{
+    server->overflow.has_heard = true;
+    server->overflow.state_bytes = server->message->state_bytes;
+    server->overflow.cluster_limit = server->message->cluster_limit;
+}
+
+static bool has_vote(const struct server *server)
+{
+    return server->role != FOLLOWER || (server->configuration.index > 0 && quorum_is_voter(server, server->self));
+}
+
+static bool is_guarded(const struct server *server)
+{
+    return !has_vote(server) && (!server->overflow.has_heard || server->overflow.state_bytes != 0);
+}
+
+/* A learner that is about as large as the voters has no limit of its own, because a full cache exceeds theirs a bit. */
+static uint64_t own_limit(const struct server *server)
+{
+    uint64_t limit = server->settings.memory_bytes_max;
+    return overflow_is_too_small(limit, server->overflow.cluster_limit) ? limit : UINT64_MAX;
+}
+
+/* During a load, our own size is out of date, and the applier watches the resident memory. */
+static bool is_full(struct server *server)
+{
+    struct overflow *overflow = &server->overflow;
+    return overflow->state_bytes > own_limit(server) ||
+           (!server_loads(server) && (server->machine.bytes > own_limit(server) ||
+                                      headroom_runs_out(server->settings.headroom, &overflow->best_headroom)));
+}
+
+/* Needs some room to spare, so that a state near the limit does not cause one snapshot after another. */
+static bool fits_again(const struct server *server)
+{
+    const struct overflow *overflow = &server->overflow;
+    int64_t room = (int64_t)server->machine.bytes + headroom_above(server->settings.headroom, WATERMARK_RETURN);
+    return overflow->has_heard && overflow->state_bytes <= less_a_tenth(own_limit(server)) &&
+           (int64_t)overflow->state_bytes <= room;
+}
+
+static void stop(struct server *server, const char *cause)
+{
+    if (server->overflow.phase == OVERFLOW_NONE)
+        server->overflow.began_us = server->now_us;
+    server->overflow.phase = OVERFLOW_FULL;
+    log_warn(server->log,
+             "The dataset does not fit this learner: it stops replicating, and serves no clients cause=\"%s\" "
+             "data_bytes=%" PRIu64,
+             cause, MAX(server->overflow.state_bytes, server->machine.bytes));
+}
+
+void overflow_go_on(struct server *server)
+{
+    struct overflow *overflow = &server->overflow;
+    if (overflow->phase == OVERFLOW_NONE) {
+        if (is_guarded(server) && is_full(server))
+            stop(server, MAX(overflow->state_bytes, server->machine.bytes) > own_limit(server)
+                             ? "max_memory_bytes is too low"
+                             : "memory has run out");
+    } else if (has_vote(server) && !overflow->is_partial) { /* there may be no leader to send a snapshot */
+        overflow->phase = OVERFLOW_NONE;
+        commit_hand_over(server);
+    } else if (overflow->phase == OVERFLOW_FULL && (!is_guarded(server) || fits_again(server))) {
+        overflow->phase = OVERFLOW_RETURNING;
+        log_info(server->log, "The dataset fits this learner again: it asks for a snapshot data_bytes=%" PRIu64,
+                 overflow->state_bytes);
+    }
+}
+
+bool overflow_begin_load(struct server *server)
+{
+    struct overflow *overflow = &server->overflow;
+    overflow->phase = OVERFLOW_NONE;
+    overflow->is_partial = false;
+    overflow->best_headroom = INT64_MIN;
+    overflow->may_abandon = is_guarded(server) && server->settings.headroom != NULL;
+    return overflow->may_abandon;
+}
+
+void overflow_abandon_load(struct server *server)
+{
+    server->overflow.is_partial = true;
+    stop(server, "memory ran out while a snapshot was loaded");
+}
+
+bool overflow_holds_entries(const struct server *server)
+{
+    return server->overflow.phase != OVERFLOW_NONE || (server->overflow.may_abandon && server_loads(server));
+}

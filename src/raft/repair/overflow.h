@@ -1,0 +1,50 @@
+/* overflow.h - stops a learner whose memory is too small for the state, because the cluster's limits come from the
+ * voters alone.
+ *
+ * Full:      a learner is full if its resident memory becomes critical (base/headroom.h), or if the state exceeds the
+ *            learner's own limit and that limit is too small for the cluster. It then stores and applies no entries,
+ *            and closes its clients' route. It still responds to heartbeats, and the leader sends it nothing else.
+ * Loading:   a snapshot may not fit either, as after a restart with less memory. The learner then abandons the load.
+ *            Its state is *partial*, and must not be used until the next snapshot is loaded.
+ * Returning: each heartbeat to a learner has the size of the leader's state. When that fits, the learner asks for a
+ *            snapshot, because the log in between may lead through a larger state.
+ * Voters:    a heartbeat without a size means that the leader keeps the state within this node's limits. The node is
+ *            then a voter, perhaps without knowing it, or the leader runs version 1.3. It must store entries again.
+ * Threads:   the server's thread only. */
+#ifndef RAFT_OVERFLOW_H
+#define RAFT_OVERFLOW_H
+
+#include "base/cargo/message.h"
+
+struct server;
+
+enum overflow_phase { OVERFLOW_NONE, OVERFLOW_FULL, OVERFLOW_RETURNING };
+
+struct overflow {
+    enum overflow_phase phase;
+    int64_t began_us;       /* when the phase last left OVERFLOW_NONE */
+    bool is_partial;        /* the last load was abandoned */
+    bool may_abandon;       /* the same may happen to the last load that began, so entries wait for its end */
+    int64_t best_headroom;  /* for headroom_runs_out(), since that load began */
+    bool has_heard;         /* a heartbeat has set the next two fields */
+    uint64_t state_bytes;   /* the size of the leader's state; 0: see "Voters" */
+    uint64_t cluster_limit; /* the leader's overflow_cluster_limit() */
+};
+
+/* Returns the limit for the state as the operator sees it, which the state machine may have lowered. */
+uint64_t overflow_cluster_limit(const struct server *server);
+
+/* Returns whether a node's limit is more than a tenth below the cluster's. node_limit: 0 if the node has none. */
+bool overflow_is_too_small(uint64_t node_limit, uint64_t cluster_limit);
+
+void overflow_put_size(const struct server *server, int position, struct message *heartbeat);
+void overflow_heard(struct server *server); /* the present message is a heartbeat of our leader */
+void overflow_go_on(struct server *server); /* changes the phase; called between any two letters */
+
+/* Notes that a snapshot replaces the state. Returns whether the load must be abandoned if memory runs out. */
+bool overflow_begin_load(struct server *server);
+void overflow_abandon_load(struct server *server);
+
+bool overflow_holds_entries(const struct server *server); /* returns whether the applier must get no entries */
+
+#endif
