@@ -94,10 +94,12 @@ groups:
             {{ $labels.instance }} has writes that the cluster lost when machines were rolled back to older data. Do not
             delete its data. See "A rolled-back machine" in the manual.
 
-      # Each node counts the changes that it sees, so the counts of the nodes must not be added.
+      # Each node counts the changes that it sees, so the counts of the nodes must not be added. increase() would
+      # extrapolate, most of all from a new node's few samples.
       - alert: MailraftLeaderChangesOften
         expr: >
-          max by (job) (sum by (job, instance) (increase(mailraft_leader_changes_total{cause!="handover"}[15m]))) > 3
+          max by (job) (sum by (job, instance) (
+            mailraft_leader_changes_total{cause!="handover"} - min_over_time(mailraft_leader_changes_total[15m]))) > 3
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} is changing frequently. Run mailraft why to find the cause."
@@ -193,13 +195,15 @@ groups:
           summary: >-
             The disk of {{ $labels.instance }} is slow to sync, which can delay writes. Check its load and its limits.
 
-      # The log grows and shrinks between snapshots, so the trend needs hours. Versions up to 1.0 report no surplus.
+      # The log grows and shrinks between snapshots, so the trend counts only once its six hours are full. Versions up
+      # to 1.0 report no surplus.
       - alert: MailraftDiskFills
         expr: >
           (mailraft_disk_surplus_bytes or mailraft_disk_available_bytes - mailraft_memory_used_bytes)
             < 0.25 * mailraft_memory_used_bytes + 32 * 2^20
           or (predict_linear(mailraft_disk_surplus_bytes[6h], 24 * 3600)
             or predict_linear(mailraft_disk_available_bytes[6h], 24 * 3600)) < 0
+            and mailraft_disk_available_bytes offset 6h
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -213,9 +217,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full. Enlarge it, or free space outside the data directory."
 
-      # mailraftd --backup writes this metric for the node exporter.
+      # mailraftd --backup writes this metric for the node exporter. A new cluster has 26 hours for its first backup.
       - alert: MailraftBackupOld
-        expr: time() - mailraft_backup_timestamp_seconds > 26 * 3600 or absent(mailraft_backup_timestamp_seconds)
+        expr: >
+          time() - mailraft_backup_timestamp_seconds > 26 * 3600
+          or absent(mailraft_backup_timestamp_seconds)
+            and on () (max_over_time(mailraft_has_leader[1d] offset 26h)
+              or max_over_time(mailraft_backup_timestamp_seconds[26h]))
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -27,7 +27,7 @@ struct client_stats {              /* all zeros at first */
     _Atomic uint64_t script_rollbacks; /* requests of this node's clients; see RECORD_ROLLBACK */
     _Atomic uint64_t maxmemory;        /* 0: not set */
     _Atomic uint64_t capacity_max;     /* up to which maxmemory raises the capacity of a lone node */
-    _Atomic uint64_t evictable_bytes, evicted_keys, returned_elements;
+    _Atomic uint64_t keys, evictable_bytes, evicted_keys, returned_elements;
     struct cache_stats caches[STATS_DATABASES];
     struct command_times {
         const char *_Atomic name; /* a constant; NULL: the command was never used */
@@ -35,7 +35,7 @@ struct client_stats {              /* all zeros at first */
     } commands[STATS_COMMANDS_MAX];
 };
 
-/* Returns how much memory the data may take. capacity: the least that a member has. */
+/* Returns how much memory the data may take. capacity: the least that a voter has. */
 static inline uint64_t client_stats_limit(const struct client_stats *stats, uint64_t capacity)
 {
     uint64_t maxmemory = stats->maxmemory, capacity_max = stats->capacity_max;

@@ -346,6 +346,7 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
             MAX(facts->status->vitals.growth_bytes, facts->status->memory_bytes),
             "Size to which the dataset can grow with the memory that is actually available to this node.");
     put(out, "mailraft_memory_evictable_bytes", stats->evictable_bytes, "Memory used by keys that may be evicted.");
+    put(out, "mailraft_keys", stats->keys, "Number of keys in all databases.");
     put(out, "mailraft_evicted_keys_total", stats->evicted_keys, "Keys that the cluster has evicted.");
     for (size_t i = 0; i < sizeof CACHE_METRICS / sizeof *CACHE_METRICS; i++)
         put_caches(out, stats, &CACHE_METRICS[i]);

@@ -60,7 +60,7 @@ static void take_notes(const struct exchange *exchange, struct mailraft_buffer *
     struct sessions *sessions = exchange->session->sessions;
     struct text records = transcript_take(answer);
     for (struct transcript_record record; transcript_take_record(&records, &record);) {
-        statistics_count_record(sessions, &record);
+        statistics_count_record(exchange->session, &record);
         if (monitor_is_on(sessions))
             monitor_show_record(sessions, &record);
     }

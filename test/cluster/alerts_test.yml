@@ -341,7 +341,7 @@ tests:
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="a"}', values: 1e9x60}
       - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="old"}', values: 1.28e9x60}
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="old"}', values: 1e9x60}
-      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="b"}', values: 9e9-1e7x60}
+      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="b"}', values: 9e9-1e7x400}
       - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="good"}', values: 2e9-1e7x60}
       - {series: 'mailraft_disk_surplus_bytes{job="mailraft",instance="good"}', values: 2.9e8x60}
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="good"}', values: 1e9x60}
@@ -353,14 +353,31 @@ tests:
             exp_annotations:
               summary: >-
                 The disk of a will soon be full. Enlarge it, or free space outside the data directory.
-          - exp_labels: {job: mailraft, instance: b, severity: warning}
-            exp_annotations:
-              summary: >-
-                The disk of b will soon be full. Enlarge it, or free space outside the data directory.
           - exp_labels: {job: mailraft, instance: old, severity: warning}
             exp_annotations:
               summary: >-
                 The disk of old will soon be full. Enlarge it, or free space outside the data directory.
+      - alertname: MailraftDiskFills  # a trend counts only after six hours
+        eval_time: 395m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: b, severity: warning}
+            exp_annotations:
+              summary: >-
+                The disk of b will soon be full. Enlarge it, or free space outside the data directory.
+
+  # A new cluster has had three changes of leader, and no backup yet.
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_has_leader{job="mailraft",instance="a"}', values: 1x1600}
+      - {series: 'mailraft_leader_changes_total{job="mailraft",instance="a",cause="silence"}', values: _x5 0 3 3x20}
+    alert_rule_test:
+      - {alertname: MailraftLeaderChangesOften, eval_time: 6m, exp_alerts: []}
+      - {alertname: MailraftBackupOld, eval_time: 25h, exp_alerts: []}
+      - alertname: MailraftBackupOld
+        eval_time: 1580m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "No successful backup was reported in the last 26 hours. Check the backup job."}
 
   - interval: 1m
     input_series:

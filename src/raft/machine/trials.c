@@ -77,7 +77,10 @@ void trials_begin(struct server *server)
     letter->trial.slice_us = slice_us(&server->trials);
     server->trials.first_number = server->trials.waiting.first->number;
     while (is_next_ready(server)) {
-        server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;
+        struct stopwatch *stopwatch = &server->trials.waiting.first->proposer.stopwatch;
+        if (server->trials.was_slow) /* otherwise it has mostly waited for a commit */
+            stopwatch_lap(stopwatch, LAP_APPLY, server->now_us);
+        stopwatch->since_us = server->now_us;
         letter_list_add(&letter->trial.untried, letter_list_take(&server->trials.waiting));
     }
     server->trials.term = server->current_term;
@@ -188,6 +191,7 @@ static void release_queued(struct server *server, struct sender *sender)
 {
     struct trials *trials = &server->trials;
     for (struct letter *first; (first = sender->queued.first) != NULL;) {
+        stopwatch_lap(&first->proposer.stopwatch, LAP_APPLY, server->now_us);
         if (first->kind == LETTER_FENCE) {
             first->number = ++trials->last_number; /* the commands before it have got new numbers, too */
             letter_list_add(&trials->fences, letter_list_take(&sender->queued));
@@ -225,6 +229,7 @@ static void release_held(struct server *server)
     server->trials.exclusive = false;
     for (struct letter *held; (held = letter_list_take(&server->trials.held)) != NULL; letter_free(held)) {
         struct request request = {REQUEST_QUERY_BEHIND, 0, held->client, held->request.bytes, held->request.size};
+        stopwatch_lap(&held->proposer.stopwatch, LAP_APPLY, server->now_us);
         if (held->kind == LETTER_PROPOSE)
             proposals_take_forwarded(server, request.bytes, request.size, &held->proposer);
         else
@@ -366,8 +371,10 @@ void trials_settle(struct server *server)
     struct trials *trials = &server->trials;
     bool holds = letter->reply.outcome != OUTCOME_NOT_EXECUTED && letter->reply.bytes.size == 0;
     trials->conflicts = holds ? 0 : trials->conflicts + 1;
-    for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
+    for (struct letter *command = trials->tried.first; command != NULL; command = command->next) {
         laps_add(&command->proposer.stopwatch.laps, &letter->reply.stopwatch.laps);
+        command->proposer.stopwatch.since_us = server->now_us;
+    }
     if (letter->reply.outcome == OUTCOME_UNCERTAIN || server->digests.parted)
         tell_uncertain(&trials->tried, letter->reply.index);
     else if (holds)

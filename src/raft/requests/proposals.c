@@ -149,6 +149,7 @@ static void keep(struct server *server, struct letter_list *list, const void *by
     mailraft_buffer_put(&letter->request, bytes, size);
     letter->number = ++server->trials.last_number;
     letter->proposer = *proposer;
+    letter->proposer.stopwatch.since_us = server->now_us;
     reads_set_index(server, letter, proposer->is_ordered ? trials_sender(server, proposer)->logged_index : 0);
     letter->time_us = cluster_time_now(&server->time, server->now_us) + server->settings.machine_stall_us;
     letter_list_add(list, letter);

@@ -1,16 +1,19 @@
 #include "redis/statistics/statistics.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/line.h"
 #include "redis/commands/local_commands.h"
+#include "redis/queue/identity.h"
 #include "redis/queue/throttle.h"
 #include "resp/reply.h"
 
 #define ROLLBACK_LOG_INTERVAL_US 60000000
+#define FLUSH_LINES_PER_SECOND   10
 
 /* ---- Commands ---- */
 
@@ -81,6 +84,25 @@ void statistics_count_rejection(struct sessions *sessions, const struct command 
         counts_of(sessions->statistics, command)->rejected++;
 }
 
+void statistics_log_flush(const struct session *session, const struct command *command)
+{
+    if (command->op != STORE_FLUSHALL && command->op != STORE_FLUSHDB)
+        return;
+    struct statistics *statistics = session->sessions->statistics;
+    int64_t second = clock_now_us() / 1000000;
+    statistics->flushes = second == statistics->flush_second ? statistics->flushes + 1 : 1;
+    statistics->flush_second = second;
+    if (statistics->flushes > FLUSH_LINES_PER_SECOND) {
+        statistics->unlogged_flushes++;
+        return;
+    }
+    log_info(session->sessions->log, "A client sent %s addr=%s name=\"%s\" user=\"%s\" db=%u held_back=%" PRIu64,
+             command->op == STORE_FLUSHALL ? "FLUSHALL" : "FLUSHDB", session->peer,
+             session->name != NULL ? session->name : "", login_user(session)->name, session->database,
+             statistics->unlogged_flushes);
+    statistics->unlogged_flushes = 0;
+}
+
 /* ---- Errors ---- */
 
 /* A script chooses the bytes of a code, so those that could break a line of INFO are replaced. */
@@ -136,8 +158,9 @@ static void count_rollback(struct sessions *sessions, struct text script_name)
              line_escape(name, escaped, sizeof escaped));
 }
 
-void statistics_count_record(struct sessions *sessions, const struct transcript_record *record)
+void statistics_count_record(const struct session *session, const struct transcript_record *record)
 {
+    struct sessions *sessions = session->sessions;
     if (record->kind == RECORD_ROLLBACK)
         count_rollback(sessions, record->name);
     if (record->kind == RECORD_ERRORS)
@@ -148,6 +171,7 @@ void statistics_count_record(struct sessions *sessions, const struct transcript_
     struct command_counts *counts = counts_of(sessions->statistics, command);
     if (record->kind == RECORD_CALLS) {
         counts->calls += record->number;
+        statistics_log_flush(session, command);
         count_commands(sessions, 0, record->number); /* they belong to the second of the last request */
     } else if (record->kind == RECORD_FAILURES) {
         counts->failed += record->number;
@@ -162,6 +186,7 @@ struct noted_command {
 
 void statistics_note_queued(struct exchange *exchange, const struct command *command)
 {
+    statistics_log_flush(exchange->session, command);
     mailraft_buffer_put(&exchange->queued, &(struct noted_command){command}, sizeof(struct noted_command));
 }
 

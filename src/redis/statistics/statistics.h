@@ -58,9 +58,15 @@ struct statistics {
     size_t code_count;
     struct client_counts clients; /* as INFO has counted them last */
     int64_t next_rollback_log_us; /* until then, the rollback of a script is counted but not logged */
+    int64_t flush_second;         /* of the clock, in which the last flush came ... */
+    unsigned flushes;             /* ... and how many came in it */
+    uint64_t unlogged_flushes;    /* since the last line */
 };
 
 void statistics_count_request(struct session *session); /* whatever becomes of it */
+
+/* Logs who sends a FLUSHALL or FLUSHDB, at a bounded rate. Does nothing for other commands. */
+void statistics_log_flush(const struct session *session, const struct command *command);
 
 /* Counts a command that has ended. */
 void statistics_count_call(struct sessions *sessions, const struct command *command, int64_t took_us,
@@ -70,7 +76,7 @@ void statistics_count_rejection(struct sessions *sessions, const struct command 
 void statistics_count_answer(struct sessions *sessions, const struct mailraft_buffer *answer); /* if it is an error */
 
 /* The commands of transactions and scripts count without a time, because that belongs to EXEC or the script. */
-void statistics_count_record(struct sessions *sessions, const struct transcript_record *record);
+void statistics_count_record(const struct session *session, const struct transcript_record *record);
 void statistics_note_queued(struct exchange *exchange, const struct command *command); /* the next one of its EXEC */
 
 /* Counts the errors within an answer of EXEC or a script, and the queued commands if they have run. */
