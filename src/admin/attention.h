@@ -16,7 +16,7 @@ struct json_object;
  *   summary    "tone" (good, warn or bad), a "headline", and the "lines" below it
  *   failure_tolerance  how many more voters may fail; null without a leader, or if that is older than version 1.0
  * Each member gets:
- *   role       leader, follower, candidate, learner or silent
+ *   role       leader, deposed (it claimed to lead an earlier term), follower, candidate, learner or silent
  *   lag_us     how old its copy is (raft/report/lag.h), by the leader or else by its own account; may be missing
  *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing
  * If the survey has the flag "only_voters", the troubles of learners are listed, but do not change the tone. */

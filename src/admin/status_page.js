@@ -1,5 +1,6 @@
 /* status_page.js - shows the answers of /cluster (survey.c), and remembers what restarted nodes have forgotten.
- * Texts enter the page only as text nodes. Times are milliseconds by the wall clock of the page's node. */
+ * It draws only what a node has recorded. Texts enter the page only as text nodes.
+ * Times are milliseconds by the wall clock of the page's node. */
 /* eslint-env browser */
 'use strict';
 
@@ -9,13 +10,15 @@
  *     misses: number, evicted_keys: number}} CacheFigures
  * @typedef {{commit_index: number, memory_bytes: number, memory_bytes_max?: number, disk_bytes: number,
  *     free_bytes?: number, command_times: number[], caches?: CacheFigures[]}} Figures
- * @typedef {{at: number, role: string}} Change
+ * @typedef {{at: number, role: string, term: number}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View, zone?: string,
  *     priority?: number, lag_us?: number}} Member
  * @typedef {{term: number, leader: number, at: number}} Election
- * @typedef {{cluster: string, id: number, now: number, gathering: boolean, members: Member[], leader?: number,
- *     summary: {tone: string, headline: string, lines: string[]}, elections: Election[], why: string}} Cluster
+ * @typedef {{cluster: string, uuid?: string, id: number, now: number, gathering: boolean, members: Member[],
+ *     leader?: number, summary: {tone: string, headline: string, lines: string[]}, elections: Election[],
+ *     why: string}} Cluster
+ * @typedef {{cause: string, steps: string[][]}} Explanation
  * @typedef {{from: number, to: number, role: string}} Stretch
  * @typedef {{changes: Change[], gaps: Stretch[], heard: number, isSilent: boolean,
  *     samples: {at: number, figures: Figures}[]}} Past
@@ -24,6 +27,7 @@
 
 const POLL_MS = 500, TIMEOUT_MS = 4000, CHART_POINTS = 120, KEPT_MAX = 500;
 const SAMPLES_MAX = 11; // five seconds of reports
+const STEP = /^(\S+Z) +([-+][\d.]+) ms {2}node (\d+) (.*)$/; // a line of RAFT WHY
 
 /** The tones of the members' states. Any other state is a warning.
  * @type {Record<string, string>} */
@@ -33,12 +37,16 @@ const TONES = {ok: 'good', down: 'bad', connected: '', unknown: ''};
 const pasts = new Map();
 /** @type {Map<number, Election>} */
 const elections = new Map();
+/** By term. 0 is a change of leader that has no successor yet.
+ * @type {Map<number, Explanation>} */
+const explanations = new Map();
 /** @type {{writes: number[], latency: number[]}} */
 const charts = {writes: [], latency: []};
 /** @type {Cluster | undefined} */
 let newest;
 let chosenTerm = 0; // 0: the last change of leader
-let shownWhy = '';
+let latestTerm = 0; // the key of that change in `explanations`
+let uuid = '', headline = '', shownWhy = '';
 
 // ---- Elements and words ----
 
@@ -118,6 +126,36 @@ function remember(member) {
     past.isSilent = !member.answers;
 }
 
+/** Returns how much an explanation tells. A known cause counts for more than any number of steps.
+ * @type {(explanation: Explanation) => number} */
+const worthOf = ({cause, steps}) =>
+    (/ because /.test(cause) ? 2e4 : /on record\.$/.test(cause) ? 0 : 1e4) + steps.length;
+
+/** Keeps the best explanation of each term, because a node that restarts or falls silent takes its notes with it.
+ * @type {(why: string, askedTerm: number) => void} */
+function rememberWhy(why, askedTerm) {
+    const [cause, ...lines] = why.trim().split('\n'), term = Number(/ in term (\d+)/.exec(cause)?.[1] ?? askedTerm);
+    const explanation = {cause, steps: lines.map(line => STEP.exec(line) ?? []).filter(step => step.length > 0)};
+    const kept = explanations.get(term);
+    if (term === 0 || kept === undefined || worthOf(explanation) >= worthOf(kept))
+        explanations.set(term, explanation);
+    if (askedTerm === 0)
+        latestTerm = term;
+}
+
+/** @type {(cluster: Cluster) => void} */
+function rememberCluster(cluster) {
+    if (cluster.uuid !== undefined && cluster.uuid !== uuid) {
+        [pasts, elections, explanations].forEach(map => map.clear());
+        charts.writes.length = charts.latency.length = chosenTerm = 0;
+        uuid = cluster.uuid;
+    }
+    cluster.members.forEach(remember);
+    for (const election of cluster.elections) // a node that was away has heard of an election late
+        if (election.at < (elections.get(election.term)?.at ?? Infinity))
+            elections.set(election.term, election);
+}
+
 /** Returns the writes a second, and the histogram of the commands of the last seconds on all members.
  * @type {(cluster: Cluster) => {writes: number | undefined, times: number[]}} */
 function measure(cluster) {
@@ -151,11 +189,17 @@ function quantile(times, share) {
 
 // ---- The summary ----
 
-/** @type {(tone: string, headline: string, lines: Child[][]) => void} */
-function showSummary(tone, headline, lines) {
+/** A hidden tab is not updated, so its title makes no claim. */
+function showTitle() {
+    document.title = [document.hidden ? '' : headline, newest?.cluster ?? 'mailraft'].filter(Boolean).join(' · ');
+}
+
+/** @type {(tone: string, text: string, lines: Child[][]) => void} */
+function showSummary(tone, text, lines) {
+    headline = text;
     byId('summary').className = `card summary ${tone}`;
     fill('summary', [make('strong', '', headline), ...lines.map(line => make('p', '', ...line))]);
-    document.title = `${headline} · ${newest?.cluster ?? 'mailraft'}`;
+    showTitle();
 }
 
 function showLost() {
@@ -170,6 +214,7 @@ function showLost() {
         newest ? `Showing the cluster as of ${clock(newest.now)}. Trying to reconnect.` : 'Trying to reconnect.',
         ...others.length > 0 ? [' You can also open this page on', ...others] : [],
     ]]);
+    showWhy();
 }
 
 // ---- Figures and members ----
@@ -273,31 +318,17 @@ function showCaches(cluster) {
 
 // ---- The timeline ----
 
-/** Splits a leader's stretch at the next election. A leader that is paused or cut off learns of that election only
- * later, but it can commit nothing meanwhile.
- * @type {(stretch: Stretch, id: number, sorted: Election[]) => Stretch[]} */
-function splitAtSuccessor(stretch, id, sorted) {
-    const {from, to, role} = stretch;
-    const own = sorted.filter(({leader}) => leader === id)
-        .sort((one, other) => Math.abs(one.at - from) - Math.abs(other.at - from))[0];
-    const next = role === 'leader' && own ? sorted.filter(({term}) => term > own.term).pop() : undefined;
-    if (next === undefined || next.leader === id || next.at >= to)
-        return [stretch];
-    const at = Math.max(from, next.at);
-    return [{from, to: at, role}, {from: at, to, role: 'deposed'}];
-}
-
-/** Returns the stretches of a member's lane. Later ones cover earlier ones.
- * @type {(cluster: Cluster, member: Member, sorted: Election[]) => Stretch[]} */
-function stretchesOf(cluster, member, sorted) {
+/** Returns the stretches of a member's lane, from its own reports. Later ones cover earlier ones. A leader that is
+ * paused or cut off learns of the next election only later, but is deposed from that election on.
+ * @type {(member: Member, sorted: Election[]) => Stretch[]} */
+function stretchesOf(member, sorted) {
     const {changes, gaps, heard} = /** @type {Past} */ (pasts.get(member.id));
-    const end = member.answers && heard >= (sorted[0]?.at ?? 0) ? cluster.now : heard;
-    const known = changes[0]?.at ?? Infinity; // before that, only the other members remember its terms as leader
-    const terms = sorted.flatMap(({leader, at}, i) => leader === member.id && at < known ?
-        {from: at, to: Math.min(sorted[i - 1]?.at ?? at, known), role: 'leader'} : []);
-    const roles = changes.flatMap(({at, role}, i) =>
-        splitAtSuccessor({from: at, to: changes[i + 1]?.at ?? end, role}, member.id, sorted));
-    return [...terms, ...roles, ...gaps];
+    return changes.flatMap(({at: from, role, term}, i) => {
+        const to = changes[i + 1]?.at ?? heard;
+        const successors = sorted.filter(election => role === 'leader' && election.term > term);
+        const end = Math.max(from, Math.min(to, ...successors.map(({at}) => at)));
+        return [{from, to: end, role}, ...end < to ? [{from: end, to, role: 'deposed'}] : []];
+    }).concat(gaps);
 }
 
 /** Makes the children of an element one button for each term. Buttons stay, so that they keep the focus.
@@ -335,10 +366,11 @@ function thinOutFlags() {
 /** @type {(cluster: Cluster) => void} */
 function showTimeline(cluster) {
     const sorted = Array.from(elections.values()).sort((one, other) => other.term - one.term).slice(0, KEPT_MAX);
-    const lanes = cluster.members.map(member => stretchesOf(cluster, member, sorted));
-    const first = lanes.flat().reduce((at, stretch) => Math.min(at, stretch.from), cluster.now - 10000);
-    const span = Math.min(cluster.now - first, Number(/** @type {HTMLSelectElement} */ (byId('span')).value));
-    const start = cluster.now - span, percent = (/** @type {number} */ at) => 100 * Math.max(0, at - start) / span;
+    const lanes = cluster.members.map(member => stretchesOf(member, sorted));
+    const last = Math.max(cluster.now - TIMEOUT_MS, ...Array.from(pasts.values(), ({heard}) => heard));
+    const first = lanes.flat().reduce((at, stretch) => Math.min(at, stretch.from), last - 10000);
+    const span = Math.min(last - first, Number(/** @type {HTMLSelectElement} */ (byId('span')).value));
+    const start = last - span, percent = (/** @type {number} */ at) => 100 * Math.max(0, at - start) / span;
     const width = byId('lanes').clientWidth;
     fill('lanes', lanes.map((stretches, i) => make('div', 'lane', make('b', '', `Node ${cluster.members[i].id}`),
         make('div', 'track', ...stretches.filter(stretch => stretch.to >= start).map(({from, to, role}) => {
@@ -363,17 +395,28 @@ function showTimeline(cluster) {
 
 // ---- An election ----
 
-/** Shows the lines of RAFT WHY. Their times waver from answer to answer, so only other words renew them.
- * @type {(cluster: Cluster) => void} */
-function showWhy(cluster) {
-    const STEP = /^(\S+Z) +([-+][\d.]+) ms {2}node (\d+) (.*)$/;
-    const [cause, ...lines] = cluster.why.trim().split('\n'), ids = cluster.members.map(member => member.id);
-    const missing = cluster.members.filter(member => !member.answers).map(({id}) => `No answer from node ${id}.`);
-    const words = [chosenTerm, cause, ids, missing, lines.map(line => line.replace(STEP, '$3 $4'))].join();
+/** Returns what the page can say about the chosen term.
+ * @type {() => Explanation} */
+function chosenExplanation() {
+    const term = chosenTerm || latestTerm, kept = explanations.get(term), election = elections.get(term);
+    const isFirst = Array.from(elections.keys()).every(other => other >= term);
+    if (kept !== undefined && (!/on record\.$/.test(kept.cause) || !election || (isFirst && kept.steps.length > 0)))
+        return kept;
+    const fact = election ? `Node ${election.leader} was elected in term ${term} at ${clock(election.at)}. ` : '';
+    const reason = kept ? 'Restarts or later elections have erased the details.' :
+        document.body.classList.contains('lost') ? 'The details cannot be fetched now.' : 'Fetching the details.';
+    return {cause: fact + reason, steps: kept?.steps ?? []};
+}
+
+/** The times of the steps waver from response to response, so only other words renew them. */
+function showWhy() {
+    const {cause, steps} = chosenExplanation(), members = newest?.members ?? [], ids = members.map(({id}) => id);
+    const present = [...(newest?.why ?? '').trim().split('\n').slice(1).filter(line => !STEP.test(line)),
+                     ...members.filter(member => !member.answers).map(({id}) => `No answer from node ${id}.`)];
+    const words = [cause, ids, present, steps.map(step => step.slice(3))].join();
     if (words === shownWhy)
         return;
     shownWhy = words;
-    const steps = lines.map(line => STEP.exec(line)).flatMap(step => step ? [step] : []);
     /** @type {Record<string, string>} */
     const roles = {};
     let ms = 0;
@@ -390,14 +433,14 @@ function showWhy(cluster) {
         return make('li', isVote ? 'vote' : '', time, dots, make('span', '', `Node ${id} ${text}`));
     });
     const began = steps.length > 0 ? [`The first step was at ${clock(Date.parse(steps[0][1]))}.`] : [];
-    const remarks = [...began, ...lines.filter(line => !STEP.test(line)), ...missing];
-    fill('why', [make('p', 'cause', cause), make('ol', 'steps', ...items), make('p', 'soft', remarks.join(' '))]);
+    const remarks = [...began, ...present].join(' ');
+    fill('why', [make('p', 'cause', cause), make('ol', 'steps', ...items), make('p', 'soft', remarks)]);
 }
 
 // ---- Asking ----
 
-/** @type {(cluster: Cluster) => void} */
-function show(cluster) {
+/** @type {(cluster: Cluster, askedTerm: number) => void} */
+function show(cluster, askedTerm) {
     byId('cluster').textContent = cluster.cluster === 'mailraft' ? '' : cluster.cluster; // follows the brand
     if (cluster.gathering && !cluster.members.every(member => member.answers))
         return showSummary('', 'Querying the nodes', [['This takes two seconds if a node is not responding.']]);
@@ -405,13 +448,14 @@ function show(cluster) {
     byId('link').textContent = `Live, from node ${cluster.id}`;
     newest = cluster;
     byId('main').hidden = false;
-    cluster.members.forEach(remember);
-    cluster.elections.forEach(election => elections.has(election.term) || elections.set(election.term, election));
+    rememberCluster(cluster);
+    rememberWhy(cluster.why, askedTerm);
     showSummary(cluster.summary.tone, cluster.summary.headline, cluster.summary.lines.map(line => [line]));
     showTiles(cluster);
     fill('members', cluster.members.map(member => memberRow(cluster, member)));
     showCaches(cluster);
     showTimeline(cluster);
+    showWhy();
 }
 
 /** @type {(term: number) => void} */
@@ -419,6 +463,7 @@ function choose(term) {
     chosenTerm = term;
     if (newest !== undefined)
         showTimeline(newest);
+    showWhy();
 }
 
 /** A hidden tab asks nothing, so that it costs the cluster nothing. */
@@ -433,9 +478,7 @@ async function poll() {
             .then(response => response.ok ? response.json() : undefined).catch(() => undefined);
         if (cluster === undefined)
             return showLost();
-        show(cluster);
-        if (cluster === newest && term === chosenTerm)
-            showWhy(cluster);
+        show(cluster, term);
     } catch (error) {
         document.body.classList.add('lost');
         byId('link').textContent = 'Not live';
@@ -448,4 +491,5 @@ async function poll() {
 }
 
 byId('span').onchange = () => choose(chosenTerm);
+document.onvisibilitychange = showTitle;
 poll();

@@ -353,11 +353,12 @@ static void add_report(struct json_object *member, const struct testimony *repor
     const char *last = "";
     for (const struct note *note = diary->notes; note < diary->notes + diary->count; note++) {
         const char *role = role_after(note, report->id);
-        if (role == NULL || strcmp(role, last) == 0)
+        if (role == NULL || (strcmp(role, last) == 0 && strcmp(role, "leader") != 0))
             continue;
         struct json_object *change = add_item(roles);
         add_time(change, "at", note->at_us);
         add_text(change, "role", role);
+        add_number(change, "term", note->term);
         last = role;
     }
 }
@@ -430,7 +431,7 @@ static const struct note *election_before(const struct inquiry *inquiry, raft_te
     return best;
 }
 
-/* Adds the elections, the newest first. */
+/* Adds the elections, the newest first. The report of a member that has fallen silent is still a record of its past. */
 static void add_elections(struct json_object *object, const struct inquiry *inquiry)
 {
     struct json_object *list = add_list(object, "elections");
@@ -458,19 +459,22 @@ int page_cluster(const struct facts *facts, struct mailraft_buffer *body)
     struct inquiry inquiry = {.term = facts->term < INT64_MAX ? facts->term : INT64_MAX,
                               .leaderless = !facts->status->open};
     struct inquiry reports = {.count = REPORT_SLOTS};
+    char uuid[ID_TEXT_MAX];
     take_reports(facts->survey, facts->board);
     for (int i = 0; i < REPORT_SLOTS; i++)
         reports.testimonies[i] = &facts->survey->testimonies[i];
     const struct sources sources = {facts->id, facts->cluster_name, facts->status, &facts->status->configured,
                                     &reports};
     struct json_object *object = describe(&sources, &inquiry);
+    if (!cluster_uuid_is_none(&facts->status->vitals.cluster_uuid))
+        add_text(object, "uuid", id_format(facts->status->vitals.cluster_uuid.bytes, uuid));
     add_flag(object, "gathering", clock_now_us() - facts->survey->began_us < FRESH_US);
     json_object_object_add(object, "failures", health_failures(facts));
     attention_add(object);
     JSON_FOR_EACH (member, field_at(object, "members")) /* this port has no password, so it names no weak spots */
         if (field_at(member, "figures") != NULL)
             json_object_object_del(field_at(member, "figures"), "setup");
-    add_elections(object, &inquiry);
+    add_elections(object, &reports);
     add_verdict(object, &inquiry);
     put_json(object, body);
     return 200;

@@ -1,6 +1,7 @@
 #include "admin/verdict.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -99,11 +100,29 @@ static const struct note *leader_before(const struct inquiry *inquiry, raft_term
     return newest;
 }
 
+/* Returns a node that still follows the old leader, or NO_ONE. It would have noted that leader's silence otherwise. */
+static raft_id find_follower(const struct change *change)
+{
+    for (size_t i = 0; i < change->inquiry->count; i++) {
+        raft_id id = change->inquiry->testimonies[i]->id, leader_id = change->old->peer;
+        if (change->inquiry->testimonies[i]->term == change->old->term && find(change, id, NOTE_LEADER, leader_id) &&
+            !find(change, id, NOTE_SILENT, leader_id) && !find(change, id, NOTE_CLOSED, leader_id))
+            return id;
+    }
+    return NO_ONE;
+}
+
+static bool has_ended(const struct change *change)
+{
+    return find(change, ANY_NODE, NOTE_RESIGNED, change->old->peer) ||
+           find(change, ANY_NODE, NOTE_RESTARTED, change->old->peer);
+}
+
 /* Returns whether the old leader has resigned, or is missed and does not answer. */
 static bool is_gone(const struct change *change)
 {
     raft_id id = change->old->peer;
-    if (find(change, ANY_NODE, NOTE_RESIGNED, id) || find(change, ANY_NODE, NOTE_RESTARTED, id))
+    if (has_ended(change))
         return true;
     return change->inquiry->leaderless && testimony_of(change, id) == NULL &&
            (find(change, ANY_NODE, NOTE_SILENT, id) || find(change, ANY_NODE, NOTE_CLOSED, id));
@@ -345,6 +364,16 @@ static void put_sentence(struct mailraft_buffer *lines, const struct change *cha
                      next->peer, next->term);
         return;
     }
+    raft_id follower_id = find_follower(change);
+    if (next == NULL && !has_ended(change) && (follower_id != NO_ONE || reason_of(change, NULL) == NULL)) {
+        buffer_print(lines, "This node has lost contact with node %d, the leader of term %" PRIu64, old->peer,
+                     old->term);
+        if (follower_id != NO_ONE)
+            buffer_print(lines, ", but node %d still follows it.\n", follower_id);
+        else
+            buffer_print(lines, ", and knows of no successor.\n");
+        return;
+    }
     if (next == NULL)
         buffer_print(lines, "Node %d, the leader of term %" PRIu64 ", was lost with no known successor", old->peer,
                      old->term);
@@ -360,6 +389,7 @@ static void put_sentence(struct mailraft_buffer *lines, const struct change *cha
 struct step {
     raft_id id;
     const struct note *note;
+    int repeats; /* later steps that this one stands for */
 };
 
 static int compare_steps(const void *left, const void *right)
@@ -386,12 +416,38 @@ static bool belongs(const struct change *change, const struct diary *diary, cons
     return (note < diary->notes + diary->count ? note->term : 0) == next_term;
 }
 
+/* A candidate without a majority asks for pre-votes again and again. Keeps the first of each request and response, and
+ * returns how many steps are left. */
+static size_t fold_repeats(struct step *steps, size_t count)
+{
+    size_t kept = 0;
+    for (const struct step *step = steps; step < steps + count; step++) {
+        const char *text = step->note->text;
+        struct step *same = strstr(text, " pre-vote") != NULL ? steps : steps + kept;
+        while (same < steps + kept &&
+               (same->id != step->id || strncmp(same->note->text, text, strcspn(text, ":") + 1) != 0))
+            same++;
+        if (same < steps + kept)
+            same->repeats++;
+        else
+            steps[kept++] = *step;
+    }
+    return kept;
+}
+
+/* A diary has the log's words for a higher term, which name a type of message. It may also have dropped repeats. */
 static void put_step(struct mailraft_buffer *lines, const struct step *step, int64_t before_us, int64_t wall_lead_us)
 {
-    char date[DATE_TEXT_MAX];
-    buffer_print(lines, "%s %+8.1f ms  node %d %s\n",
+    char date[DATE_TEXT_MAX], sender[12];
+    buffer_print(lines, "%s %+8.1f ms  node %d ",
                  date_format(step->note->at_us + wall_lead_us, DATE_MILLISECONDS, date),
-                 (double)(step->note->at_us - before_us) / 1000, step->id, step->note->text);
+                 (double)(step->note->at_us - before_us) / 1000, step->id);
+    if (sscanf(step->note->text, "becomes a follower: higher term in %*s of %11s", sender) == 1)
+        buffer_print(lines, "becomes a follower: node %s has a higher term\n", sender);
+    else if (step->repeats > 0)
+        buffer_print(lines, "%s (at least %d times)\n", step->note->text, step->repeats + 1);
+    else
+        buffer_print(lines, "%s\n", step->note->text);
 }
 
 static void put_steps(struct mailraft_buffer *lines, const struct change *change)
@@ -402,9 +458,10 @@ static void put_steps(struct mailraft_buffer *lines, const struct change *change
         const struct testimony *each = change->inquiry->testimonies[i];
         for (size_t j = 0; j < each->diary.count; j++)
             if (belongs(change, &each->diary, &each->diary.notes[j]))
-                steps[count++] = (struct step){each->id, &each->diary.notes[j]};
+                steps[count++] = (struct step){each->id, &each->diary.notes[j], 0};
     }
     qsort(steps, count, sizeof *steps, compare_steps);
+    count = fold_repeats(steps, count);
     int64_t wall_lead_us = clock_wall_us() - clock_now_us();
     for (size_t i = 0; i < count; i++)
         put_step(lines, &steps[i], steps[i > 0 ? i - 1 : 0].note->at_us, wall_lead_us);

@@ -119,9 +119,10 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down, IS_SLOW)
     tool_await(cluster, 4, "Node 1 was not checked, because it is not responding",
                "mailraft doctor --config node1.json --skip health,machines,timeouts,memory");
     cluster_kill(cluster, 2);
-    tool_await(cluster, 3,
-               "\"leader\":null,\"term\":null,\"health\":\"bad\",\"headline\":\"Node 3 cannot reach a leader\"",
-               "mailraft status --json --config node1.json");
+    tool_await(
+        cluster, 3,
+        "\"leader\":null,\"term\":null,\"health\":\"bad\",\"headline\":\"Node 3 cannot reach a leader, so it serves",
+        "mailraft status --json --config node1.json");
     tool_expect(cluster, 4, "nothing was changed", "mailraft remove 1 --timeout 1 --config node1.json");
     cluster_free(cluster);
 }

@@ -116,7 +116,8 @@ static void draw_line(struct winsize *left, const char *style, const char *text)
         shown--;
     if (left->ws_row > 1)
         printf("\n\033[%sm\033[K%.*s%s\033[m", style, shown, escaped, shown < size ? ">" : "");
-    left->ws_row -= left->ws_row > 1;
+    if (left->ws_row > 1)
+        left->ws_row--;
 }
 
 /* The nodes and up to three complaints are always shown. The other lists take turns at the remaining lines. */

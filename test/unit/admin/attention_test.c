@@ -10,7 +10,7 @@
 #define VIEWS(Second, Third) "views:[{id:1,state:'ok'},{id:2,state:'" Second "'},{id:3,state:'" Third "'}]"
 #define LEADING              "role:'LEADER',leads:true,"
 #define FOLLOWING            "role:'FOLLOWER',leader_id:1"
-#define CLOSES               "|Until it has a leader again, this node lets its clients wait, and then disconnects them."
+#define NO_LEADER            "bad|Node 1 cannot reach a leader, so it serves no reads or writes|"
 #define UNKNOWN              "|It is not known how many node failures the cluster can tolerate."
 
 /* Puts quotes around each word before a colon, so that the tests need none. */
@@ -58,6 +58,11 @@ Test(attention, all_is_well_only_if_every_member_answers_and_keeps_up)
         summary_of(LEADING VIEWS("ok", "down"), FOLLOWING, NULL),
         "warn|Node 3 is not responding|Node 1 is the leader (term 5). 2 of 3 voters are responding, so one more "
         "failure would make the cluster unavailable.");
+}
+
+Test(attention, the_headline_and_the_count_agree_during_a_failover)
+{
+    cr_assert_not_null(strstr(summary_of(LEADING VIEWS("ok", "behind"), FOLLOWING, NULL), " 2 of 3 voters are"));
 }
 
 Test(attention, the_tolerance_is_told_with_what_lowers_it)
@@ -134,14 +139,14 @@ Test(attention, a_leader_without_a_majority_is_bad)
 
 Test(attention, without_a_leader_it_tells_what_the_members_hear)
 {
-    cr_assert_str_eq(summary_of("role:'CANDIDATE'", NULL, NULL),
-                     "bad|Node 1 cannot reach a leader|1 of 3 voters is responding, and an election needs 2." CLOSES
-                     "|Node 2 is not "
-                     "responding.|Node 3 is not responding." UNKNOWN);
+    cr_assert_str_eq(
+        summary_of("role:'CANDIDATE',failures:{log:'has not caught up'}", NULL, NULL), NO_LEADER
+        "1 of 3 voters is responding, and an election needs 2. The cluster is down, unless the other nodes can reach "
+        "each other. Start the nodes that are down, or repair the network. If they are lost for good, see \"Two of "
+        "three machines lost\" in the manual.|Node 2 is not responding.|Node 3 is not responding." UNKNOWN);
     cr_assert_str_eq(summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
-                     "bad|Node 1 cannot reach a leader|Node 2 is still in contact with node 3 as its leader." CLOSES
-                     "|Node 3 is "
-                     "not responding." UNKNOWN);
+                     NO_LEADER "Node 2 is still in contact with node 3 as its leader, so the cluster is up. Check the "
+                               "network between nodes 1 and 3.|Node 3 is not responding." UNKNOWN);
     cr_assert_str_eq(
         summary_of("role:'FOLLOWER',leader_id:3", "role:'FOLLOWER'", NULL),
         "warn|Node 1 follows node 3, but has received no status report from it|Node 3 is not responding." UNKNOWN);
@@ -150,7 +155,7 @@ Test(attention, without_a_leader_it_tells_what_the_members_hear)
 Test(attention, figures_of_the_wrong_types_do_no_harm)
 {
     const char *odd = "role:7,views:'x',failures:[1],stuck:[3,{channels:{a:1}},null],memory_bytes:{}";
-    cr_assert_str_eq(
-        summary_of(odd, odd, odd),
-        "bad|Node 1 cannot reach a leader|3 of 3 voters are responding, and an election needs 2." CLOSES UNKNOWN);
+    cr_assert_str_eq(summary_of(odd, odd, odd),
+                     NO_LEADER "3 of 3 voters are responding, but the cluster is down until they elect a leader. If "
+                               "this lasts, run `mailraft why`." UNKNOWN);
 }
