@@ -94,12 +94,12 @@ groups:
             {{ $labels.instance }} has writes that the cluster lost when machines were rolled back to older data. Do not
             delete its data. See "A rolled-back machine" in the manual.
 
-      # Each node counts the changes that it sees, so the counts of the nodes must not be added. increase() would
-      # extrapolate, most of all from a new node's few samples.
+      # Each node counts the changes that it sees, so the counts of the nodes must not be added. increase()
+      # extrapolates, so it is rounded, and counts only once its 15 minutes are full.
       - alert: MailraftLeaderChangesOften
         expr: >
-          max by (job) (sum by (job, instance) (
-            mailraft_leader_changes_total{cause!="handover"} - min_over_time(mailraft_leader_changes_total[15m]))) > 3
+          round(max by (job) (sum by (job, instance) (increase(mailraft_leader_changes_total{cause!="handover"}[15m])
+            and mailraft_leader_changes_total offset 15m))) > 3
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} is changing frequently. Run mailraft why to find the cause."

@@ -108,7 +108,7 @@ struct mailraft_proposal {
     int64_t time_us;           /* the cluster's time; the entry will carry the same, unless there is a trial */
     int64_t wall_offset_us;    /* the entry will carry the same */
     size_t memory_bytes;       /* what apply reported last, plus the size of logged commands that are not committed */
-    uint64_t memory_bytes_max; /* how much the state may take: the least that a voter has; UINT64_MAX: no limit */
+    uint64_t memory_bytes_max; /* how much the state may take: the least that a member has; UINT64_MAX: no limit */
     uint32_t feature_level;    /* the level in force; the command must not need a higher one */
 
     /* Below MAILRAFT_ROOM_ENOUGH, prepare must refuse what makes the state grow, and at MAILRAFT_ROOM_LAST every

@@ -226,7 +226,7 @@ struct mailraft_member_info {
     bool is_connected; /* to this node. At the leader, it also answers in time. True for this node itself */
 
     /* A constant word. The leader says "ok", "behind", "snapshot", "down", "stuck", "disk-full", "damaged",
-     * "memory-full", "wrong-data", "lost-folder" or "other-cluster". Other nodes mostly say "connected" or "down". */
+     * "wrong-data", "lost-folder" or "other-cluster". Other nodes mostly say "connected" or "down". */
     const char *state;
     int64_t lag;           /* how many of the leader's entries it lacks; -1: not known here */
     int64_t round_trip_us; /* of its last heartbeat; -1: not known here */

@@ -13,7 +13,7 @@
  * @typedef {{at: number, role: string, term: number}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View, zone?: string,
- *     priority?: number, lag_us?: number}} Member
+ *     priority?: number, lag_us?: number, pauses?: {from: number, to: number}[]}} Member
  * @typedef {{term: number, leader: number, at: number}} Election
  * @typedef {{cluster: string, uuid?: string, id: number, now: number, gathering: boolean, members: Member[],
  *     leader?: number, summary: {tone: string, headline: string, lines: string[]}, elections: Election[],
@@ -106,17 +106,20 @@ const figuresOf = member => member.answers ? member.figures : undefined;
 /** @type {(cluster: Cluster) => Member | undefined} */
 const leaderOf = cluster => cluster.members.find(member => member.id === cluster.leader);
 
-/** @type {(member: Member) => void} */
+/** A node drops the notes of a trouble that has passed, so a report only adds to what the page knows.
+ * @type {(member: Member) => void} */
 function remember(member) {
     const past = pasts.get(member.id) ?? {changes: [], gaps: [], heard: 0, isSilent: false, samples: []};
-    const {heard, roles, figures} = member;
+    const {heard, roles, pauses, figures} = member;
     pasts.set(member.id, past);
     if (heard !== undefined && heard > past.heard + POLL_MS / 5 && roles !== undefined && roles.length > 0) {
         const isRestarted = roles[0].at > past.heard;
-        if (past.heard > 0 && (isRestarted || past.isSilent))
-            keep(past.gaps, {from: past.heard, to: isRestarted ? roles[0].at : heard, role: 'silent'}, KEPT_MAX);
-        const before = past.changes.filter(change => change.at < roles[0].at - POLL_MS);
-        past.changes = before.concat(roles).slice(-KEPT_MAX);
+        const gaps = [...past.heard > 0 && isRestarted ? [{from: past.heard, to: roles[0].at}] : [], ...pauses ?? []];
+        gaps.filter(({to}) => to > past.heard).forEach(gap => keep(past.gaps, {...gap, role: 'silent'}, KEPT_MAX));
+        const last = past.changes[past.changes.length - 1], known = Math.max(past.heard, last?.at ?? 0);
+        const news = roles.filter(({at}) => at > known), present = {...roles[roles.length - 1], at: known};
+        const isSame = last?.role === present.role && last?.term === present.term;
+        past.changes = past.changes.concat(news.length > 0 || isSame ? news : [present]).slice(-KEPT_MAX);
         if (isRestarted || past.isSilent || heard - past.heard > TIMEOUT_MS)
             past.samples = [];
         if (figures !== undefined)
@@ -145,10 +148,10 @@ function rememberWhy(why, askedTerm) {
 
 /** @type {(cluster: Cluster) => void} */
 function rememberCluster(cluster) {
-    if (cluster.uuid !== undefined && cluster.uuid !== uuid) {
+    if ((cluster.uuid ?? '') !== uuid) {
         [pasts, elections, explanations].forEach(map => map.clear());
         charts.writes.length = charts.latency.length = chosenTerm = 0;
-        uuid = cluster.uuid;
+        uuid = cluster.uuid ?? '';
     }
     cluster.members.forEach(remember);
     for (const election of cluster.elections) // a node that was away has heard of an election late

@@ -349,9 +349,15 @@ static void add_report(struct json_object *member, const struct testimony *repor
         json_object_object_add(member, "figures", figures);
     else
         json_object_put(figures);
-    struct json_object *roles = add_list(member, "roles");
+    struct json_object *roles = add_list(member, "roles"), *pauses = add_list(member, "pauses");
     const char *last = "";
     for (const struct note *note = diary->notes; note < diary->notes + diary->count; note++) {
+        if (note->value_us > 0 &&
+            (note->kind == NOTE_STEP || note->kind == NOTE_PAUSED || note->kind == NOTE_STALLED)) {
+            struct json_object *pause = add_item(pauses);
+            add_time(pause, "from", note->at_us - note->value_us);
+            add_time(pause, "to", note->at_us);
+        }
         const char *role = role_after(note, report->id);
         if (role == NULL || (strcmp(role, last) == 0 && strcmp(role, "leader") != 0))
             continue;

@@ -365,6 +365,18 @@ tests:
               summary: >-
                 The disk of b will soon be full. Enlarge it, or free space outside the data directory.
 
+  # Each leader crashes, so each node's count starts again and again.
+  - interval: 1m
+    input_series:
+      - series: 'mailraft_leader_changes_total{job="mailraft",instance="a",cause="closed"}'
+        values: 0x15 1 2 0 1 2 0 1 2
+    alert_rule_test:
+      - alertname: MailraftLeaderChangesOften
+        eval_time: 23m
+        exp_alerts:
+          - exp_labels: {job: mailraft, severity: warning}
+            exp_annotations: {summary: "The leader of mailraft is changing frequently. Run mailraft why to find the cause."}
+
   # A new cluster has had three changes of leader, and no backup yet.
   - interval: 1m
     input_series:

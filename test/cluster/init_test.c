@@ -178,6 +178,7 @@ Test(init, a_node_grows_only_with_its_own_folder_and_password)
         "init \"${grow[@]}\" mailraft-data --dir c\n"
         "[[ $(sort -u c/*/password) == 'open sesame' ]]\n"
         "has c/node1 data_dir:$PWD/mailraft-data,; has c/node1 client:localhost:$port,\n"
+        "has c/node2 max_memory_bytes:5000000\n"
         "has c/node1 max_memory_bytes:5000000; has c/node1 unix_mode:770,unix:$PWD/socket,\n"
         "\"$daemon\" --check c/node1/mailraft.json\n"
         "for id in 1 2; do has c/node$id birth:never; has c/node$id clients:false; done");
@@ -193,6 +194,7 @@ Test(init, a_node_with_only_a_socket_grows_right_after_its_start)
     run_alone("\"$daemon\" --port 0 --unixsocket socket >../log & trap 'kill $!; wait $!' EXIT\n"
               "until [[ -S socket && -e mailraft-data/identity ]]; do kill -0 $!; sleep 0.01; done\n"
               "init localhost localhost --grow mailraft-data --url unix://$PWD/socket --dir c\n"
+              "[[ $(grep -ho 'max_memory_bytes.*' c/*/mailraft.json | tr -dc '0-9\\n' | sort -u | wc -l) == 1 ]]\n"
               "has c/node1 client:localhost:6379,; has c/node1 unix:$PWD/socket,");
 }
 

@@ -12,7 +12,7 @@ from lib.nodes import configure, member, run_nodes, url
 from lib.tool import tool
 from processes import kill, launch, nodes, spawn, wait_for
 
-DATA_MIB, DISK_MIB = 40, 150  # three times the dataset, and a few log files
+DATA_MIB, DISK_MIB = 40, 180  # three times the dataset, and the log that grows while a snapshot is written
 SETTINGS = {"max_memory_bytes": "100mb", "data_dir": "disk{id}/data", "segment_bytes": "4mb",
             "election_timeout_ms": {"min": 1500, "max": 2500}}
 RELAY = os.path.abspath(os.environ["MAILRAFT_RELAY"])
@@ -52,6 +52,8 @@ def await_learner():
 def check_recovery():
     await_learner()
     assert member(2).get(7) == member(1).get(7)
+    for disk in filter(os.path.ismount, ["disk1", "disk2"]):
+        subprocess.run(["umount", "--lazy", disk], check=True)
 
 
 def a_slow_link_fills_no_disk_of_a_voter():
@@ -64,7 +66,7 @@ def a_slow_link_fills_no_disk_of_a_voter():
     start_with_learner("--reach", "2=" + order(f"wire 1 2 127.0.0.1:{port_of(7102)}")[1])
     order("slow 1 2 3000000")
     overwrite(15)
-    assert "Sending a snapshot to 2" in Path("log1").read_text()
+    assert len(re.findall("Sending (a snapshot to|learner) 2", Path("log1").read_text())) > 1
     assert status()["members"][1]["lag_seconds"] > 2
     order("heal")
     check_recovery()

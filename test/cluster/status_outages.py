@@ -43,6 +43,11 @@ def bars(selector):
                                 "each.getBoundingClientRect()).map(box => [box.left, box.right])"))
 
 
+def last_roles(id):
+    return browser.value(f"[...document.querySelectorAll('.lane:nth-child({id}) i:not(.silent)')].slice(-2)"
+                         ".map(each => each.className)")
+
+
 def expect_one_leader_at_a_time():
     """A bar is at least 2 pixels wide."""
     leaders = bars(".lane .leader")
@@ -93,7 +98,7 @@ def a_paused_leader_is_deposed_from_the_next_election_on():
         expect_one_leader_at_a_time()
         browser.picture(f"paused-before-{command}")
         cluster.type(command)
-    assert bars(f".lane:nth-child({old}) .deposed")
+    assert bars(f".lane:nth-child({old}) .silent"), "the pause is on record"
     assert not re.search("[A-Z]_[A-Z]", browser.expect(".steps", ".+")[0])
 
 
@@ -114,11 +119,16 @@ def a_known_cause_stays():
 def one_cut_link_does_not_lose_the_leader():
     leader, _, (home, other) = settle()
     visit(home)
+    holes = len(bars(f".lane:nth-child({leader}) .silent"))
     cluster.type(f"cut {leader} {home}")
     browser.expect(".cause", f"^This node has lost contact with node {leader}, .* but node {other} still follows it")
     browser.expect("#summary", "so the cluster is up")
     browser.picture("one-link")
     cluster.type("heal")
+    browser.expect("#summary", "All is well")
+    wait_for("a follower", lambda: last_roles(home) == ["candidate", "follower"])
+    assert len(bars(f".lane:nth-child({leader}) .silent")) == holes
+    browser.picture("one-link-healed")
 
 
 def explanations_outlive_restarts():

@@ -118,6 +118,7 @@ def show_markup_as_text(browser):
                          why: `${markup}\\n2026-01-01T00:00:00.000Z +0.0 ms  node 1 ${markup}\\n${markup}`,
                          members: newest.members.map(member => ({...member, peer: markup}))};
         window.fetch = async () => new Response(JSON.stringify(hostile));
+        choose(0);
     })""" + f"({json.dumps(MARKUP)})")
     for selector in "h1", "#summary", "#members", ".cause", ".steps", "#why .soft":
         browser.expect(selector, re.escape(MARKUP))
@@ -132,7 +133,7 @@ def draw_a_deposed_leader(browser):
         const leads = (age, term) => ({at: at(age), role: 'leader', term});
         const follows = age => ({at: at(age), role: 'follower'});
         const roles = [[leads(50, 123401), follows(20)], [follows(50), leads(40, 123402), follows(10)],
-                       [follows(50), leads(10, 123403)]];
+                       [follows(50), leads(10, 123403), leads(9.5, 123404)]];
         const terms = [[3, 9.5], [3, 10], [2, 40], [1, 50]];
         const answer = {...newest, now, cluster: 'mailraft', gathering: false,
                         elections: terms.map(([leader, age], i) => ({term: 123404 - i, leader, at: at(age)})),
@@ -147,7 +148,7 @@ def draw_a_deposed_leader(browser):
         return sorted(browser.value(f"[...document.querySelectorAll({selector!r})].map(each => "
                                     "each.getBoundingClientRect()).map(box => [box.left, box.right])"))
 
-    for selector, count in (".lane .leader", 3), ("#flags :not(.tick)", 3):
+    for selector, count in (".lane .leader", 4), ("#flags :not(.tick)", 3):
         boxes = edges(selector)
         assert len(boxes) == count and all(one[1] <= other[0] + 1 for one, other in itertools.pairwise(boxes)), boxes
     browser.expect("#flags .tick", "^123403$")

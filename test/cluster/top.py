@@ -89,6 +89,20 @@ def it_finds_a_hot_key_and_a_greedy_client_on_another_node():
     assert "cmd=monitor" not in str(member(other).execute_command("CLIENT", "LIST"))
 
 
+def it_sees_large_values_long_names_and_the_commands_of_transactions():
+    start_alone()
+    user, long = client(), "k" * 300
+
+    def work():
+        user.pipeline().set("blob", os.urandom(25_000)).get(f"{long}1").get(f"{long}2").execute()
+        time.sleep(0.05)
+
+    with loads(work):
+        report = complete_report()
+    assert sorted(each["key"][:4] for each in report["keys"]) == ["blob", "kkkk", "kkkk"], report
+    assert {each["command"] for each in report["commands"]} == {"multi", "set", "get", "exec"}, report
+
+
 def it_shows_what_made_a_command_slow_on_a_standalone_node():
     start_alone()
     script = threading.Thread(target=client().eval, args=[SLOW, 1, "counter", 200_000_000, SECRET])

@@ -30,7 +30,7 @@ static void add_learner(size_t memory_bytes)
     sim_run_us(sim, SECOND);
 }
 
-static void begin(void)
+static void begin_with(uint32_t format_allowed)
 {
     sim = sim_new(1);
     sim->guides_clients = true;
@@ -40,10 +40,16 @@ static void begin(void)
         sim_configure(&settings, id, 3);
         settings.memory_bytes_max = VOTER_BYTES;
         settings.takes_large_entries = true;
+        settings.format_allowed = format_allowed;
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
     user = caller_open(sim, sim_leader(sim));
+}
+
+static void begin(void)
+{
+    begin_with(FORMAT_HIGHEST);
 }
 
 static void end(void)
@@ -88,9 +94,26 @@ Test(learners, lower_no_limit_of_the_cluster)
     for (int i = 0; i < 30; i++)
         cr_assert_str_eq(caller_ask(user, "SETRANGE k%d 19999 x", i), "20000");
     sim_run_us(sim, SECOND);
-    cr_assert_eq(configuration_memory(&leader()->configuration), VOTER_BYTES);
+    cr_assert_eq(overflow_capacity(leader()), VOTER_BYTES);
     cr_assert(leader()->configuration.has_large_entries);
     cr_assert_eq(leader()->room.least, MAILRAFT_ROOM_ENOUGH);
+}
+
+/* A leader of version 1.3 would lower the limit, and evict whatever a newer leader had allowed beyond it. */
+Test(learners, set_limits_while_an_older_version_may_lead)
+{
+    end();
+    begin_with(FORMAT_LOCKOUT);
+    add_learner(VOTER_BYTES - 1000);
+    cr_assert_eq(overflow_capacity(leader()), VOTER_BYTES - 1000);
+}
+
+Test(learners, are_rejected_like_voters_while_they_set_limits)
+{
+    end();
+    begin_with(FORMAT_LOCKOUT);
+    start_learner(SMALL_BYTES, false);
+    cr_assert_not_null(strstr(caller_ask(user, "RAFT ADD 4 LEARNER"), "would lower the cluster's memory limit"));
 }
 
 Test(learners, stop_while_the_dataset_does_not_fit_and_return_by_snapshot)

@@ -22,7 +22,7 @@
 #define FIGURES_BYTES_MAX 16384 /* of the figures that may travel with a diary, with their final zero */
 
 enum note_kind {
-    NOTE_STEP,       /* only its text matters */
+    NOTE_STEP,       /* only its text matters; value: for how long this node has just stood still, or 0 */
     NOTE_LEADER,     /* the peer, which may be this node, leads the term */
     NOTE_RESIGNED,   /* the peer, which may be this node, gave up the lead; value: our minimum election timeout */
     NOTE_HANDOVER,   /* a candidate was told to stand */

@@ -319,11 +319,12 @@ void compaction_saved(struct server *server)
 /* Returns whether the entries behind this one are few enough to keep them for a follower. A link that is faster than
  * the writes carries a snapshot before they have logged as much again. Beyond that, the next snapshot is the shorter
  * way. The log's padding does not count for this, because it does not travel. A small log is kept in any case. But a
- * learner must not fill a voter's disk, so its entries may take no more than the space that is still spare. */
+ * learner must not fill a voter's disk, so its entries must leave room for one more snapshot. */
 static bool is_worth_holding(const struct server *server, int position, raft_index index)
 {
     uint64_t held_bytes = compaction_bytes_after(server, index);
-    if (!quorum_is_voter(server, position) && held_bytes > server->compaction.surplus_bytes)
+    if (install_may_starve(server, position) &&
+        held_bytes + server->compaction.status.file_bytes > server->compaction.surplus_bytes)
         return false;
     return server->raft_log.appended_bytes <= server->peers[position].install.sent_bytes + 2 * server->machine.bytes ||
            held_bytes / 8 <= server->settings.snapshot_log_bytes;

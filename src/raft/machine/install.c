@@ -18,11 +18,17 @@ void install_forget(struct server *server, int position)
     server->peers[position].install = (struct install){.sending = false};
 }
 
-/* A replaced snapshot takes disk space while it is being sent. A learner gets that space only if there is plenty. */
+bool install_may_starve(const struct server *server, int position)
+{
+    return !quorum_is_voter(server, position) && server->peers[position].id != server->configuration.joining_id;
+}
+
+/* A replaced snapshot takes disk space while it is being sent. A learner gets that space only if the next
+ * snapshot and the log fit beside it. */
 static void read_part(struct server *server, int position)
 {
     const struct compaction *compaction = &server->compaction;
-    bool yields = !quorum_is_voter(server, position) && compaction->surplus_bytes / 2 < compaction->status.file_bytes;
+    bool yields = install_may_starve(server, position) && compaction->surplus_bytes / 3 < compaction->status.file_bytes;
     struct install *install = &server->peers[position].install;
     install->read_number = ++server->read_number;
     install->sent_us = server->now_us;
@@ -145,6 +151,9 @@ void install_read(struct server *server)
         check_own(server);
         if (install->part.index == 0)
             write_another(server);
+        else if (install_may_starve(server, (int)(peer - server->peers)))
+            log_warn(server->log, "Sending learner %d a newer snapshot, because there is no room to keep the last one",
+                     peer->id);
         install->part = (struct part){.index = 0}; /* begins anew after a while */
         return;
     }

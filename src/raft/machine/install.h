@@ -51,6 +51,10 @@ struct installing {
 
 /* ---- Leader ---- */
 
+/* Returns whether a follower's snapshot and entries must give way when the disk is tight. That holds for a learner,
+ * unless it is to become a voter. */
+bool install_may_starve(const struct server *server, int position);
+
 void install_forget(struct server *server, int position); /* forgets which parts the follower has */
 void install_send(struct server *server, int position);   /* begins, or goes on with a part that was lost */
 void install_heal(struct server *server); /* sends a snapshot if the follower's answer reports wrong data */

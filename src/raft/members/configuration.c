@@ -270,11 +270,11 @@ bool configuration_check_machine(const struct configuration *configuration, cons
                        subject, configuration->feature_level, feature_highest, configuration->version);
 }
 
-uint64_t configuration_memory(const struct configuration *configuration)
+uint64_t configuration_memory(const struct configuration *configuration, bool counts_learners)
 {
     uint64_t least = UINT64_MAX;
     for (int i = 0; i < configuration->members.count; i++)
-        if (configuration->suffrages[i] == VOTER && configuration->memory_bytes_max[i] != 0 &&
+        if ((counts_learners || configuration->suffrages[i] == VOTER) && configuration->memory_bytes_max[i] != 0 &&
             configuration->memory_bytes_max[i] < least)
             least = configuration->memory_bytes_max[i];
     return least;

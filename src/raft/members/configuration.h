@@ -42,7 +42,7 @@
 #define FORMAT_SIZES    5 /* members report their memory (repair/growth.h), and may agree on large entries */
 #define FORMAT_SERVED   6 /* every member knows this one. A leader raises the format to it before it serves */
 #define FORMAT_LOCKOUT  7 /* changes nothing in Raft, but makes 1.2 reject a data directory that may have level 10 */
-#define FORMAT_LEVEL_11 8 /* likewise for 1.3 and level 11 */
+#define FORMAT_LEVEL_11 8 /* likewise for 1.3 and level 11. Learners set no limits (repair/overflow.h) */
 #define FORMAT_HIGHEST  FORMAT_LEVEL_11
 
 enum suffrage {
@@ -90,9 +90,8 @@ struct node_settings;
 bool configuration_check_machine(const struct configuration *configuration, const struct node_settings *settings,
                                  const char *subject, struct mailraft_error *err);
 
-/* Returns how much memory the state machine's state may take: as much as the voter with the least memory has for it,
- * even if that voter is down. UINT64_MAX: no limit is known. */
-uint64_t configuration_memory(const struct configuration *configuration);
+/* Returns the least memory that a member has for the state, even if that member is down. UINT64_MAX: none is known. */
+uint64_t configuration_memory(const struct configuration *configuration, bool counts_learners);
 
 /* Returns the format that a CONFIG entry puts in force. The entry must be valid. */
 uint32_t configuration_format(const struct entry *entry);

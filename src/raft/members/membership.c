@@ -316,7 +316,7 @@ static void log_configuration(const struct server *server)
              "Configuration index=%" PRIu64 " cluster_uuid=%s members=%d known=%d max_memory_bytes=%" PRIu64
              " voters=%s learners=%s",
              configuration->index, id_format(configuration->uuid.bytes, uuid), configuration->members.count, known,
-             configuration_memory(configuration), write_ids(configuration, true, voters),
+             overflow_capacity(server), write_ids(configuration, true, voters),
              write_ids(configuration, false, learners));
 }
 

@@ -6,10 +6,25 @@
 
 /* ---- On the leader ---- */
 
+bool overflow_stops_learners(const struct server *server)
+{
+    return server->configuration.format >= FORMAT_LEVEL_11;
+}
+
+bool overflow_sets_limits(const struct server *server, int position)
+{
+    return quorum_is_voter(server, position) || !overflow_stops_learners(server);
+}
+
+uint64_t overflow_capacity(const struct server *server)
+{
+    return configuration_memory(&server->configuration, !overflow_stops_learners(server));
+}
+
 uint64_t overflow_cluster_limit(const struct server *server)
 {
     const struct board *board = server->settings.board;
-    uint64_t capacity = configuration_memory(&server->configuration);
+    uint64_t capacity = overflow_capacity(server);
     return board != NULL && board->memory_limit != NULL ? board->memory_limit(board->figures_context, capacity)
                                                         : capacity;
 }
@@ -26,7 +41,7 @@ bool overflow_is_too_small(uint64_t node_limit, uint64_t cluster_limit)
 
 void overflow_put_size(const struct server *server, int position, struct message *heartbeat)
 {
-    if (quorum_is_voter(server, position))
+    if (overflow_sets_limits(server, position))
         return;
     heartbeat->state_bytes = MAX(server->machine.bytes, 1);
     heartbeat->cluster_limit = MIN(overflow_cluster_limit(server), INT64_MAX - 1);
@@ -48,7 +63,8 @@ static bool has_vote(const struct server *server)
 
 static bool is_guarded(const struct server *server)
 {
-    return !has_vote(server) && (!server->overflow.has_heard || server->overflow.state_bytes != 0);
+    return !has_vote(server) && server->settings.format_allowed >= FORMAT_LEVEL_11 &&
+           (!server->overflow.has_heard || server->overflow.state_bytes != 0);
 }
 
 /* A learner that is about as large as the voters has no limit of its own, because a full cache exceeds theirs a bit. */
@@ -81,6 +97,7 @@ static void stop(struct server *server, const char *cause)
     if (server->overflow.phase == OVERFLOW_NONE)
         server->overflow.began_us = server->now_us;
     server->overflow.phase = OVERFLOW_FULL;
+    server->overflow.has_heard = false; /* the last heartbeat may be older than the entries that did not fit */
     log_warn(server->log,
              "The dataset does not fit this learner: it stops replicating, and serves no clients cause=\"%s\" "
              "data_bytes=%" PRIu64,

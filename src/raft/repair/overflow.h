@@ -8,8 +8,10 @@
  *            Its state is *partial*, and must not be used until the next snapshot is loaded.
  * Returning: each heartbeat to a learner has the size of the leader's state. When that fits, the learner asks for a
  *            snapshot, because the log in between may lead through a larger state.
- * Voters:    a heartbeat without a size means that the leader keeps the state within this node's limits. The node is
- *            then a voter, perhaps without knowing it, or the leader runs version 1.3. It must store entries again.
+ * Voters:    a heartbeat without a size means that the leader keeps the state within this node's limits, so the node
+ *            must store entries again. It is then a voter, perhaps without knowing it, or learners cannot stop.
+ * Limits:    below FORMAT_LEVEL_11, and so in the library, learners cannot stop, and set limits as voters do. Otherwise
+ *            a leader of 1.3 would lower the limit again, and evict keys.
  * Threads:   the server's thread only. */
 #ifndef RAFT_OVERFLOW_H
 #define RAFT_OVERFLOW_H
@@ -26,10 +28,14 @@ struct overflow {
     bool is_partial;        /* the last load was abandoned */
     bool may_abandon;       /* the same may happen to the last load that began, so entries wait for its end */
     int64_t best_headroom;  /* for headroom_runs_out(), since that load began */
-    bool has_heard;         /* a heartbeat has set the next two fields */
+    bool has_heard;         /* a heartbeat has set the next two fields since the last stop */
     uint64_t state_bytes;   /* the size of the leader's state; 0: see "Voters" */
     uint64_t cluster_limit; /* the leader's overflow_cluster_limit() */
 };
+
+bool overflow_stops_learners(const struct server *server); /* see "Limits" */
+bool overflow_sets_limits(const struct server *server, int position);
+uint64_t overflow_capacity(const struct server *server); /* how much memory the state may take; UINT64_MAX: unknown */
 
 /* Returns the limit for the state as the operator sees it, which the state machine may have lowered. */
 uint64_t overflow_cluster_limit(const struct server *server);

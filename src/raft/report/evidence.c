@@ -304,9 +304,10 @@ static void note_unlisted(struct server *server)
 static void note_silences(struct server *server, int64_t followed_us)
 {
     const struct evidence *evidence = &server->evidence;
+    int64_t stall_us = evidence->stall_ended_us - evidence->stall_began_us;
     if (evidence->stall != RESIGNATION_NONE && evidence->stall_ended_us >= followed_us)
-        diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "could send no heartbeat for %" PRId64 " ms",
-                  (evidence->stall_ended_us - evidence->stall_began_us) / 1000);
+        diary_add(&server->diary, server_note(server, NOTE_STEP, 0, stall_us),
+                  "could send no heartbeat for %" PRId64 " ms", stall_us / 1000);
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
         int64_t silent_us = server->now_us - peer->answered_sent_us;

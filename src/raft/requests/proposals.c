@@ -87,7 +87,7 @@ static bool prepare(struct server *server, const void *request, size_t size, str
                                          .room = server->room.clients,
                                          .memory_bytes =
                                              applier_memory_bytes(server->applier) + server->proposals.pending_bytes,
-                                         .memory_bytes_max = configuration_memory(&server->configuration),
+                                         .memory_bytes_max = overflow_capacity(server),
                                          .deferred = is_behind ? &has_deferred : NULL};
     draw_random(server, proposal.random);
     growth_decide(server);

@@ -85,11 +85,17 @@ static void advise_joins(struct advice *advice, int first)
 static void advise_replacement(struct advice *advice)
 {
     const struct setup *setup = advice->setup;
+    const struct member *member = &setup->layout.sites[setup->layout.first_new].member;
     char words[40];
-    snprintf(words, sizeof words, "replace %d %d", setup->replaced_id,
-             setup->layout.sites[setup->layout.first_new].member.id);
     advise_starts(advice, setup->layout.first_new);
     tool_say(advice->tool, "\nReplace node %d with the new node:", setup->replaced_id);
+    if (member->placement.is_hidden) { /* `replace` would give it a vote */
+        snprintf(words, sizeof words, "add %d --learner", member->id);
+        advise_tool(advice, words);
+        snprintf(words, sizeof words, "remove %d", setup->replaced_id);
+    } else {
+        snprintf(words, sizeof words, "replace %d %d", setup->replaced_id, member->id);
+    }
     advise_tool(advice, words);
     advise_tool(advice, "status --wait 60");
     tool_say(advice->tool, "\nOnce the replacement has succeeded, stop node %d and delete %s/" SETUP_NODE ".",
@@ -116,7 +122,7 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
     raft_id id = lone->identity.node_id;
     tool_say(tool, "\nThe new configs use the settings of node %d. That node keeps its data in %s.", id,
              lone->data_dir);
-    tool_say(tool, "Its memory limit, zone and Unix socket, if it has any, are not copied to the other nodes.");
+    tool_say(tool, "Its zone and Unix socket are not copied. Only nodes that share a machine get its memory limit.");
     if (lone->left_out[0] != '\0')
         tool_say(tool, "These settings are not supported in a cluster, and were LEFT OUT: %s.", lone->left_out);
     tool_say(tool, "Stop the node, then start it with its new config, as the same user:");
@@ -197,7 +203,8 @@ static void report_nodes(struct advice *advice, enum init_mode mode)
     bool has_neighbours = false;
     for (int i = mode == MODE_RENEW ? 0 : layout->first_new; i < layout->count; i++) {
         report_node(advice, i, nodes);
-        has_neighbours = has_neighbours || (mode != MODE_RENEW && layout_shares_machine(layout, i));
+        has_neighbours =
+            has_neighbours || (mode != MODE_RENEW && mode != MODE_GROW && layout_shares_machine(layout, i));
     }
     if (has_neighbours)
         tool_say(tool, "Nodes that share a machine get a max_memory_bytes of " SETUP_SHARED_MEMORY

@@ -255,7 +255,7 @@ static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
     for (int i = setup->layout.first_new; i < setup->layout.count; i++)
         setup->layout.sites[i].member.placement.is_hidden = tool_flag(tool, "hidden");
     if (init->mode == MODE_GROW)
-        lone_node_place(&init->lone, &setup->layout);
+        lone_node_place(&init->lone, setup);
     return check_data_dirs(init) && take_predecessor(init) && take_list(init, "priorities", set_priority) &&
            take_list(init, "zones", set_zone) && setup_write(setup, &tool->err);
 }

@@ -15,6 +15,7 @@ struct lone_node {
     struct identity identity;
     uint16_t port;                               /* for its clients */
     bool has_password, has_tls, has_certificate; /* as we have called it */
+    bool has_default_limit;                      /* its memory limit comes from the size of its machine */
     struct placement placement;
     struct json_object *settings; /* as `written` in struct config; the caller frees it */
     char left_out[1000];          /* lists the settings that the cluster does not get */
@@ -27,8 +28,8 @@ bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node
  * their connections without TLS. Only the node itself keeps the settings of SCOPE_NODE. */
 bool lone_node_found(struct tool *tool, struct lone_node *node, struct setup *setup);
 
-/* Follows layout_add(). Gives the first site the node's zone and priority. Takes those addresses out of listen.also
- * that the node cannot bind beside its new ones. */
-void lone_node_place(struct lone_node *node, struct layout *layout);
+/* Follows layout_add(). Gives the first site the node's zone, its priority and its share of the memory. Takes those
+ * addresses out of listen.also that the node cannot bind beside its new ones. */
+void lone_node_place(struct lone_node *node, struct setup *setup);
 
 #endif

@@ -212,8 +212,10 @@ static void print_config(struct setup *setup, int position, struct mailraft_buff
              each = lh_entry_next(each))
             json_object_object_add(config, lh_entry_k(each), json_object_get(lh_entry_v(each)));
     setup->is_unknown[position] = !layout_configure(&setup->layout, position, config);
+    const char *first_limit =
+        json_object_get_string(field_at(setup->first_config, "max_memory_bytes")); /* a smaller voter could not join */
     if (layout_shares_machine(&setup->layout, position) && json_object_object_get(config, "max_memory_bytes") == NULL)
-        add_text(config, "max_memory_bytes", SETUP_SHARED_MEMORY);
+        add_text(config, "max_memory_bytes", first_limit != NULL ? first_limit : SETUP_SHARED_MEMORY);
     fit_caches(config);
     const char *json = json_object_to_json_string_ext(config, JSON_C_TO_STRING_PRETTY | JSON_C_TO_STRING_SPACED |
                                                                   JSON_C_TO_STRING_NOSLASHESCAPE);

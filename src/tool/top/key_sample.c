@@ -1,7 +1,10 @@
 #include "tool/top/key_sample.h"
 
+#include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "resp/number.h"
 
@@ -11,11 +14,13 @@
 
 void add_escaped(struct json_object *object, const char *name, struct text bytes)
 {
-    char text[NAME_BYTES_MAX + sizeof "\\x00..."], escaped[4 * sizeof text], *end = text;
+    char text[NAME_BYTES_MAX + sizeof "\\x00...#12345678"], escaped[4 * sizeof text], *end = text;
     size_t done = 0;
     for (; done < bytes.size && end < text + NAME_BYTES_MAX; done++)
         end = stpcpy(end, bytes.bytes[done] == 0 ? "\\x00" : (char[]){(char)bytes.bytes[done], '\0'});
-    strcpy(end, done < bytes.size ? "..." : "");
+    *end = '\0';
+    if (done < bytes.size) /* the checksum keeps two names apart that begin alike */
+        sprintf(end, "...#%08" PRIx32, (uint32_t)bytes_checksum(bytes.bytes, bytes.size));
     add_text(object, name, line_escape_controls(text, escaped, sizeof escaped));
 }
 
@@ -58,18 +63,23 @@ static void add_use(void *context, struct text key, unsigned flags)
 }
 
 /* A line is `+TIME [DATABASE CLIENT] "WORD"...`, with the quotes of an inline command. A script's own commands have
- * lines too, so the keys that it declares do not count. */
+ * lines too, so the keys that it declares do not count. A line that is too long for the reader loses its last words. */
 static void add_line(struct use *use, struct text line)
 {
     struct resp_reader *reader = resp_reader_new(SAMPLE_BYTES);
-    size_t used, count = 0;
+    struct mailraft_buffer cut = {.bytes = NULL};
+    size_t used, count = 0, size = MIN(line.size, RESP_LINE_MAX / 2);
+    while (size < line.size && size > 3 && memcmp(line.bytes + size - 3, "\" \"", 3) != 0)
+        size--;
+    buffer_print(&cut, "%.*s%s\n", (int)size, (const char *)line.bytes, size < line.size ? "... (\"" : "");
     const struct text *words =
-        resp_read(reader, line.bytes, line.size + 1, &used) == RESP_WHOLE ? resp_arguments(reader, &count) : NULL;
+        resp_read(reader, cut.bytes, cut.size, &used) == RESP_WHOLE ? resp_arguments(reader, &count) : NULL;
     const struct command *command = count > 3 ? command_named(words + 3, count - 3) : NULL;
     if (command != NULL && command_takes(command, count - 3) && (command_categories(command) & ACL_SCRIPTING) == 0 &&
         number_read(text_behind(words[1], 1), &use->database))
         key_specs_visit(command, words + 3, count - 3, add_use, use);
     resp_reader_free(reader);
+    buffer_fini(&cut);
 }
 
 void key_sample_count(struct key_sample *sample, double commands_per_second, struct json_object *list)

@@ -5,11 +5,16 @@
 
 #include "base/board.h"
 #include "base/clock.h"
+#include "resp/number.h"
 #include "tool/top/key_sample.h"
 
 #define SLOW_COUNT      "20"
 #define REPLY_DEPTH_MAX 4
 #define PROCESSED       "total_commands_processed"
+
+/* The calls of a probe in each period. */
+static const char *const OWN[] = {"info", "info", "latency|histogram", "client|list", "slowlog|get", "monitor", "auth"};
+enum { OWN_COUNT = sizeof OWN / sizeof *OWN };
 
 /* ---- Replies ---- */
 
@@ -88,15 +93,29 @@ struct json_object *probe_members(struct text info)
 
 /* ---- Counters ---- */
 
-/* Notes each command's calls, and the sum of all histograms but those of commands that are meant to wait. */
+/* Unlike the histograms, INFO counts the commands inside transactions and scripts. */
+static void index_calls(struct json_object *counters, struct text info)
+{
+    struct json_object *calls = add_object(counters, "calls");
+    while (info.size > 0) {
+        char name[64];
+        int64_t count;
+        struct text line = text_take_until(&info, '\n'), key = text_take_until(&line, ':');
+        snprintf(name, sizeof name, "%.*s", (int)key.size, (const char *)key.bytes);
+        text_take_until(&line, '='); /* the calls come first */
+        if (text_begins(key, "cmdstat_") && number_read(text_take_until(&line, ','), &count))
+            add_number(calls, name + strlen("cmdstat_"), (uint64_t)count);
+    }
+}
+
+/* Notes the sum of all histograms but those of commands that are meant to wait. */
 static void index_histograms(struct json_object *counters, const struct json_object *reply)
 {
-    struct json_object *calls = add_object(counters, "calls"), *buckets = add_list(counters, "buckets");
+    struct json_object *buckets = add_list(counters, "buckets");
     int64_t counts[HISTOGRAM_BUCKETS] = {0};
     for (size_t i = 0; item_at(reply, i + 1) != NULL; i += 2) {
         const struct command *command = command_find_whole(text_of(item_at(reply, i)));
         const struct json_object *pairs = item_at(item_at(reply, i + 1), 3); /* a bound, and the count up to it */
-        add_number(calls, json_object_get_string(item_at(reply, i)), (uint64_t)number_in(item_at(reply, i + 1), 1));
         for (size_t bucket = 0, at = 0; bucket < HISTOGRAM_BUCKETS; bucket++) {
             at += number_in(pairs, at) == INT64_C(1) << bucket ? 2 : 0;
             if (at > 0 && command != NULL && (command->flags & (CMD_WAITS | CMD_BLOCKING)) == 0)
@@ -122,7 +141,7 @@ static struct json_object *read_counters(struct probe *probe)
     struct json_object *counters = json_object_new_object();
     if (probe->remote.transport == NULL)
         remote_open(&probe->remote, &probe->settings, &probe->err);
-    ask(probe, counters, "info", "INFO raft stats");
+    ask(probe, counters, "info", "INFO raft stats commandstats");
     add_number(counters, "at_us", (uint64_t)clock_now_us());
     ask(probe, counters, "histograms", "LATENCY HISTOGRAM");
     if (!probe->is_old)
@@ -136,6 +155,7 @@ static struct json_object *read_counters(struct probe *probe)
         note_unseen(probe, has_counters ? "Some figures" : "All figures", probe->err.message);
         remote_close(&probe->remote);
     }
+    index_calls(counters, text_of(field_at(counters, "info")));
     index_histograms(counters, field_at(counters, "histograms"));
     index_clients(counters, text_of(field_at(counters, "list")));
     if (!has_counters)
@@ -159,13 +179,11 @@ static int64_t calls_up_to(const struct period *period, size_t bucket)
 /* The p99 is the upper end of its bucket. */
 static void add_commands(struct json_object *result, const struct period *period)
 {
-    static const char *const OWN[] = {"info",    "info", "latency|histogram", "client|list", "slowlog|get",
-                                      "monitor", "auth"};
     struct json_object *list = add_list(result, "commands");
     json_object_object_foreach(field_at(period->after, "calls"), name, after)
     {
         int64_t calls = json_object_get_int64(after) - number_at(field_at(period->before, "calls"), name);
-        for (size_t i = 0; i < sizeof OWN / sizeof *OWN; i++) /* this probe's calls in a period */
+        for (size_t i = 0; i < OWN_COUNT; i++)
             calls -= strcmp(name, OWN[i]) == 0;
         struct json_object *row = calls > 0 ? add_item(list) : NULL;
         if (row != NULL) {
@@ -256,7 +274,7 @@ static void add_node(struct json_object *result, const struct period *period)
              leads                                            ? "leader"
              : remote_info_number(info, "raft_leader_id") > 0 ? "follower"
                                                               : "no leader");
-    add_decimal(result, "commands_per_second", (double)MAX(calls, 0) / period->seconds);
+    add_decimal(result, "commands_per_second", (double)MAX(calls - OWN_COUNT, 0) / period->seconds);
     if (leads)
         json_object_object_add(result, "lags", probe_members(info));
 }

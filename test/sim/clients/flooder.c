@@ -191,8 +191,7 @@ static const char *await_answer(struct flooder *flooder, int64_t within_us)
 
 static uint64_t limit_at(raft_id node)
 {
-    return maxmemory_limit(&evictions_view(store_of(node))->settings,
-                           configuration_memory(&sim_server(the_sim, node)->configuration));
+    return maxmemory_limit(&evictions_view(store_of(node))->settings, overflow_capacity(sim_server(the_sim, node)));
 }
 
 static bool is_within_limit(struct sim *sim, void *context)

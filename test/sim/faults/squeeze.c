@@ -10,7 +10,7 @@
 
 static bool fill(struct squeeze *squeeze, const struct server *leader)
 {
-    uint64_t limit = configuration_memory(&leader->configuration);
+    uint64_t limit = overflow_capacity(leader);
     char request[60];
 
     if (limit > the_sim->memory_bytes_max || leader->machine.bytes + ROOM_BYTES_MAX > limit)

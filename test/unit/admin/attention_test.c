@@ -63,6 +63,22 @@ Test(attention, all_is_well_only_if_every_member_answers_and_keeps_up)
 Test(attention, the_headline_and_the_count_agree_during_a_failover)
 {
     cr_assert_not_null(strstr(summary_of(LEADING VIEWS("ok", "behind"), FOLLOWING, NULL), " 2 of 3 voters are"));
+    cr_assert_not_null(
+        strstr(summary_of(LEADING VIEWS("ok", "behind") ",failure_tolerance:1", FOLLOWING, NULL), "cannot tolerate"));
+    cr_assert_not_null(strstr(summary_of(LEADING VIEWS("ok", "ok"), "role:'CANDIDATE'", FOLLOWING),
+                              "warn|Node 2 has lost contact with the leader|"));
+    cr_assert_null(strstr(summary_of("role:'CANDIDATE'", FOLLOWING, FOLLOWING), "the cluster is up"));
+}
+
+Test(attention, a_learner_in_another_cluster_matters_even_if_only_voters_are_judged)
+{
+    struct json_object *survey =
+        parse("{id:1,only_voters:true,members:[{id:1,voter:true,answers:true,figures:{" LEADING VIEWS(
+            "other-cluster", "down") "}},{id:2,voter:false},{id:3,voter:false}]}");
+    attention_add(survey);
+    cr_assert_str_eq(text_at(field_at(survey, "summary"), "headline"),
+                     "Node 2 belongs to a different cluster that has the same name");
+    json_object_put(survey);
 }
 
 Test(attention, the_tolerance_is_told_with_what_lowers_it)

@@ -104,9 +104,9 @@ Test(configuration, is_the_same_after_encoding_and_decoding)
 
 Test(configuration, lets_the_state_take_as_much_memory_as_the_smallest_member_has)
 {
-    cr_assert_eq(configuration_memory(&configuration), 1048576, "the second member's limit is not known");
+    cr_assert_eq(configuration_memory(&configuration, false), 1048576, "the second member's limit is not known");
     configuration.memory_bytes_max[0] = configuration.memory_bytes_max[2] = 0;
-    cr_assert_eq(configuration_memory(&configuration), UINT64_MAX);
+    cr_assert_eq(configuration_memory(&configuration, false), UINT64_MAX);
 }
 
 Test(configuration, can_list_the_largest_number_of_members)

@@ -326,7 +326,7 @@ static void peer_has_memory(struct sim *sim, raft_id peer, uint64_t bytes)
 
 static uint64_t memory_in_force(struct sim *sim)
 {
-    return configuration_memory(&stage_server(sim)->configuration);
+    return overflow_capacity(stage_server(sim));
 }
 
 Test(joining, notes_the_memory_limit_with_which_a_member_starts)
