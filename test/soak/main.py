@@ -1,4 +1,4 @@
-"""main.py MINUTES FOLDER [SEED] - runs a mixed load with faults on three nodes. See test/soak.md.
+"""main.py MINUTES FOLDER [SEED] - runs a mixed load with faults on three nodes. See test/stress.md.
 
 The script is the first process of its own namespaces, so all that it has started ends with it."""
 import os
