@@ -63,10 +63,6 @@ def quartiles(turns, name):
     return quantiles(ratios, method='inclusive') if len(ratios) > 1 else ratios * 3
 
 
-def ratio(turns, name):
-    return f'{quartiles(turns, name)[1]:.2f}' if name in turns else ''
-
-
 def ratio_and_range(turns, name):
     return '**{1:.2f}** ({0:.2f} to {2:.2f})'.format(*quartiles(turns, name)) if turns and name in turns else ''
 
@@ -85,13 +81,12 @@ def by_server(part, corner, names, figure):
 
 def disk_tables(part):
     return [by_server(part, 'requests per second', (OURS, REDIS, *SIDES), rate),
-            by_server(part, 'mailraft / the other', SIDES, ratio),
             by_server(part, '99 % of the replies within, ms', (OURS, REDIS, *SIDES), p99)]
 
 
 def pair_table(part):
-    return table(['', 'per second: mailraft', REDIS, 'ratio', '99 % within, ms: mailraft', REDIS],
-                 ([row, rate(turns, OURS), rate(turns, REDIS), ratio(turns, REDIS), p99(turns, OURS), p99(turns, REDIS)]
+    return table(['', 'per second: mailraft', REDIS, '99 % within, ms: mailraft', REDIS],
+                 ([row, rate(turns, OURS), rate(turns, REDIS), p99(turns, OURS), p99(turns, REDIS)]
                   for row, turns in part.table.items()))
 
 
@@ -143,9 +138,9 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         '## Loopback',
         *disk_tables(fast),
         '## Slow disk',
-        'A preloaded library adds 1 ms to each `fsync` and `fdatasync` of every server. etcd is missing, because a Go '
-        'program does not call the C library. Reads are missing, because they do not wait for the disk.',
-        *disk_tables(slow),
+        'A preloaded library adds 1 ms to each `fsync` and `fdatasync` of every server. Reads are missing, because '
+        'they do not wait for the disk.',
+        pair_table(slow),
         '## A network between the nodes',
         f'`mailraft-relay` delays all traffic between the nodes by {DELAY_MS} ms in each direction, also that between '
         f'Redis and its replicas. With its own work, it adds a measured **{relay_ms:.2f} ms** to an idle round trip. '

@@ -159,7 +159,7 @@ Test(markdown, every_table_is_a_table)
 }
 
 /* Returns how many lines of a page speak of commits, feature levels, formats or older versions. Fails at the first such
- * line outside code blocks, unless the page is about upgrading or versions. */
+ * line outside code blocks, unless the page has upgrade steps. */
 static int count_lines_on_versions(const char *path)
 {
     regex_t words;
@@ -174,7 +174,8 @@ static int count_lines_on_versions(const char *path)
     while (getline(&line, &capacity, page) > 0) {
         if (regexec(&words, line, 0, NULL, 0) != 0 || strstr(line, "`Raising the feature level") != NULL)
             continue;
-        cr_assert(strcmp(path, "conf/manual/upgrading.md") == 0 || strcmp(path, "conf/manual/versions.md") == 0,
+        cr_assert(strcmp(path, "conf/manual/upgrading.md") == 0 || strcmp(path, "conf/manual/versions.md") == 0 ||
+                      strcmp(path, "conf/manual/kubernetes.md") == 0,
                   "%s speaks of versions: %s", path, line);
         count++;
     }
