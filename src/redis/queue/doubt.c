@@ -63,6 +63,8 @@ bool doubt_closes(struct session *session, const struct exchange *first, const s
         return sessions->hooks->may_abort(session, command);
     if (!is_application(session, command) || is_in_doubt(session, first != NULL ? &answer : NULL))
         return false;
+    if (sessions->drain.phase != DRAIN_NONE || sessions->status.stops)
+        return true; /* a shutdown is no outage, and needs no warning */
     if (!sessions->outage.has_logged_closing)
         log_warn(sessions->log,
                  "Closing connections whose commands are safe to send again, in place of the error: %.*s",
