@@ -69,16 +69,11 @@ static bool find(const struct lost_keys *keys, uint64_t database, struct text na
     return value.size > 0;
 }
 
-static bool merges(const struct lost_keys *keys)
-{
-    return keys->progress[0] != '\0';
-}
-
 /* Returns whether a key gets the check for duplicates. That includes keys that --queue does not name, because a later
  * run may name them. */
 static bool is_checked(const struct lost_keys *keys, const struct rdb_key *key)
 {
-    return merges(keys) && merger_takes(key->type) && !text_begins(key->name, BULL_PREFIX);
+    return keys->merges && merger_takes(key->type) && !text_begins(key->name, BULL_PREFIX);
 }
 
 static bool is_queue(const struct lost_keys *keys, struct text name)
@@ -170,7 +165,7 @@ static bool compare_part(void *context, const struct rdb_part *part, struct mail
     struct hashing *hashing = context;
     struct lost_keys *keys = hashing->keys;
     int64_t count;
-    if (merges(keys) && text_equals(hashing->key.name, text_from(keys->progress)) && number_read(part->value, &count)) {
+    if (text_equals(hashing->key.name, text_from(keys->progress)) && number_read(part->value, &count)) {
         uint32_t record = text_equals(part->name, hashing->key.name) ? 1u << hashing->key.database : 0;
         keys->recorded |= record;
         keys->may_hide |= (raft_index)count < keys->gap_end ? record : 0;
@@ -246,7 +241,7 @@ static bool judge_key(void *context, struct mailraft_error *err)
         lost.fate = FATE_PRESENT;
     else if (is_checked(keys, key))
         lost.fate = (uint8_t)fate_in_merge(hashing, lost);
-    else if (merges(keys) && keys->has_new_ids && text_begins(key->name, BULL_PREFIX))
+    else if (keys->merges && keys->has_new_ids && text_begins(key->name, BULL_PREFIX))
         lost.fate = FATE_BULL;
     lost.is_large = may_merge(keys, key) && hashing->bytes > UNMARKED_BYTES_MAX;
     keys->has_unmarked |= is_checked(keys, key) && needs_no_mark(keys, key, lost);
@@ -296,7 +291,7 @@ static bool see_restored(void *context, struct mailraft_error *err)
 
 const struct rdb_sink *lost_keys_restores(struct lost_keys *keys)
 {
-    if (!merges(keys))
+    if (!keys->merges)
         return NULL;
     struct hashing *hashing = memory_new(sizeof *hashing);
     hashing->keys = keys;

@@ -43,13 +43,14 @@ enum fate {
     FATE_COUNT
 };
 
-/* The caller sets the first seven fields, and leaves the rest zero. */
+/* The caller sets the first group of fields, and leaves the rest zero. */
 struct lost_keys {
     struct patterns patterns; /* only keys that match one of these count; none: all keys */
     struct patterns queues;   /* only keys that match one of these may be merged; none: all keys */
     uint32_t databases;       /* a bit for each that counts. The caller may clear bits until step 3 */
     int64_t now_ms;           /* keys and fields that expire up to this date are gone */
-    char progress[48];        /* the hash of merger.h; empty: nothing is merged */
+    char progress[48];        /* the name of the hash of merger.h */
+    bool merges;              /* false: a plain undo */
 
     /* The caller may set these until step 4. */
     raft_index gap_end;       /* of the last gap in the history behind the flush; 0: there is none */

@@ -493,6 +493,12 @@ static int take_back(struct undo *undo)
     struct tool *tool = undo->tool;
     if (!make_plan(undo))
         return tool_failed(tool);
+    /* Only a merge reads the marks that show which jobs are back, and may have been run since. */
+    if (!undo->keys.merges && !undo->replaces && undo->keys.has_queues &&
+        (undo->keys.recorded & undo->keys.databases) != 0 && planned_count(undo) > 0)
+        return tool_fail(tool, TOOL_FAILED,
+                         "A merge of this flush has already started, so use --merge again. Without it, finished jobs "
+                         "could be restored a second time");
     show_plan(undo);
     bool asks = planned_count(undo) > 0 && !tool_flag(tool, "yes");
     bool records = undo->keys.mergeable != 0 && (asks || tool_flag(tool, "yes"));
@@ -552,8 +558,8 @@ static bool read_arguments(struct undo *undo)
         return error_raise(&tool->err, &CONFIG_ERROR, "--merge and --replace cannot be used together");
     if (tool_flag(tool, "queue") && !tool_flag(tool, "merge"))
         return error_raise(&tool->err, &CONFIG_ERROR, "--queue selects the keys to merge, so it needs --merge");
-    if (tool_flag(tool, "merge"))
-        snprintf(undo->keys.progress, sizeof undo->keys.progress, MERGER_PROGRESS "%" PRId64, index);
+    undo->keys.merges = tool_flag(tool, "merge");
+    snprintf(undo->keys.progress, sizeof undo->keys.progress, MERGER_PROGRESS "%" PRId64, index);
     return !(undo->replaces && tool_flag(tool, "keep")) ||
            error_raise(&tool->err, &CONFIG_ERROR, "--keep and --replace cannot be used together");
 }

@@ -227,6 +227,8 @@ def after_a_gap_no_queue_comes_back_twice_whether_it_is_named_or_not():
     for queue in "named", "unnamed", "elsewhere", "*":
         result = undo("--merge", "--queue", queue, status=3)
         assert (result["plan"]["doubtful"], result["restored"]) == (2, 0) and "added twice" not in str(result), result
+    assert "use --merge again" in undo(status=1)["error"] and not user.exists("named", "unnamed")
+    assert undo("--replace", "--match", "named")["restored"] == 1
 
 
 def a_half_merged_queue_is_not_restored_whole_by_a_run_that_does_not_name_it():
