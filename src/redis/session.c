@@ -154,7 +154,7 @@ static void pass_on(struct session *session, const struct command *command, cons
     session->current->only_reads |= op != command->op;
     session->current->is_plain = finish == NULL;
     session->current->is_fast = (command->flags & CMD_FAST) != 0;
-    statistics_log_flush(session, command);
+    statistics_note_flush(session->current, command, !login_is_stranger(session));
 }
 
 static void begin(struct session *session, const struct command *command, const struct text *arguments, size_t count)

@@ -255,6 +255,7 @@ static void finish(struct cluster *cluster)
     assert_answer(admin, "[\"default\", \"hidden-user\"]", "ACL USERS");
     cr_assert_null(strstr(serving_ask(admin, "ACL LIST"), "nopass"));
     assert_answer(admin, "[\"notify-keyspace-events\", \"\"]", "CONFIG GET notify-keyspace-events");
+    cluster_assert_never(cluster, 2, "A client sent FLUSH");
     redisFree(admin);
     cluster_free(cluster);
 }

@@ -241,6 +241,7 @@ void latency_end(const struct exchange *exchange, const struct mailraft_buffer *
 {
     if (exchange->command == NULL)
         return;
+    statistics_settle_flush(exchange, answer);
     if (exchange->queued.size > 0 || exchange->has_script)
         statistics_count_parts(exchange, answer);
     if (exchange->is_repeatable) {

@@ -84,10 +84,13 @@ void statistics_count_rejection(struct sessions *sessions, const struct command 
         counts_of(sessions->statistics, command)->rejected++;
 }
 
-void statistics_log_flush(const struct session *session, const struct command *command)
+static bool is_flush(const struct command *command)
 {
-    if (command->op != STORE_FLUSHALL && command->op != STORE_FLUSHDB)
-        return;
+    return command->op == STORE_FLUSHALL || command->op == STORE_FLUSHDB;
+}
+
+static void log_flush(const struct session *session, const struct command *command)
+{
     struct statistics *statistics = session->sessions->statistics;
     int64_t second = clock_now_us() / 1000000;
     statistics->flushes = second == statistics->flush_second ? statistics->flushes + 1 : 1;
@@ -101,6 +104,20 @@ void statistics_log_flush(const struct session *session, const struct command *c
              session->name != NULL ? session->name : "", login_user(session)->name, session->database,
              statistics->unlogged_flushes);
     statistics->unlogged_flushes = 0;
+}
+
+void statistics_note_flush(struct exchange *exchange, const struct command *command, bool is_verified)
+{
+    if (is_flush(command) && !is_verified)
+        exchange->unverified_flush = command;
+    else if (is_flush(command))
+        log_flush(exchange->session, command);
+}
+
+void statistics_settle_flush(const struct exchange *exchange, const struct mailraft_buffer *answer)
+{
+    if (exchange->unverified_flush != NULL && !is_error(text_from_buffer(answer)))
+        log_flush(exchange->session, exchange->unverified_flush);
 }
 
 /* ---- Errors ---- */
@@ -171,7 +188,8 @@ void statistics_count_record(const struct session *session, const struct transcr
     struct command_counts *counts = counts_of(sessions->statistics, command);
     if (record->kind == RECORD_CALLS) {
         counts->calls += record->number;
-        statistics_log_flush(session, command);
+        if (is_flush(command))
+            log_flush(session, command);
         count_commands(sessions, 0, record->number); /* they belong to the second of the last request */
     } else if (record->kind == RECORD_FAILURES) {
         counts->failed += record->number;
@@ -186,7 +204,6 @@ struct noted_command {
 
 void statistics_note_queued(struct exchange *exchange, const struct command *command)
 {
-    statistics_log_flush(exchange->session, command);
     mailraft_buffer_put(&exchange->queued, &(struct noted_command){command}, sizeof(struct noted_command));
 }
 

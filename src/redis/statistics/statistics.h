@@ -65,8 +65,10 @@ struct statistics {
 
 void statistics_count_request(struct session *session); /* whatever becomes of it */
 
-/* Logs who sends a FLUSHALL or FLUSHDB, at a bounded rate. Does nothing for other commands. */
-void statistics_log_flush(const struct session *session, const struct command *command);
+/* Logs who sends a FLUSHALL or FLUSHDB, at a bounded rate. Does nothing for other commands. If the node cannot
+ * check the client's permissions yet, the line waits for statistics_settle_flush(), which drops it after an error. */
+void statistics_note_flush(struct exchange *exchange, const struct command *command, bool is_verified);
+void statistics_settle_flush(const struct exchange *exchange, const struct mailraft_buffer *answer);
 
 /* Counts a command that has ended. */
 void statistics_count_call(struct sessions *sessions, const struct command *command, int64_t took_us,

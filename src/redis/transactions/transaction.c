@@ -10,6 +10,7 @@
 #include "redis/transactions/gathering.h"
 #include "redis/transactions/watches.h"
 #include "redis/users/acl.h"
+#include "redis/users/login.h"
 #include "redis/transactions/deferred.h"
 #include "redis/commands/local_commands.h"
 #include "redis/waiting/monitor.h"
@@ -439,6 +440,7 @@ static void report(const struct transaction *transaction, const struct queued_co
 {
     const struct session *session = transaction->session;
     statistics_note_queued(session->current, queued->command);
+    statistics_note_flush(session->current, queued->command, !login_is_stranger(session));
     if (!monitor_is_on(session->sessions))
         return;
     struct text *arguments = read_arguments(transaction, queued);

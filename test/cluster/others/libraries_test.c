@@ -264,7 +264,7 @@ static void count_without_a_leader(const struct language *language)
     assert_incr(&client, "returned 1");
     cluster_pause(cluster, leader);
     assert_incr(&client, "raised at once");
-    assert_incr(&client, "; not executed");
+    assert_incr(&client, "raised at once: Connection closed"); /* this call was not executed */
     process_fini(&client);
     cluster_free(cluster);
 }
