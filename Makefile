@@ -7,7 +7,7 @@
 #
 # conf/install.mk has the targets that install, and test/tests.mk those that test and measure.
 #
-# Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, WERROR=1, and V=1, which shows the
+# Every target accepts CC=clang-22, SANITIZE=thread or SANITIZE=address,undefined, WERROR=1, and V=1, which shows the
 # commands. All products are in .build/<compiler>-<variant>/. Only those of the plain variant are copied to bin/.
 
 VERSION := 1.4.0
@@ -30,7 +30,7 @@ WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -
 # sanitizer, -O2 would take the compiler nearly twice as long.
 CFLAGS   ?= $(if $(findstring address,$(SANITIZE)),-O1,-O2) $(if $(SANITIZE),-g1,-g)
 # Assertions stay on in releases, so NDEBUG is never defined.
-override CFLAGS += -std=c11 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WARNINGS) \
+override CFLAGS += -std=c23 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WARNINGS) \
             $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
 # No program names the folder that it was built in, so two builds of the same source are equal. With link-time
 # optimisation, gcc does not map that folder everywhere. So the compiler gets a name for it that is always the same.
@@ -97,7 +97,7 @@ PROGRAMS := $(B)/mailraftd $(B)/mailraft $(B)/mailraft-move $(B)/mailraft-relay
 # Debian packages for building and running. The archive links each library statically, so its licence must allow that.
 LIBRARY_PACKAGES := libjson-c-dev libprotobuf-c-dev libxxhash-dev libsodium-dev liblua5.1-0-dev lua-cjson-dev \
                     libmd-dev lua-bitop-dev libssl-dev zlib1g-dev libjemalloc-dev
-RUN_PACKAGES     := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev protobuf-compiler protobuf-c-compiler \
+RUN_PACKAGES     := $(filter clang-%,$(COMPILER)) binutils libc6-dev protobuf-compiler protobuf-c-compiler \
                     $(LIBRARY_PACKAGES) util-linux
 
 # Targets that install packages run a second make for the rest, because make must not look at other files before the
@@ -194,16 +194,18 @@ $(LUA_O): $(LUA_A)
 	    --wrap=luaS_newlstr --wrap=luaS_resize $<
 	$(Q)$(OBJCOPY) --rename-section .text=lua_code $@
 
-# The assembler embeds the files of the status page. Link-time optimisation would lose its labels.
-$(B)/src/admin/status_page.o: $(addprefix src/admin/status_page.,html css js)
-$(B)/src/admin/status_page.o: private override CFLAGS += -fno-lto
+# ccache 4.7 would miss changes in the files that #embed includes.
+%/src/admin/status_page.o: private override CCACHE :=
 
 $(call objects,$(wildcard src/mail/*.c)): | $(B)/generated/raft_message.pb-c.c
 
 # This file changes when the compiler or its flags change. Then everything is built again.
+FLAGS = $(CC) $(shell $(CC) -dumpversion) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO) $(PIC)
 $(B)/flags: FORCE
-	@mkdir -p $(@D); echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO) $(PIC)' | cmp -s - $@ || \
-	    echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO) $(PIC)' > $@
+	@printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | $(CC) -E -x c - >/dev/null 2>&1 || \
+	    { echo 'mailraft needs GCC 16 or Clang 22, but $(CC) is older or missing. Choose a compiler with CC=, for example' \
+	           '`make run CC=clang-22`.' >&2; exit 1; }
+	@mkdir -p $(@D); echo '$(FLAGS)' | cmp -s - $@ || echo '$(FLAGS)' > $@
 FORCE:
 
 $(B)/%.o: %.c $(B)/flags
@@ -218,7 +220,7 @@ clean:
 
 help: help-install help-tests
 	@echo
-	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'
+	@echo 'Every target accepts CC=clang-22, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'
 	@echo 'V=1 shows the commands of the build.'
 
 help-install: help-build

@@ -1,9 +1,9 @@
 # In the top folder: docker build -f conf/Dockerfile -t mailraft .
-FROM debian:bookworm-slim AS build
+FROM gcc:16-trixie AS build
 COPY . /src
-RUN apt-get update && apt-get install -y make && make -C /src deb
+RUN make -C /src deb
 
-FROM debian:bookworm-slim AS installed
+FROM debian:trixie-slim AS installed
 COPY --from=build /src/.build/deb/mailraft_*.deb /tmp/
 # The user gets a fixed id, because volumes outlive images. The image of Redis has the same.
 RUN groupadd -r -g 999 mailraft && useradd -r -u 999 -g 999 mailraft

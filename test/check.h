@@ -30,7 +30,6 @@
 
 #else /* our own runner */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -105,7 +106,7 @@ static const char *execute(struct counter *counter, const void *command, size_t 
     int64_t number;
 
     if (parse_number(command, size, "add", &number)) {
-        if (__builtin_add_overflow(counter->value, number, &number))
+        if (ckd_add(&number, counter->value, number))
             return "ERR the counter would overflow";
         counter->value = number;
     } else if (parse_number(command, size, "deadline", &number)) {

@@ -13,8 +13,6 @@
 #ifndef TEST_MARKS_H
 #define TEST_MARKS_H
 
-#include <stdbool.h>
-
 #define IS_QUICK    .description = "quick"       /* for a test in a marked suite */
 #define IS_SLOW     .description = "slow"        /* over 0.5 s of processor time, or 1 s with processes */
 #define IS_TIMED    .description = "timed"       /* a real timeout is its subject, so it needs a quiet machine */

@@ -9,12 +9,10 @@
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
-# ccache is used if it is installed, unless CCACHE= is given. All clones share its results. The depend mode would miss
-# changes in the files that the assembler embeds.
+# ccache is used if it is installed, unless CCACHE= is given. All clones share its results.
 ifeq ($(origin CCACHE),undefined)
 CCACHE := $(shell command -v ccache)
 endif
-export CCACHE_NODEPEND := 1
 export CCACHE_NOHASHDIR := 1
 
 SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(call c_files,test/sim)))
@@ -55,9 +53,9 @@ QUICK_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools py
 TEST_PACKAGES := $(QUICK_PACKAGES) nodejs npm g++ pkgconf python3-django-redis python3-dogpile.cache php-cli php-redis \
                  iptables git ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-predis \
                  python3-yaml golang-go golang-github-gomodule-redigo-dev python3-seccomp
-RELEASE_PACKAGES := $(RUN_PACKAGES) gcc libjudy-dev libhttp-parser-dev libsystemd-dev liblzf-dev
-FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
-LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript
+RELEASE_PACKAGES := $(RUN_PACKAGES) libjudy-dev libhttp-parser-dev libsystemd-dev liblzf-dev
+FUZZ_PACKAGES := $(RUN_PACKAGES) clang-22 libclang-rt-22-dev openssl
+LINT_PACKAGES := clang-format-22 clang-tidy-22 cppcheck shellcheck pyflakes3 eslint node-typescript
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
 
 # make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
@@ -69,7 +67,9 @@ QUICK_SEEDS := 10
 # make check runs the quick unit tests, and also the marked ones of suite x if x.c or x_test.c has changed.
 CHECK_SEEDS  ?= 30
 CHANGED       = $(shell test/changed || echo unknown)
-CHECK_SUITES  = $(subst $() ,|,$(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))))
+CHECK_NAMES   = $(sort $(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))))
+# Criterion aborts on a long filter, so after a wide change all marked tests run.
+CHECK_SUITES  = $(if $(word 41,$(CHECK_NAMES)),*,$(subst $() ,|,$(CHECK_NAMES)))
 check_with    = MARKS='$(1)' test/run "$(2), $(1)" $(B)/$(2).log $(B)/$(2) -j$$((2 * $$(nproc))) $(3)
 # How many tests with processes run at a time. They wait more than they compute.
 CLUSTER_JOBS ?= 4
@@ -281,7 +281,7 @@ soak:
 	    $(ISOLATED_PYTHON) test/soak/main.py '$(MINUTES)' $(B)/soak-kept $(SEED)
 
 test-model:
-	@bin/install-packages rumur gcc libc6-dev python3
+	@bin/install-packages rumur libc6-dev python3
 	@/usr/bin/python3 -B test/model/check.py $(FILTER)
 
 # Tests the simulator with planted faults. MUTANTS="name name" selects some of them.
@@ -347,7 +347,7 @@ $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 	$(call step,LD)$(CC) -shared -o $@ $^
 
 $(B)/preloaded/%.o: %.c $(B)/flags
-	$(call compile,$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
+	$(call compile,$(CC) -std=c23 -D_GNU_SOURCE $(WARNINGS) -O2 -g -fPIC)
 
 $(B)/bench: $(call objects,$(filter-out %/library.c test/bench/peers/%,$(call c_files,test/bench))) $(LIBRARY)
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
-      image: node:20-bookworm # Debian 12 with git, and with a Node.js that is new enough for the client libraries
+      image: node:26-bookworm # Debian 12 with git and Node.js 26
       # The tests make namespaces and mounts, and use IPv6.
       options: --privileged --init --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
@@ -24,4 +24,5 @@ jobs:
         with:
           init-shell: none
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: test/add-gcc /
       - run: .ci/run

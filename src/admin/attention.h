@@ -6,7 +6,6 @@
 #ifndef ADMIN_ATTENTION_H
 #define ADMIN_ATTENTION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct json_object;

@@ -5,7 +5,6 @@
 #ifndef ADMIN_HTTP_REQUEST_H
 #define ADMIN_HTTP_REQUEST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef ADMIN_SETUP_H
 #define ADMIN_SETUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* How a port keeps strangers out. */

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <time.h>
@@ -57,7 +56,7 @@ static int64_t waited_us(void)
     return waited_ns / 1000;
 }
 
-static _Thread_local bool leaves_signals;
+static thread_local bool leaves_signals;
 
 void clock_leave_signals(void)
 {
@@ -67,7 +66,7 @@ void clock_leave_signals(void)
 /* A blocked SIGCONT still continues the process, and then stays pending until it is taken here. */
 struct holdups clock_holdups(void)
 {
-    static _Thread_local uint64_t pauses;
+    static thread_local uint64_t pauses;
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, SIGCONT);

@@ -8,7 +8,6 @@
 #ifndef BASE_CREDIT_H
 #define BASE_CREDIT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct credit;

@@ -9,7 +9,6 @@
 #ifndef BASE_DISK_H
 #define BASE_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

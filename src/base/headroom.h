@@ -8,7 +8,6 @@
 #define BASE_HEADROOM_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

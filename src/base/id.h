@@ -8,7 +8,6 @@
 #ifndef BASE_ID_H
 #define BASE_ID_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DATA_ID_SIZE      16

@@ -13,7 +13,6 @@
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/error.h"

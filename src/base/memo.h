@@ -9,7 +9,6 @@
 #define BASE_MEMO_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MEMO_SLOTS 1024

@@ -20,8 +20,8 @@ struct secret {
     _Atomic bool is_drawn;
 };
 
-_Static_assert(crypto_auth_KEYBYTES == crypto_hash_sha256_BYTES, "the hash is the key of proofs");
-_Static_assert(crypto_auth_BYTES == SECRET_PROOF_BYTES, "a proof fits");
+static_assert(crypto_auth_KEYBYTES == crypto_hash_sha256_BYTES, "the hash is the key of proofs");
+static_assert(crypto_auth_BYTES == SECRET_PROOF_BYTES, "a proof fits");
 
 struct secret *secret_new(void)
 {
@@ -129,8 +129,8 @@ bool secret_verify(struct secret *secret, const void *message, size_t size, cons
 
 /* ---- Comparing with another node ---- */
 
-_Static_assert(crypto_core_ristretto255_BYTES == SECRET_POINT_BYTES, "a point fits");
-_Static_assert(crypto_core_ristretto255_SCALARBYTES == sizeof(struct secret_key), "a key fits");
+static_assert(crypto_core_ristretto255_BYTES == SECRET_POINT_BYTES, "a point fits");
+static_assert(crypto_core_ristretto255_SCALARBYTES == sizeof(struct secret_key), "a key fits");
 
 /* Multiplies each point by the key. Invalid points are left out. */
 static struct secret_points blind(const struct secret_points *points, const struct secret_key *key)

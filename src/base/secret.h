@@ -6,7 +6,6 @@
 #ifndef BASE_SECRET_H
 #define BASE_SECRET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

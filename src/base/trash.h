@@ -13,7 +13,6 @@
 #ifndef BASE_TRASH_H
 #define BASE_TRASH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 void trash_start(void); /* once, before other threads run. Without a thread, files are freed at once */

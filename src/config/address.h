@@ -3,8 +3,6 @@
 #ifndef CONFIG_ADDRESS_H
 #define CONFIG_ADDRESS_H
 
-#include <stdbool.h>
-
 #include "base/cargo/member.h"
 
 /* Returns whether two addresses are the same, although they may be written in different ways: an IPv6 address in long

@@ -7,8 +7,6 @@
 #ifndef CONFIG_PLACEHOLDER_H
 #define CONFIG_PLACEHOLDER_H
 
-#include <stdbool.h>
-
 /* Follows the name of a setting in a warning. */
 #define PLACEHOLDER_WARNING                                                                                            \
     "looks like a placeholder or a comment, which anybody can guess: use a random value. To read one from a "          \

@@ -16,7 +16,7 @@
     "must contain one line of %d to %d bytes, or two different lines during a rotation, and no comments or invisible " \
     "lines; the file must be UTF-8"
 
-_Static_assert(2 * SECRET_FILE_LINES_MAX <= SECRET_VALUES_MAX, "each line may yield two values");
+static_assert(2 * SECRET_FILE_LINES_MAX <= SECRET_VALUES_MAX, "each line may yield two values");
 
 /* Returns whether a line looks empty, or like a comment. Anybody could guess such a password. */
 static bool looks_like_no_value(const char *line)
@@ -120,11 +120,12 @@ bool secret_file_read_once(const char *option, const char *path, struct secret_f
 {
     char text[FILE_BYTES_MAX + 2] = "";
     memset(file, 0, sizeof *file);
-    FILE *source = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    bool is_piped = strcmp(path, "-") == 0;
+    FILE *source = is_piped ? stdin : fopen(path, "re");
     size_t size = source != NULL ? fread(text, 1, FILE_BYTES_MAX + 1, source) : 0;
     bool good = (source != NULL && !ferror(source)) || error_raise_os(err, &CONFIG_ERROR, "%s: Couldn't %s %s", option,
                                                                       source == NULL ? "open" : "read", path);
-    if (source != NULL && source != stdin)
+    if (source != NULL && !is_piped)
         fclose(source);
     return good && (add_lines(file, text, size, 1) ||
                     error_raise(err, &CONFIG_ERROR, "%s: %s " MUST_HOLD, option, path, 1, CONFIG_SECRET_MAX));

@@ -17,7 +17,7 @@ static const struct {
     [FORMULA_FIRST] = {24, 24, 8, 26, 48},
 };
 
-_Static_assert(sizeof(struct collection) == 136, "this is counted as the size of a value with trees");
+static_assert(sizeof(struct collection) == 136, "this is counted as the size of a value with trees");
 
 size_t count_of_sizes(enum formula formula, size_t name_size, size_t value_size, bool expires)
 {

@@ -11,7 +11,7 @@
 /* databases_bytes() counts this if there are no keys. It is the size of struct databases, rounded up. */
 #define EMPTY_BYTES (4 * 1024)
 
-_Static_assert(sizeof(struct databases) <= EMPTY_BYTES, "databases_bytes() counts at least what is there");
+static_assert(sizeof(struct databases) <= EMPTY_BYTES, "databases_bytes() counts at least what is there");
 
 struct databases *databases_new(void)
 {

@@ -8,7 +8,6 @@
 #ifndef DATA_DUES_H
 #define DATA_DUES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

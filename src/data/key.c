@@ -10,7 +10,7 @@
 #define NARROW_SIZE_MAX   127 /* a key with a larger name or value is wide */
 #define NEAR_EXPIRY_BYTES 6   /* enough for the next 8,000 years */
 
-_Static_assert(sizeof(struct collection) > NARROW_SIZE_MAX, "only the value of a wide key is aligned");
+static_assert(sizeof(struct collection) > NARROW_SIZE_MAX, "only the value of a wide key is aligned");
 
 /* ---- Layout ---- */
 

@@ -1,7 +1,6 @@
 #include "data/table.h"
 
 #include <assert.h>
-#include <stdbool.h>
 
 #include "base/memory.h"
 
@@ -33,9 +32,9 @@ struct sized_page {
 
 #define SIZE_MASK (TABLE_SLOTS_MAX / SLOT_STEP)
 
-_Static_assert(SIZE_MASK < _Alignof(max_align_t), "the address of a page leaves these bits free");
-_Static_assert(sizeof(struct table_page) + TABLE_SLOTS_MAX * sizeof(struct table_slot) < TABLE_BYTES_LEAST,
-               "the rest is for the directory and for malloc");
+static_assert(SIZE_MASK < _Alignof(max_align_t), "the address of a page leaves these bits free");
+static_assert(sizeof(struct table_page) + TABLE_SLOTS_MAX * sizeof(struct table_slot) < TABLE_BYTES_LEAST,
+              "the rest is for the directory and for malloc");
 
 /* ---- Within a page ---- */
 

@@ -17,7 +17,7 @@
 #define RECLAIMED_KEYS   16
 #define RECLAIMED_FIELDS 64
 
-_Static_assert(RECLAIMED_KEYS <= MAILRAFT_PREFETCH_MAX, "remove_first_expired() takes no more");
+static_assert(RECLAIMED_KEYS <= MAILRAFT_PREFETCH_MAX, "remove_first_expired() takes no more");
 
 /* ---- Expired keys ---- */
 

@@ -14,7 +14,6 @@
 #ifndef DATA_USE_TABLE_H
 #define DATA_USE_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

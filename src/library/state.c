@@ -9,9 +9,9 @@
 
 #define WHY_WAIT_US 1000000 /* for members that do not answer */
 
-_Static_assert(MAILRAFT_MEMBERS_MAX == MEMBERS_MAX, "the public limit is the real one");
-_Static_assert(MAILRAFT_ADDRESS_MAX >= ADDRESS_TEXT_MAX && MAILRAFT_ZONE_MAX >= ZONE_MAX, "no text is cut");
-_Static_assert(sizeof(struct mailraft_state) == 64, "programs of earlier releases have room for this much");
+static_assert(MAILRAFT_MEMBERS_MAX == MEMBERS_MAX, "the public limit is the real one");
+static_assert(MAILRAFT_ADDRESS_MAX >= ADDRESS_TEXT_MAX && MAILRAFT_ZONE_MAX >= ZONE_MAX, "no text is cut");
+static_assert(sizeof(struct mailraft_state) == 64, "programs of earlier releases have room for this much");
 
 /* ---- The role ---- */
 

@@ -14,7 +14,6 @@
 #ifndef LIBRARY_WINDOW_H
 #define LIBRARY_WINDOW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

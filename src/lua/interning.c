@@ -5,7 +5,7 @@
 
 #define SHORT_BYTES_MAX 31 /* Lua hashes all bytes of such a string, so it stays in the bucket that Lua chooses */
 
-_Static_assert(LUA_VERSION_NUM == 501, "the structs are those of Lua 5.1");
+static_assert(LUA_VERSION_NUM == 501, "the structs are those of Lua 5.1");
 
 struct state_head { /* the beginning of a lua_State */
     void *next;

@@ -32,7 +32,7 @@ enum json_option {
     OPTION_END
 };
 
-_Static_assert(OPTION_END == JSON_OPTION_COUNT, "the settings have room for all options");
+static_assert(OPTION_END == JSON_OPTION_COUNT, "the settings have room for all options");
 
 static const char *const SWITCH[] = {"off", "on", NULL}, *const SWITCH_OR_NULL[] = {"off", "on", "null", NULL};
 

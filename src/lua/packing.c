@@ -106,7 +106,7 @@ static void pack_number(luaL_Buffer *out, double number)
     if (number != floor(number) || number < (double)INT64_MIN || number >= -(double)INT64_MIN) {
         size_t size = (float)number == number ? 4 : 8;
         put_tagged(out, size == 4 ? REAL_32 : REAL_32 + 1, size, bits_of_real(number, size), 0);
-    } else if (number >= FIX_NEGATIVE - 256 && number < FIX_MAP) {
+    } else if (number >= FIX_NEGATIVE - 256 && number < (double)FIX_MAP) {
         luaL_addchar(out, bits);
     } else {
         put_tagged(out, number < 0 ? SIGNED_8 : UNSIGNED_8, 1, bits, number < 0 ? ~bits << 1 : bits);

@@ -123,9 +123,9 @@ static int is_zero(int byte)
 /* Returns whether a byte matches the class %name. */
 static bool in_named_class(uint8_t name, uint8_t byte)
 {
-    static int (*const TESTS[256])(int) = {
-        ['a'] = isalpha, ['c'] = iscntrl, ['d'] = isdigit, ['l'] = islower,  ['p'] = ispunct,
-        ['s'] = isspace, ['u'] = isupper, ['w'] = isalnum, ['x'] = isxdigit, ['z'] = is_zero};
+    static int (*const TESTS[256])(int) = {['a'] = isalpha,  ['c'] = iscntrl, ['d'] = isdigit, ['l'] = islower,
+                                           ['p'] = ispunct,  ['s'] = isspace, ['u'] = isupper, ['w'] = isalnum,
+                                           ['x'] = isxdigit, ['z'] = is_zero};
     int lower = tolower(name);
     return TESTS[lower] == NULL ? name == byte : (TESTS[lower](byte) != 0) == (name == lower);
 }

@@ -25,7 +25,7 @@
 /* The linker provides the bounds of the section in which the Makefile puts Lua's code. */
 extern const char lua_code[] __asm__("__start_lua_code"), lua_code_end[] __asm__("__stop_lua_code");
 
-static _Thread_local struct {
+static thread_local struct {
     void (*tick)(void *context, bool in_lua); /* NULL unless the ticker runs */
     void *context;
     timer_t timer;

@@ -11,8 +11,6 @@
 #ifndef LUA_TICKER_H
 #define LUA_TICKER_H
 
-#include <stdbool.h>
-
 /* Returns whether ticks will come. Does nothing if the ticker runs. */
 bool ticker_start(void (*tick)(void *context, bool in_lua), void *context);
 

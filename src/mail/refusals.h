@@ -15,7 +15,6 @@
 #ifndef MAIL_REFUSALS_H
 #define MAIL_REFUSALS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define REFUSALS_CLONE_US   8000000

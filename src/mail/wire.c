@@ -292,7 +292,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
 {
     *message = (struct message){.digest.value = packet->digest};
 #define PLAIN(name)           message->name = packet->name;
-#define BOUNDED(name, member) message->member = (__typeof__(message->member))packet->name;
+#define BOUNDED(name, member) message->member = (typeof(message->member))packet->name;
 #include "base/cargo/message.def"
 #undef PLAIN
 #undef BOUNDED

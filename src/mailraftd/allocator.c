@@ -2,7 +2,6 @@
 
 #include <jemalloc/jemalloc.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
@@ -42,7 +41,7 @@
 
 #define SLAB_BLOCK_PAGES 4 /* jemalloc gives a block of this size pages of its own */
 
-_Static_assert(MALLCTL_ARENAS_ALL == 4096, "in the names below, this number stands for all arenas");
+static_assert(MALLCTL_ARENAS_ALL == 4096, "in the names below, this number stands for all arenas");
 
 const char *malloc_conf = USUAL_OPTIONS;
 

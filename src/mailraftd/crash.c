@@ -181,7 +181,7 @@ static void die(int latest_signal)
 
 static void on_crash(int signal, siginfo_t *info, void *context)
 {
-    static _Thread_local bool is_reporting;
+    static thread_local bool is_reporting;
     if (is_reporting) /* the report itself has crashed, for example on a damaged stack */
         die(signal);
     is_reporting = true;

@@ -8,7 +8,6 @@
 #define MAILRAFTD_MEMORY_LIMIT_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct memory_limit {

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -386,7 +387,7 @@ static void take_key(struct scan *scan, struct text name)
     struct remote *remote = scan->remote;
     int64_t time_ms = take_about(scan, name).number;
     struct rdb_key key = {scan->database, name, RDB_STRING, .expiry_ms = time_ms < 0 ? RDB_STAYS : time_ms};
-    if (time_ms >= 0 && !scan->has_dates && __builtin_add_overflow(time_ms, clock_wall_us() / 1000, &key.expiry_ms))
+    if (time_ms >= 0 && !scan->has_dates && ckd_add(&key.expiry_ms, time_ms, clock_wall_us() / 1000))
         key.expiry_ms = RDB_STAYS - 1;
     struct answer value = take_about(scan, name);
     if (remote->failed || value.number < 0 || time_ms < -1) /* the key is gone */

@@ -36,7 +36,7 @@ static bool visit_foreign(const struct source_command *command, used_key_visitor
     struct foreign_command kind = find_foreign(command->words[0]);
     if (kind.first == 0 || kind.first >= command->count)
         return false;
-    for (size_t at = kind.first; at<command->count; at += kind.step> 0 ? kind.step : command->count)
+    for (size_t at = kind.first; at < command->count; at += kind.step > 0 ? kind.step : command->count)
         visit(context, (struct used_key){command->database, command->words[at], .is_changed = true});
     return true;
 }

@@ -4,7 +4,6 @@
 #ifndef NET_OUTFLOW_H
 #define NET_OUTFLOW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

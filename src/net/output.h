@@ -7,7 +7,6 @@
 #ifndef NET_OUTPUT_H
 #define NET_OUTPUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/error.h"

@@ -9,7 +9,6 @@
 #ifndef RAFT_TIMER_H
 #define RAFT_TIMER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct server;

@@ -217,9 +217,9 @@ static void put_place(struct rdb_writer *writer, const struct rdb_key *key)
 
 static bool begin(void *context, const struct rdb_key *key, struct mailraft_error *err)
 {
-    static const uint8_t ENCODINGS[] = {
-        [RDB_STRING] = RDB_AS_STRING, [RDB_LIST] = RDB_AS_LIST,   [RDB_SET] = RDB_AS_SET,
-        [RDB_HASH] = RDB_AS_HASH,     [RDB_ZSET] = RDB_AS_ZSET_2, [RDB_STREAM] = RDB_AS_STREAM_2};
+    static const uint8_t ENCODINGS[] = {[RDB_STRING] = RDB_AS_STRING, [RDB_LIST] = RDB_AS_LIST,
+                                        [RDB_SET] = RDB_AS_SET,       [RDB_HASH] = RDB_AS_HASH,
+                                        [RDB_ZSET] = RDB_AS_ZSET_2,   [RDB_STREAM] = RDB_AS_STREAM_2};
     struct rdb_writer *writer = context;
     (void)err;
     writer->began = writer->out.size;

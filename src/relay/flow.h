@@ -8,7 +8,6 @@
 #ifndef RELAY_FLOW_H
 #define RELAY_FLOW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

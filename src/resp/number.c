@@ -6,11 +6,12 @@
 #include <float.h>
 #include <inttypes.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "round_to_64_bits() needs a little-endian processor");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "round_to_64_bits() needs a little-endian processor");
 
 #ifdef __x86_64__
 /* Functions of the C library. Its headers declare them for gcc, but not for clang. */
@@ -27,8 +28,7 @@ static bool read_digits(const uint8_t *digits, size_t size, int64_t *negative)
     for (size_t i = 0; i < size; i++) {
         if (digits[i] < '0' || digits[i] > '9')
             return false;
-        if (__builtin_mul_overflow(*negative, 10, negative) ||
-            __builtin_sub_overflow(*negative, digits[i] - '0', negative))
+        if (ckd_mul(negative, *negative, 10) || ckd_sub(negative, *negative, digits[i] - '0'))
             return false;
     }
     return true;
@@ -56,7 +56,7 @@ static number_float round_to_64_bits(number_float number)
     const uint64_t lost = (UINT64_C(1) << 49) - 1;
     uint64_t halves[2]; /* the lower one first */
     memcpy(halves, &number, sizeof halves);
-    halves[1] += __builtin_add_overflow(halves[0], lost / 2 + (halves[0] >> 49 & 1), &halves[0]);
+    halves[1] += ckd_add(&halves[0], halves[0], lost / 2 + (halves[0] >> 49 & 1));
     halves[0] &= ~lost;
     memcpy(&number, halves, sizeof halves);
     return number;

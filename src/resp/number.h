@@ -20,7 +20,7 @@
 typedef __float128 number_float;
 #else
 typedef long double number_float;
-_Static_assert(__LDBL_MANT_DIG__ == 113, "long double is binary128, as on arm64");
+static_assert(__LDBL_MANT_DIG__ == 113, "long double is binary128, as on arm64");
 #endif
 
 /* The largest finite number with 64 bits of precision. */

@@ -23,7 +23,7 @@ union argument {
     struct text text;
 };
 
-_Static_assert(sizeof(union argument) == sizeof(struct text), "resp_arguments() returns the list as one of texts");
+static_assert(sizeof(union argument) == sizeof(struct text), "resp_arguments() returns the list as one of texts");
 
 struct resp_reader {
     size_t request_bytes_max;

@@ -2,7 +2,6 @@
 #ifndef RESP_TEXT_H
 #define RESP_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

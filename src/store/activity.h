@@ -15,7 +15,7 @@ struct activity {
     size_t size;
 };
 
-extern _Thread_local volatile struct activity store_activity;
+extern thread_local volatile struct activity store_activity;
 
 static inline void activity_begin_entry(enum activity_kind kind, const struct mailraft_entry *entry)
 {

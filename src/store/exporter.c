@@ -1,5 +1,7 @@
 #include "store/exporter.h"
 
+#include <stdckdint.h>
+
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "data/snapshot_codec.h"
@@ -25,8 +27,8 @@ static void show_key(void *context, const struct loaded_key *loaded)
     if (loaded->database >= DATABASE_COUNT || exporter->has_failed || exporter->skips_keys)
         return;
     int64_t offset_ms = store_wall_offset_ms(loaded->wall_offset_us);
-    if (key_expires(loaded->key) && (__builtin_add_overflow(key_expiry_ms(loaded->key), offset_ms, &shown.expiry_ms) ||
-                                     shown.expiry_ms == RDB_STAYS))
+    if (key_expires(loaded->key) &&
+        (ckd_add(&shown.expiry_ms, key_expiry_ms(loaded->key), offset_ms) || shown.expiry_ms == RDB_STAYS))
         shown.expiry_ms = RDB_STAYS - 1;
     if (loaded->portion != NULL)
         exporter->has_failed = !dump_show_portion(loaded->portion, shown, offset_ms, &exporter->sink, exporter->err);

@@ -10,7 +10,7 @@
 #include "store/waiting/channels.h"
 #include "store/waiting/redelivery.h"
 
-_Static_assert(BUDGETS_TEXT_MAX <= SETTING_BYTES_MAX && REDELIVERY_BYTES_MAX <= SETTING_BYTES_MAX, "all values fit");
+static_assert(BUDGETS_TEXT_MAX <= SETTING_BYTES_MAX && REDELIVERY_BYTES_MAX <= SETTING_BYTES_MAX, "all values fit");
 
 static struct setting upgraded(struct text value, uint64_t declared, bool is_old_default)
 {

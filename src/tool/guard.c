@@ -104,8 +104,8 @@ static bool arm_backstop(const int ends[2], pid_t owner)
     return true;
 }
 
-static _Noreturn void become_command(const struct guard_settings *settings, const sigset_t *mask, bool leads_group,
-                                     const int backstop[2])
+[[noreturn]] static void become_command(const struct guard_settings *settings, const sigset_t *mask, bool leads_group,
+                                        const int backstop[2])
 {
     if (leads_group)
         setpgid(0, 0);
@@ -206,7 +206,7 @@ static void watch_command(struct watch *watch)
 
 /* All signals stay blocked here. The guard has a group and a name of its own, so that a SIGKILL which is meant for the
  * caller's job, or for all processes called mailraft, leaves it to clean up. mask: the caller's usual one. */
-static _Noreturn void become_guard(const struct guard_settings *settings, int socket, const sigset_t *mask)
+[[noreturn]] static void become_guard(const struct guard_settings *settings, int socket, const sigset_t *mask)
 {
     sigset_t deaths;
     int backstop[2];

@@ -1,5 +1,6 @@
 #include "tool/lost_keys.h"
 
+#include <assert.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -217,6 +218,7 @@ static enum fate fate_in_merge(const struct hashing *old, struct lost_key lost)
         return FATE_WRITTEN;
     if (lost.fate != FATE_MISSING && !may_merge(keys, &old->key))
         return (enum fate)lost.fate;
+    assert(old->key.database < DATABASE_COUNT); /* a library is never merged */
     uint32_t doubted = keys->lost_progress | keys->may_hide;
     bool may_lack_trace = (keys->gap_end != 0 && lost.fate != FATE_MISSING) || (doubted >> old->key.database & 1) != 0;
     if (may_lack_trace && lost.merged == 0 && !is_demanded(&keys->patterns, old->key.name))

@@ -11,10 +11,10 @@
 
 #define HEAD_START_MS 250
 
-_Static_assert(sizeof(struct mailraft_error) <= PIPE_BUF, "an error passes a pipe in one piece");
+static_assert(sizeof(struct mailraft_error) <= PIPE_BUF, "an error passes a pipe in one piece");
 
 /* Writes one byte as it begins, and then any error. Its pointers lead to constants, which the parent has too. */
-static _Noreturn void run(int fd, bool (*attempt)(void *context, struct mailraft_error *err), void *context)
+[[noreturn]] static void run(int fd, bool (*attempt)(void *context, struct mailraft_error *err), void *context)
 {
     struct mailraft_error err = {.class = NULL};
     prctl(PR_SET_PDEATHSIG, SIGKILL);

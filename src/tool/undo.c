@@ -524,7 +524,7 @@ static int take_back(struct undo *undo)
                      kept, for_queues);
 }
 
-_Static_assert(TOOL_OPTIONS_MAX <= PATTERNS_MAX, "every option may be a pattern");
+static_assert(TOOL_OPTIONS_MAX <= PATTERNS_MAX, "every option may be a pattern");
 
 static bool read_arguments(struct undo *undo)
 {

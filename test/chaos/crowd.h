@@ -10,7 +10,6 @@
 #ifndef CHAOS_CROWD_H
 #define CHAOS_CROWD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -2,7 +2,6 @@
 #ifndef CHAOS_DICE_H
 #define CHAOS_DICE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct dice {

@@ -413,7 +413,7 @@ struct faults *faults_new(struct chaos *chaos)
 {
     struct faults *faults = calloc(1, sizeof(*faults));
     cr_assert_not_null(faults);
-    _Static_assert(KIND_COUNT <= KINDS_MAX, "there is room for all kinds");
+    static_assert(KIND_COUNT <= KINDS_MAX, "there is room for all kinds");
     for (size_t i = 0; i < KIND_COUNT; i++)
         faults->has[i] = dice_chance(&chaos->dice, SHARE_OF_ALL) && (chaos->relays != NULL || !needs_relays(&KINDS[i]));
     faults->has[dice_between(&chaos->dice, 0, 3)] = true;

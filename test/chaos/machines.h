@@ -10,7 +10,6 @@
 #ifndef CHAOS_MACHINES_H
 #define CHAOS_MACHINES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/lib/cluster.h"

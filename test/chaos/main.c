@@ -219,7 +219,7 @@ static void run(struct chaos *chaos, long seconds)
     sum_up(chaos, seconds, leaders, process_now_ms() - began_ms);
 }
 
-static _Noreturn void usage(int status)
+[[noreturn]] static void usage(int status)
 {
     fputs("usage: chaos [--seconds N] [--seed S | --tls 0|1] [--keep FOLDER]\n", status == 0 ? stdout : stderr);
     exit(status);

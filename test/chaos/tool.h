@@ -2,8 +2,6 @@
 #ifndef CHAOS_TOOL_H
 #define CHAOS_TOOL_H
 
-#include <stdbool.h>
-
 /* network: the namespace to run in; -1: our own. input: for its standard input; may be NULL. arguments: ends with NULL.
  * Returns false if the exit status is not 0. The program has printed the reason on stderr. */
 bool tool_run(int network, const char *input, const char *const *arguments);

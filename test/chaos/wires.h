@@ -9,8 +9,6 @@
 #ifndef CHAOS_WIRES_H
 #define CHAOS_WIRES_H
 
-#include <stdbool.h>
-
 #include "chaos/sandbox.h"
 
 enum wires_fault {

@@ -711,7 +711,7 @@ Test(embedded, a_log_that_hangs_never_writes_to_the_next_file_with_its_number, .
 
 Test(embedded, thread_local_variables_of_the_program_take_nothing_from_the_stacks)
 {
-    static _Thread_local volatile uint8_t large[300 * 1024];
+    static thread_local volatile uint8_t large[300 * 1024];
     large[sizeof large - 1] = 1;
     cluster = cluster_new(1, NULL);
     open_all(1);

@@ -13,7 +13,6 @@
 #define FUZZ_FUZZ_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,7 @@
 F             := .build/fuzz
 FUZZ_TARGETS  := $(patsubst test/fuzz/%_fuzz.c,%,$(wildcard test/fuzz/*_fuzz.c))
 FUZZ_SECONDS   = $(or $(SECONDS),60)
-FUZZ_FLAGS    := -Isrc -Iinclude -Itest -I$(F)/generated -DMAILRAFT_VERSION='"$(VERSION)"' -std=c11 -D_GNU_SOURCE \
+FUZZ_FLAGS    := -Isrc -Iinclude -Itest -I$(F)/generated -DMAILRAFT_VERSION='"$(VERSION)"' -std=c23 -D_GNU_SOURCE \
                  -pthread -O1 -g1 -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
 FUZZ_LIBRARY  := $(filter-out $(MAINS) src/move/%,$(SOURCES))
 FUZZ_OWN      := $(filter-out %_fuzz.c %/seeds.c,$(wildcard test/fuzz/*.c)) test/transcript.c
@@ -34,17 +34,17 @@ $(F)/lib.a: $(FUZZ_LIBRARY_O) $(LUA_O)
 	$(call step,AR)ar qcs $@ $^
 
 $(addprefix $(F)/,$(FUZZ_TARGETS)): $(F)/%: $(F)/test/fuzz/%_fuzz.o $(FUZZ_OWN_O) $(F)/lib.a
-	$(call step,LD)clang -fsanitize=fuzzer,address,undefined -pthread -o $@ $^ $(LIBS)
+	$(call step,LD)clang-22 -fsanitize=fuzzer,address,undefined -pthread -o $@ $^ $(LIBS)
 
 $(F)/seeds: $(F)/test/fuzz/seeds.o $(FUZZ_OWN_O) $(F)/lib.a
-	$(call step,LD)clang -fsanitize=address,undefined -pthread -o $@ $^ $(LIBS)
+	$(call step,LD)clang-22 -fsanitize=address,undefined -pthread -o $@ $^ $(LIBS)
 
 $(F)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	@mkdir -p $(@D)
 	$(call step,GEN)protoc --c_out=$(@D) --proto_path=src/mail $<
 
 $(F)/generated/raft_message.pb-c.o: $(F)/generated/raft_message.pb-c.c
-	$(call step,CC)clang $(FUZZ_FLAGS) -w -MMD -MP -c -o $@ $<
+	$(call step,CC)clang-22 $(FUZZ_FLAGS) -w -MMD -MP -c -o $@ $<
 
 # These files handle very many numbers. Tracing them for the fuzzer would take most of the time and find nothing.
 $(addprefix $(F)/src/,base/bytes.o base/buffer.o): private FUZZ_FLAGS += -fno-sanitize=fuzzer-no-link
@@ -55,8 +55,6 @@ $(F)/flags: FORCE
 	@mkdir -p $(@D); echo '$(FUZZ_FLAGS) $(WARNINGS)' | cmp -s - $@ || echo '$(FUZZ_FLAGS) $(WARNINGS)' > $@
 
 $(F)/%.o: %.c $(F)/flags | $(F)/generated/raft_message.pb-c.c
-	$(call compile,clang $(FUZZ_FLAGS) $(WARNINGS))
-
-$(F)/src/admin/status_page.o: $(addprefix src/admin/status_page.,html css js)
+	$(call compile,clang-22 $(FUZZ_FLAGS) $(WARNINGS))
 
 -include $(shell find $(F) -name '*.d' 2>/dev/null)

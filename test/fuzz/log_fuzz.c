@@ -48,12 +48,7 @@ FUZZ_MARK(salvaged, "entries that are salvaged from a damaged frame");
 FUZZ_MARK(forged, "frames that nobody has written, and that are read");
 FUZZ_MARK(forged_refused, "the same, refused");
 
-#define OURS                                                                                                           \
-    {                                                                                                                  \
-        {                                                                                                              \
-            1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16                                                      \
-        }                                                                                                              \
-    } /* the data id of the folder */
+#define OURS {{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}} /* the data id of the folder */
 
 /* ---- The expected contents ---- */
 

@@ -3,7 +3,6 @@
 #ifndef FUZZ_REPLIES_H
 #define FUZZ_REPLIES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

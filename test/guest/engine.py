@@ -18,7 +18,7 @@ def start() -> None:
     do('systemctl enable --now docker')
     if attempt('docker network inspect machines')[0]:
         return
-    base = re.findall(r'^FROM (\S+)', (SOURCE / 'conf/Dockerfile').read_text(), re.M)[0]
+    base = re.findall(r'^FROM (\S+) AS installed', (SOURCE / 'conf/Dockerfile').read_text(), re.M)[0]
     do(f'docker import /srv/base.tar {base}')
     for line in lines_with('docker build') + lines_with('--target'):
         do(f'{line} --build-context build=/srv/build', SOURCE)

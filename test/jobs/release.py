@@ -112,7 +112,7 @@ def processes() -> Iterator[Job]:
 
 def logic() -> Iterator[Job]:
     yield part(Job("lint", LINT), *CODE, ".*", ".*/", "conf/", "test/", is_static=True)
-    yield part(background("lint-clang", "make -s CC=clang CFLAGS=-O0 WERROR=1 tests"), *CODE, "test/*/*.[ch]",
+    yield part(background("lint-clang", "make -s CC=clang-22 CFLAGS=-O0 WERROR=1 tests"), *CODE, "test/*/*.[ch]",
                "test/*/*/*.[ch]", is_static=True)
     yield part(Job("model", "make test-model"), *CODE, "test/model/", "test/sim/mutants/")
     yield part(test("plain", "fuzz", "fuzz-corpus"), *CODE, "test/fuzz/")

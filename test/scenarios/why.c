@@ -78,11 +78,11 @@ static bool strikes_followers(enum fault fault)
 
 static void begin_fault(struct sim *sim, enum fault fault, raft_id leader, int count)
 {
-    static void (*const BLOWS[FAULT_COUNT])(struct sim *, raft_id) = {
-        [KILL] = sim_kill,       [POWER] = sim_power_cut, [PAUSE] = sim_pause,
-        [ISOLATE] = sim_isolate, [STOP] = sim_stop,       [SIGNAL] = sim_pause};
-    static void (*const CUTS[FAULT_COUNT])(struct sim *, raft_id,
-                                           raft_id) = {[MUTE] = sim_cut, [RESET] = sim_break_connection};
+    static void (*const BLOWS[FAULT_COUNT])(struct sim *, raft_id) = {[KILL] = sim_kill,   [POWER] = sim_power_cut,
+                                                                      [PAUSE] = sim_pause, [ISOLATE] = sim_isolate,
+                                                                      [STOP] = sim_stop,   [SIGNAL] = sim_pause};
+    static void (*const CUTS[FAULT_COUNT])(struct sim *, raft_id, raft_id) = {[MUTE] = sim_cut,
+                                                                              [RESET] = sim_break_connection};
     if (BLOWS[fault] != NULL)
         BLOWS[fault](sim, leader);
     if (fault == SLOW)

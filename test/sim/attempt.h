@@ -3,7 +3,6 @@
 #ifndef SIM_ATTEMPT_H
 #define SIM_ATTEMPT_H
 
-#include <stdbool.h>
 #include <time.h>
 
 #include "sanitizers.h"

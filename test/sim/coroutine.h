@@ -5,7 +5,6 @@
 #ifndef SIM_COROUTINE_H
 #define SIM_COROUTINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct coroutine;

@@ -22,7 +22,6 @@
 #ifndef BASE_ENTRY_H
 #define BASE_ENTRY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #ifndef BASE_PLACEMENT_H
 #define BASE_PLACEMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PRIORITY_USUAL 50

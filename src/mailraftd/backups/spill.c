@@ -72,7 +72,6 @@ bool spill_read(FILE *file, bool frees, struct mailraft_buffer *portion, bool *m
     off_t done = ftello(file) / HOLE_BYTES * HOLE_BYTES;
     if (frees && done > freed) /* a file system without holes frees the space at the end */
         fallocate(fileno(file), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, freed, done - freed);
-    if (!*more)
-        rewind(file);
-    return true;
+    return *more || fseeko(file, 0, SEEK_SET) == 0 ||
+           error_raise_os(err, &STORAGE_ERROR, "Couldn't read a temporary file");
 }

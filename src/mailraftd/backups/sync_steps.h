@@ -11,7 +11,6 @@
 #ifndef MAILRAFTD_SYNC_STEPS_H
 #define MAILRAFTD_SYNC_STEPS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

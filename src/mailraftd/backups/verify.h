@@ -3,8 +3,6 @@
 #ifndef MAILRAFTD_VERIFY_H
 #define MAILRAFTD_VERIFY_H
 
-#include <stdbool.h>
-
 #include "base/error.h"
 #include "storage/snapshot.h"
 

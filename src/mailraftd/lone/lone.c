@@ -523,7 +523,7 @@ static void translate_script_limit(struct translation *work)
     int64_t limit_ms = strtoll(value_of(work, "lua-time-limit"), NULL, 10);
     if (limit_ms != LUA_LIMIT_MS_USUAL)
         put(work, "lua_time_limit_ms", json_object_new_int64(limit_ms > 0 ? limit_ms : 0));
-    _Static_assert(CONFIG_SCRIPT_MS_USUAL == 60000 && SCRIPT_MS_MAX == 300000, "the warnings tell the truth");
+    static_assert(CONFIG_SCRIPT_MS_USUAL == 60000 && SCRIPT_MS_MAX == 300000, "the warnings tell the truth");
     if (limit_ms <= 0)
         warn(work, "lua-time-limit", "a script is still aborted and rolled back after 1 minute");
     else if (limit_ms > SCRIPT_MS_MAX)

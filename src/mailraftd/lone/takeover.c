@@ -119,7 +119,7 @@ static void become_mover(const struct takeover *takeover, const struct address *
     dup2(takeover->far_end, STDERR_FILENO);
     if (readlink("/proc/self/exe", own, sizeof own - 1) > 0) {
         snprintf(mover, sizeof mover, "%s/" MOVER, dirname(own));
-        execv(mover, arguments);
+        execv(mover, arguments); /* NOLINT(clang-analyzer-optin.taint.GenericTaint): the path is our own directory */
     }
     execvp(MOVER, arguments);
     dprintf(STDOUT_FILENO, "mailraftd: Couldn't run " MOVER ": %s\n", strerror(errno));
@@ -202,7 +202,7 @@ static bool import(struct takeover *takeover, struct mailraft_error *err)
            sync_parent(data_dir, err);
 }
 
-static _Noreturn void become_importer(struct takeover *takeover, pid_t parent)
+[[noreturn]] static void become_importer(struct takeover *takeover, pid_t parent)
 {
     follow_parent(parent);
     daemon_forget();

@@ -302,6 +302,7 @@ static bool list_files(const char *path, struct mailraft_buffer *names, struct m
         return false;
     for (struct text left = bytes; good && left.size > 0;) {
         struct text line = take_line(&left);
+        /* NOLINTNEXTLINE(clang-analyzer-core.FixedAddressDereference): map() fails after MAP_FAILED */
         good = line.bytes[0] == '#' || (line.bytes[line.size - 1] == '\n' && take_entry(line, names, &rest));
     }
     mailraft_buffer_put(names, rest.bytes, rest.size);

@@ -84,7 +84,7 @@ struct applier {
     struct bundle { /* letters that leave for one pile together, so that its owner wakes up once */
         struct pile *pile;
         struct letter_list letters;
-    } * bundles;
+    } *bundles;
     size_t bundle_count;
     struct credit *credit; /* for large answers */
     size_t gathered_bytes; /* of all letters in the bundles */

@@ -183,8 +183,8 @@ static void note_commit(struct server *server)
     save_standing(server);
 }
 
-_Static_assert(FORMAT_MARKS == IDENTITY_FORMAT_LOWEST && FORMAT_HIGHEST == IDENTITY_FORMAT_HIGHEST,
-               "each format needs a version of the identity");
+static_assert(FORMAT_MARKS == IDENTITY_FORMAT_LOWEST && FORMAT_HIGHEST == IDENTITY_FORMAT_HIGHEST,
+              "each format needs a version of the identity");
 
 /* Begins the end mark, and lets the folder lock out the programs that lack the committed format. */
 static void save_format(struct server *server)

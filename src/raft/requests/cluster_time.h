@@ -8,7 +8,6 @@
 #ifndef RAFT_CLUSTER_TIME_H
 #define RAFT_CLUSTER_TIME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CLUSTER_TIME_MAX (INT64_MAX - 1) /* the highest time that an entry can carry; the time stops there */

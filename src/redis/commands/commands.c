@@ -19,7 +19,7 @@
 /* Redis repeats at most this many bytes of an unknown command, and of its arguments. */
 #define UNKNOWN_BYTES_MAX 128
 
-_Static_assert(RESP_ARGUMENTS_MAX == STORE_ARGUMENTS_MAX, "the store takes every request that is read");
+static_assert(RESP_ARGUMENTS_MAX == STORE_ARGUMENTS_MAX, "the store takes every request that is read");
 
 /* ---- Words ---- */
 

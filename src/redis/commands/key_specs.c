@@ -1,5 +1,6 @@
 #include "redis/commands/key_specs.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 #include "resp/number.h"
@@ -85,7 +86,7 @@ static bool find_keys(const struct key_spec *spec, size_t step, const struct tex
     int64_t wanted = spec->last + 1 + (spec->last < 0 ? (int64_t)(count - *first) : 0);
     if (spec->is_counted && !number_read(words[(*first)++], &wanted))
         return false;
-    if (spec->is_counted && __builtin_mul_overflow(wanted, step, &wanted))
+    if (spec->is_counted && ckd_mul(&wanted, wanted, step))
         return false;
     wanted /= spec->limit > 0 ? spec->limit : 1;
     if (wanted > 0 && (size_t)wanted <= count - *first)

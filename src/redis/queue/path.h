@@ -4,8 +4,6 @@
 #ifndef REDIS_PATH_H
 #define REDIS_PATH_H
 
-#include <stdbool.h>
-
 struct exchange;
 struct session;
 struct sessions;

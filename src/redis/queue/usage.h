@@ -9,7 +9,6 @@
 #ifndef REDIS_USAGE_H
 #define REDIS_USAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct exchange;

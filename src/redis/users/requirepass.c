@@ -82,7 +82,7 @@ struct text_list *requirepass_leave_out(const struct sessions *sessions, const s
 {
     struct secret_hash_texts hashes = secret_hash_texts(sessions->settings.password);
     struct text line = stored_line(sessions), *kept = memory_new((2 * count + 1) * sizeof *kept);
-    char(*made)[SECRET_HASH_TEXT_MAX + 1] = memory_new((2 * count + 1) * sizeof *made);
+    char (*made)[SECRET_HASH_TEXT_MAX + 1] = memory_new((2 * count + 1) * sizeof *made);
     size_t kept_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct password_rule rule = read_rule(&hashes, words[i]);

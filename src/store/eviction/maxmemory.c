@@ -61,8 +61,8 @@ void maxmemory_put(const struct maxmemory *settings, struct mailraft_buffer *rec
 {
     uint64_t numbers[SCALAR_COUNT] = {settings->policy, settings->needs_maxmemory, settings->bytes, settings->declared,
                                       settings->declared_budgets};
-    _Static_assert(sizeof numbers + sizeof settings->budgets + sizeof settings->evicted == MAXMEMORY_RECORD_BYTES,
-                   "the header has the size");
+    static_assert(sizeof numbers + sizeof settings->budgets + sizeof settings->evicted == MAXMEMORY_RECORD_BYTES,
+                  "the header has the size");
     text_put_u64s(record, numbers, SCALAR_COUNT);
     for (size_t i = 0; i < DATABASE_COUNT; i++)
         buffer_put_u64(record, settings->budgets[i]);

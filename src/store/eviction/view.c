@@ -4,7 +4,7 @@
 
 #include "base/buffer.h"
 
-_Static_assert(STATS_DATABASES == DATABASE_COUNT, "operators see each database");
+static_assert(STATS_DATABASES == DATABASE_COUNT, "operators see each database");
 
 void memory_publisher_init(struct memory_publisher *publisher)
 {

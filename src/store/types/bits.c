@@ -2,6 +2,7 @@
  *
  * Bit 0 is the highest bit of the first byte. All bits behind the end of a value are 0. A large value is read and
  * written piece by piece (pieces.h). */
+#include <stdckdint.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -381,7 +382,7 @@ static int64_t field_at(const struct key *key, const struct step *step)
 static bool compute(const struct step *step, int64_t former, int64_t *number)
 {
     int64_t sum, most = (int64_t)((UINT64_C(1) << (step->width - step->is_signed)) - 1);
-    bool overflows = __builtin_add_overflow(step->verb == INCRBY ? former : 0, step->operand, &sum);
+    bool overflows = ckd_add(&sum, step->verb == INCRBY ? former : 0, step->operand);
     *number = wrap(step, (uint64_t)sum);
     if ((!overflows && *number == sum) || step->overflow == WRAP)
         return true;

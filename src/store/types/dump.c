@@ -1,5 +1,7 @@
 #include "store/types/dump.h"
 
+#include <stdckdint.h>
+
 #include "base/memory.h"
 #include "data/fields.h"
 #include "data/snapshot_codec.h"
@@ -20,9 +22,9 @@
 
 #define BUILT_SHARE 16 /* of the limit. The builder needs several times the size of its result, which nobody counts */
 
-_Static_assert((int)RDB_STRING == TYPE_STRING && (int)RDB_LIST == TYPE_LIST && (int)RDB_SET == TYPE_SET &&
-                   (int)RDB_HASH == TYPE_HASH && (int)RDB_ZSET == TYPE_ZSET && (int)RDB_STREAM == TYPE_STREAM,
-               "the types have the same numbers");
+static_assert((int)RDB_STRING == TYPE_STRING && (int)RDB_LIST == TYPE_LIST && (int)RDB_SET == TYPE_SET &&
+                  (int)RDB_HASH == TYPE_HASH && (int)RDB_ZSET == TYPE_ZSET && (int)RDB_STREAM == TYPE_STREAM,
+              "the types have the same numbers");
 
 /* ---- From a key to a sink ---- */
 
@@ -55,7 +57,7 @@ static uint64_t date_of_field(const struct showing *showing, int64_t expiry_ms)
     int64_t date_ms;
     if (expiry_ms == KEY_STAYS)
         return 0;
-    if (__builtin_add_overflow(expiry_ms, showing->wall_offset_ms, &date_ms) || date_ms == RDB_STAYS)
+    if (ckd_add(&date_ms, expiry_ms, showing->wall_offset_ms) || date_ms == RDB_STAYS)
         return RDB_STAYS - 1;
     return date_ms > 0 ? (uint64_t)date_ms : 1;
 }
@@ -226,7 +228,7 @@ static bool begin_value(void *context, const struct rdb_key *key, struct mailraf
 static bool add_expiring_field(struct restoring *restoring, const struct rdb_part *field)
 {
     int64_t expiry_ms;
-    if (__builtin_sub_overflow(field->time_ms, store_wall_offset_ms(restoring->call->wall_offset_us), &expiry_ms) ||
+    if (ckd_sub(&expiry_ms, field->time_ms, store_wall_offset_ms(restoring->call->wall_offset_us)) ||
         expiry_ms == KEY_STAYS)
         expiry_ms = KEY_STAYS - 1;
     bool is_new = collection_put(restoring->collection, (struct item){0, field->name, field->value});

@@ -1,5 +1,7 @@
 #include "store/types/expiry.h"
 
+#include <stdckdint.h>
+
 #define US_PER_MS 1000
 
 /* ---- Times ---- */
@@ -24,7 +26,7 @@ bool store_is_due(const struct store_call *call, int64_t expiry_ms)
 int64_t store_date_ms(const struct store_call *call, int64_t expiry_ms)
 {
     int64_t date;
-    return __builtin_add_overflow(expiry_ms, store_wall_offset_ms(call->wall_offset_us), &date) ? INT64_MAX : date;
+    return ckd_add(&date, expiry_ms, store_wall_offset_ms(call->wall_offset_us)) ? INT64_MAX : date;
 }
 
 /* A query may come after its end, but before the entry that lets it expire, unless the query may wait (try_read). */
@@ -38,10 +40,9 @@ static bool find_expiry(const struct store_call *call, int64_t number, struct st
                         int64_t *expiry_ms)
 {
     int64_t ms, date;
-    if (__builtin_mul_overflow(number, format.unit_ms, &ms) ||
-        __builtin_add_overflow(ms, format.date ? 0 : store_date_ms(call, now_ms(call)), &date))
+    if (ckd_mul(&ms, number, format.unit_ms) || ckd_add(&date, ms, format.date ? 0 : store_date_ms(call, now_ms(call))))
         return false;
-    if (__builtin_add_overflow(ms, format.date ? -store_wall_offset_ms(call->wall_offset_us) : now_ms(call), expiry_ms))
+    if (ckd_add(expiry_ms, ms, format.date ? -store_wall_offset_ms(call->wall_offset_us) : now_ms(call)))
         *expiry_ms = ms > 0 ? KEY_STAYS : INT64_MIN;
     if (*expiry_ms == KEY_STAYS)
         (*expiry_ms)--; /* the latest expiry that there is */

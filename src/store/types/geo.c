@@ -16,7 +16,7 @@
 #include "store/types/builder.h"
 #include "store/types/zsets.h"
 
-/* A fused multiply-add would round differently. gcc lacks this pragma, but fuses nothing with -std=c11. */
+/* A fused multiply-add would round differently. gcc lacks this pragma, but fuses nothing with -std=c23. */
 #ifdef __clang__
 #pragma STDC FP_CONTRACT OFF
 #endif

@@ -3,6 +3,7 @@
 #include "store/types/hashes.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 
 #include "base/memory.h"
@@ -152,7 +153,7 @@ void store_hincrby(struct store_call *call)
     char text[24];
     if (!number_read(counter_of(call, hash), &number))
         store_refuse(call, "hash value is not an integer");
-    else if (__builtin_add_overflow(number, increment, &number))
+    else if (ckd_add(&number, number, increment))
         store_refuse(call, "increment or decrement would overflow");
     else if (save_counter(call, hash, text, (size_t)snprintf(text, sizeof text, "%" PRId64, number)))
         reply_put_integer(call->out, number);

@@ -3,6 +3,7 @@
  *
  * Reads are not recorded, because a read must not change the store. So OBJECT IDLETIME gets an error. */
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -425,7 +426,7 @@ static void put_decimal(struct store_call *call, int64_t number)
 void store_time(struct store_call *call)
 {
     int64_t wall_us;
-    if (__builtin_add_overflow(call->time_us, call->wall_offset_us, &wall_us) || wall_us < 0)
+    if (ckd_add(&wall_us, call->time_us, call->wall_offset_us) || wall_us < 0)
         wall_us = 0; /* before 1970: Redis's answer has no sign */
     int64_t *last_us = call->last_time_us;
     if (last_us != NULL) {

@@ -1,6 +1,7 @@
 /* strings.c - operations on values: GET, SET, APPEND, INCR and their like. A value is a string of bytes. INCR and its
  * like read it as a number (number.h). */
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -442,7 +443,7 @@ static void add(struct store_call *call, int64_t increment)
     int64_t number = 0;
     if (key != NULL && !store_read_integer(call, key_value(key), &number))
         return;
-    if (__builtin_add_overflow(number, increment, &number)) {
+    if (ckd_add(&number, number, increment)) {
         reply_put_error(call->out, "ERR increment or decrement would overflow");
         return;
     }

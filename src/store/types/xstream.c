@@ -13,7 +13,7 @@
 enum { HEAD_ORDER, GROUPS_ORDER };
 enum group_part { CONSUMERS, CONSUMER_NAMES, PENDING, PENDING_BY_CONSUMER, GROUP_PART_COUNT };
 
-_Static_assert(QUIET_ORDER > GROUPS_ORDER && QUIET_ORDER < GROUP_PART_COUNT, "no other item has that order");
+static_assert(QUIET_ORDER > GROUPS_ORDER && QUIET_ORDER < GROUP_PART_COUNT, "no other item has that order");
 
 /* The order and name of an item, if the name consists of numbers. */
 struct xplace {

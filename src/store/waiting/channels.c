@@ -294,7 +294,7 @@ bool channels_are_events(struct text letters)
 
 void channels_spell_out(struct text letters, struct news *news)
 {
-    _Static_assert(sizeof news->events >= sizeof EVENT_LETTERS, "all letters fit");
+    static_assert(sizeof news->events >= sizeof EVENT_LETTERS, "all letters fit");
     size_t size = 0;
     for (const char *each = EVENT_LETTERS; *each != '\0'; each++)
         if (has_letter(letters, *each) || (has_letter(letters, 'A') && strchr(USUAL_EVENTS, *each) != NULL))

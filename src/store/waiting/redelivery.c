@@ -41,7 +41,7 @@ static void save(struct databases *databases, struct redelivery setting, uint64_
 
 const char *redelivery_check(struct text patterns)
 {
-    _Static_assert(REDELIVERY_BYTES_MAX == 1000, "the error names the limit");
+    static_assert(REDELIVERY_BYTES_MAX == 1000, "the error names the limit");
     if (patterns.size > REDELIVERY_BYTES_MAX)
         return "the patterns may have at most 1000 bytes";
     for (size_t i = 0; i < patterns.size; i++)

@@ -98,7 +98,7 @@ static bool take_folder(struct init *init)
     return true;
 }
 
-_Static_assert(TOOL_OPTIONS_MAX <= SETUP_ALIASES_MAX, "every option may be an alias");
+static_assert(TOOL_OPTIONS_MAX <= SETUP_ALIASES_MAX, "every option may be an alias");
 
 static bool take_aliases(struct init *init)
 {

@@ -293,7 +293,7 @@ void probe_measure(void *context)
     if (period.before == NULL)
         return;
     add_list(probe->result, "unseen"); /* the second reading repeats the complaints of the first */
-    struct key_sample sample = {.bytes = {NULL}};
+    struct key_sample sample = {};
     struct mailraft_error err;
     if (!key_sample_take(&sample, &probe->settings, probe->end_us, probe->is_ending, &err))
         note_unseen(probe, "Hot keys", err.message);

@@ -11,7 +11,6 @@
 #ifndef TOOL_CHECKER_H
 #define TOOL_CHECKER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "mailraft/buffer.h"

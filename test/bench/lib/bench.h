@@ -7,7 +7,6 @@
 #define BENCH_BENCH_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Prints one line on stderr and exits with status 1. */
 __attribute__((format(printf, 1, 2), noreturn)) void bench_die(const char *format, ...);

@@ -6,7 +6,6 @@
 #define BENCH_CROWD_H
 
 #include <poll.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

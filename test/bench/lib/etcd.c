@@ -111,7 +111,7 @@ static void ask_status(const struct etcd_node *node, char *text, size_t room)
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
         send(fd, ASK, sizeof ASK - 1, MSG_NOSIGNAL) == sizeof ASK - 1)
-        for (; more > 0 && got<room - 1; got += more> 0 ? (size_t)more : 0)
+        for (; more > 0 && got < room - 1; got += more > 0 ? (size_t)more : 0)
             more = recv(fd, text + got, room - 1 - got, 0);
     text[got] = '\0';
     close(fd);

@@ -3,7 +3,6 @@
 #ifndef BENCH_WRITER_H
 #define BENCH_WRITER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "client_tls.h"

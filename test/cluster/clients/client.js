@@ -8,7 +8,7 @@
 //
 // FOLDER has node_modules. LIBRARY is the name of a package there, such as ioredis-5. With "plain", the client connects
 // to the first port, and uses database 1. With "sentinel", it asks the nodes at all ports for the leader. The first
-// line of output is "state: ready", or the reason why the library cannot run here.
+// line of output is "state: ready".
 //
 // If $REDISCLI_AUTH has a password, the client logs in, and uses TLS with the authority in $SSL_CERT_FILE.
 'use strict';
@@ -22,17 +22,6 @@ const [folder, library, mode, name, ...ports] = process.argv.slice(2);
 const nodes = ports.map((port) => ({ host: '127.0.0.1', port: Number(port) }));
 const password = process.env.REDISCLI_AUTH;
 const tls = password && { ca: fs.readFileSync(process.env.SSL_CERT_FILE) };
-
-function load() {
-    const place = path.resolve(folder, 'node_modules', library);
-    const { engines = {} } = require(path.join(place, 'package.json'));
-    const wanted = /^>=\s*(\d+)/.exec(engines.node || '');
-    if (wanted && Number(process.versions.node.split('.')[0]) < Number(wanted[1])) {
-        console.log(`state: ${library} needs Node.js ${wanted[1]}, this is ${process.versions.node}`);
-        process.exit(0);
-    }
-    return require(place);
-}
 
 // ---- Differences between the libraries ----
 
@@ -141,7 +130,7 @@ async function round(client, number) {
 }
 
 async function main() {
-    const package_ = load();
+    const package_ = require(path.resolve(folder, 'node_modules', library));
     console.log('state: ready');
     const client = await connect(package_);
     while (!stopping) {

@@ -6,7 +6,6 @@
 #ifndef CLUSTER_PROCESS_H
 #define CLUSTER_PROCESS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

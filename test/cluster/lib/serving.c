@@ -118,7 +118,7 @@ static void write_answer(FILE *out, const redisReply *reply)
 
 const char *answer_text(const redisReply *reply)
 {
-    static _Thread_local char text[ANSWER_SHOWN_MAX];
+    static thread_local char text[ANSWER_SHOWN_MAX];
     FILE *out = fmemopen(text, sizeof(text), "w");
     cr_assert_not_null(out);
     write_answer(out, reply);

@@ -194,11 +194,7 @@ static void library_start(struct process *process, const struct library *library
     }
     all[count] = NULL;
     process_start(process, library->name, all, NULL);
-    const char *state = process_expect(process, "state: ");
-    if (strcmp(state, "state: ready") == 0)
-        return;
-    cluster_free(cluster);
-    cr_skip_test("skipped: %s", state + strlen("state: "));
+    process_expect(process, "state: ready");
 }
 
 /* Waits until the program has done this many more rounds. */

@@ -28,7 +28,6 @@
 #include <netdb.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -138,7 +137,7 @@ static off_t find_bad_block(int fd, off_t offset, size_t size)
 /* Returns the next random number of this thread. 0: the call shall work as usual. */
 static unsigned draw(void)
 {
-    static _Thread_local unsigned state = 1;
+    static thread_local unsigned state = 1;
     if (state == 1 && !hit("short"))
         return 0;
     state = state * 1664525 + 1013904223;

@@ -147,8 +147,9 @@ static void add_waiting(struct read_record *record, struct waiting_read read)
 {
     if (record->waiting_count == record->waiting_room) {
         record->waiting_room = record->waiting_room == 0 ? 16 : 2 * record->waiting_room;
-        record->waiting = realloc(record->waiting, record->waiting_room * sizeof *record->waiting);
-        assert(record->waiting != NULL);
+        struct waiting_read *grown = realloc(record->waiting, record->waiting_room * sizeof *grown);
+        assert(grown != NULL);
+        record->waiting = grown;
     }
     record->waiting[record->waiting_count++] = read;
 }

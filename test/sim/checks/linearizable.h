@@ -12,7 +12,6 @@
 #ifndef SIM_LINEARIZABLE_H
 #define SIM_LINEARIZABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

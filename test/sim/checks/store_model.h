@@ -15,7 +15,6 @@
 #ifndef SIM_STORE_MODEL_H
 #define SIM_STORE_MODEL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

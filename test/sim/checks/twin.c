@@ -135,8 +135,9 @@ static void add_act(struct twin *twin, struct act act, struct text request, cons
     }
     if (twin->count == twin->room) {
         twin->room = 2 * twin->room + 256;
-        twin->acts = realloc(twin->acts, twin->room * sizeof *twin->acts);
-        assert(twin->acts != NULL);
+        typeof(twin->acts) grown = realloc(twin->acts, twin->room * sizeof *grown);
+        assert(grown != NULL);
+        twin->acts = grown;
     }
     act.number = twin->count;
     act.noted_index = twin->index;

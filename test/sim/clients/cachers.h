@@ -11,8 +11,8 @@
  *          checked with NOLOOP and REDIRECT.
  * Checked: a cacher with a stale value sends nothing more. Once it has its answers, and while its node is not paused,
  *          it must lose the value: soon after the node has applied the change, or when the node has applied nothing for
- *          the time that conf/manual/client-side-caching.md states. After the faults, each cache must come to agree with the
- *          store. */
+ *          the time that conf/manual/client-side-caching.md states. After the faults, each cache must come to agree
+ *          with the store. */
 #ifndef SIM_CACHERS_H
 #define SIM_CACHERS_H
 

@@ -43,8 +43,8 @@ enum eviction_policy flooder_draw_policy(struct sim *sim)
 /* Database 1 has keys of the model, and database 9 those of the cachers. */
 void flooder_draw_budgets(struct sim *sim, uint64_t budgets[DATABASE_COUNT])
 {
-    static const double CHANCES[DATABASE_COUNT] = {0.1, [1] = 0.3, [OWN_DATABASE] = 0.6,
-                                                   [OWN_DATABASE + 1] = 0.3, [9] = 0.3};
+    static const double CHANCES[DATABASE_COUNT] = {0.1, [1] = 0.3, [OWN_DATABASE] = 0.6, [OWN_DATABASE + 1] = 0.3,
+                                                   [9] = 0.3};
 
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         bool is_cache = (i != 0 || sim->evicts_all) && sim_chance(sim, CHANCES[i]);

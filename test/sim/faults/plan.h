@@ -5,7 +5,6 @@
 #ifndef SIM_PLAN_H
 #define SIM_PLAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

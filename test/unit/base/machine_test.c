@@ -20,7 +20,7 @@
 #define ASSIGNED   "void fill(struct mailraft_machine *m) { m->apply = apply; }"
 
 #ifdef __clang__
-#define COMPILER "clang"
+#define COMPILER "clang-22"
 #else
 #define COMPILER "cc"
 #endif

@@ -17,8 +17,8 @@
 static const uint8_t SECRET[KEYSPACE_SECRET_BYTES] = "sixteen letters";
 
 static struct databases *databases;
-static struct keyspace *keyspace;         /* database 0 */
-static _Thread_local size_t hashed_bytes; /* by XXH3_64bits() */
+static struct keyspace *keyspace;        /* database 0 */
+static thread_local size_t hashed_bytes; /* by XXH3_64bits() */
 
 /* Replaces libxxhash's function, to count. */
 XXH64_hash_t XXH3_64bits(const void *bytes, size_t size)

@@ -44,7 +44,7 @@ static struct {
 
 /* The clock of the thread that has the desk open. It moves only when it is read, so nothing becomes due because the
  * machine is slow. */
-static _Thread_local int64_t desk_now_us;
+static thread_local int64_t desk_now_us;
 
 void desk_use_clock(void)
 {

@@ -2,8 +2,8 @@
 
 #include <stddef.h>
 
-static _Thread_local int64_t *fake_now_us; /* NULL: this thread has the real clock */
-static _Thread_local int64_t fake_step_us;
+static thread_local int64_t *fake_now_us; /* NULL: this thread has the real clock */
+static thread_local int64_t fake_step_us;
 
 /* The linker leads all calls of clock_now_us() to the second function, and the first is the original. */
 int64_t real_now_us(void) __asm__("__real_clock_now_us");

@@ -1,6 +1,5 @@
 #include "unit/lib/markdown.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -127,7 +127,8 @@ static void compare(const struct real_redis *redis, const char *body)
 }
 
 static const char *const AS_IN_REDIS[] = {
-    "", "return {1, -2.9, 1e15, 'a', true, false, {{}}, type, cjson.null, nil, 3}, 4",
+    "",
+    "return {1, -2.9, 1e15, 'a', true, false, {{}}, type, cjson.null, nil, 3}, 4",
     "redis.setresp(3) return {true, false}",
     "return {{ok = 'a\\r\\nb'}, {err = 'a\\nb\\n'}, {err = '\\na'}, {err = ''}, {ok = 'a\\0b'}, {ok = 1}}",
     "return {{double = 0.1}, {double = 1/0}, {double = -1/0}, {double = '1'}, {big_number = '1\\n2'}}",

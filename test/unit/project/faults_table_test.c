@@ -1,7 +1,6 @@
 /* test/known_faults.tsv, held against the tests. Run from the top folder, as `make test` does. */
 #include "check.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

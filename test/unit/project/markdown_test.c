@@ -4,7 +4,6 @@
 #include <ctype.h>
 #include <glob.h>
 #include <regex.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -65,8 +65,8 @@ Test(errand, a_failed_errand_waits_only_while_the_route_stays_the_same)
 
 static void report(uint64_t ticket)
 {
-    uint64_t head[REGISTER_FIELD_COUNT] = {
-        [REGISTER_PROCESS] = desk_sessions()->process_id, [REGISTER_TICKET] = ticket};
+    uint64_t head[REGISTER_FIELD_COUNT] = {[REGISTER_PROCESS] = desk_sessions()->process_id,
+                                           [REGISTER_TICKET] = ticket};
     census_take_report(desk_sessions(), text_from_u64s(head, REGISTER_FIELD_COUNT));
 }
 

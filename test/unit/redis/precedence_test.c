@@ -104,8 +104,8 @@ Test(precedence, a_subscribe_fails_if_a_refusal_lets_a_publish_overtake_it)
 
 static void report(uint64_t ticket)
 {
-    uint64_t head[REGISTER_FIELD_COUNT] = {
-        [REGISTER_PROCESS] = desk_sessions()->process_id, [REGISTER_TICKET] = ticket};
+    uint64_t head[REGISTER_FIELD_COUNT] = {[REGISTER_PROCESS] = desk_sessions()->process_id,
+                                           [REGISTER_TICKET] = ticket};
     census_take_report(desk_sessions(), text_from_u64s(head, REGISTER_FIELD_COUNT));
 }
 

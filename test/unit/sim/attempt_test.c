@@ -6,7 +6,7 @@
 #include "sim/attempt.h"
 
 #define ENDED_BY(signal)   (signal) /* as wait(2) tells it */
-#define ENDED_WITH(status) ((status)*256)
+#define ENDED_WITH(status) ((status) * 256)
 
 static char text[INVARIANT_TEXT_MAX];
 

@@ -195,7 +195,7 @@ Test(sim_disk, a_write_in_which_the_process_dies_is_done_in_part)
         sim_end_at_call(sim, 1, 2, SIM_PROCESS_DEATH); /* open, write */
         cr_assert_not(sim_run_on(sim, 1, write_and_sync, NULL));
         cr_assert_geq(count_new_sectors(sim), new);
-        part += count_new_sectors(sim) > new &&count_new_sectors(sim) < SECTORS;
+        part += count_new_sectors(sim) > new && count_new_sectors(sim) < SECTORS;
         sim_free(sim);
     }
     cr_assert_gt(part, SEEDS / 4);

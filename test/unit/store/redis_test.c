@@ -244,7 +244,7 @@ static size_t draw_value(uint8_t *bytes)
     return size;
 }
 
-#define draw_of(List, Bytes) (size_t) snprintf((char *)(Bytes), BYTES_MAX, "%s", (List)[draw(LENGTH(List))])
+#define draw_of(List, Bytes) (size_t)snprintf((char *)(Bytes), BYTES_MAX, "%s", (List)[draw(LENGTH(List))])
 
 static size_t draw_word(const char *word, uint8_t *bytes)
 {
