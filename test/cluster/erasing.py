@@ -7,7 +7,8 @@ from pathlib import Path
 
 from lib.daemon import client, error_of, main, start, stop
 from lib.manual import command
-from lib.nodes import configure, member, run_nodes
+from lib.nodes import configure, leader, member, run_nodes
+from lib.tool import tool
 from processes import WAIT_S, end, nodes, wait_for
 
 *SEARCH, _ = shlex.split(command("backup-and-restore.md", "grep -r"))
@@ -76,6 +77,33 @@ def backups_of_an_idle_node_do_not_keep_its_history_young():
     rewrite(client())
     assert holders("mailraft-data/history")
     wait_for("the end of the history", lambda: client().save() and not holders("mailraft-data"))
+
+
+def a_failed_rewrite_does_not_prevent_a_stale_backup():
+    configure(3, client_timeout_ms=5000)
+    run_nodes(1, 2, 3)
+    old = leader()
+    others, user = [id for id in nodes if id != old], member(old)
+    assert user.set("kept", "value")
+    last = user.info("raft")["raft_last_index"]
+    writers = [user.connection_pool.make_connection() for _ in range(20)]
+    for writer in writers:
+        writer.connect()
+    for id in others:
+        end(nodes[id], signal.SIGKILL)
+    for writer in writers:
+        writer.send_command("SET", "uncommitted", 1)
+        last = wait_for("the entry", lambda last=last: (index := user.info("raft")["raft_last_index"]) > last and index)
+    wait_for("the rewrite", member(old).bgrewriteaof)  # it is accepted once the leader has stepped down
+    nodes[old].send_signal(signal.SIGSTOP)
+    configure(3, election_timeout_ms={"min": 1000, "max": 2000})
+    run_nodes(*others)
+    nodes[old].send_signal(signal.SIGCONT)
+    wait_for("the failure", lambda: member(old).info("persistence")["aof_last_bgrewrite_status"] == "err")
+    for id in others:
+        end(nodes[id], signal.SIGKILL)
+    tool("backup", "--allow-stale", "--config", f"{old}.json", "stale.snap", status=3)
+    assert Path("stale.snap").exists()
 
 
 main(globals())

@@ -8,4 +8,5 @@ TestSuite(erasing, .timeout = 300);
 
 SCRIPTED(three_nodes_erase_a_record_while_they_serve, IS_SLOW)
 SCRIPTED(backups_of_an_idle_node_do_not_keep_its_history_young, IS_SLOW)
+SCRIPTED(a_failed_rewrite_does_not_prevent_a_stale_backup, IS_SLOW)
 SCRIPTED(a_standalone_node_without_history_erases_a_record_and_restarts)
