@@ -106,6 +106,7 @@ def a_backup_job_gets_current_data():
 def a_stop_writes_the_dump_after_the_last_acknowledged_write():
     def write():
         user = client(single_connection_client=True)
+        assert user.eval("for i = 1, 10000 do redis.call('SET', i, 'expires during the stop', 'PX', i) end return 1", 0)
         while not fails(lambda: acknowledged.append(user.incr("orders"))):
             pass
 

@@ -31,6 +31,7 @@ struct dumper {
     struct status status; /* the node's newest */
     int64_t renewed_us;   /* the hour counts from this time of the wall clock */
     bool has_written;     /* since the start */
+    bool has_last_dump;   /* the dump was current when the drain had ended. Keys may still expire afterwards */
     bool has_signalled;   /* the node to stop. A second signal would cut its drain short */
 };
 
@@ -179,11 +180,14 @@ static void save(struct dumper *dumper)
     uint64_t requests = state->requests;
     enum stop_wish stop = state->stop;
     bool is_wanted = !dumper->config->is_ephemeral && (state->renews || has_dump(dumper));
-    if (state->is_closing && (!is_wanted || is_current(dumper))) {
+    bool is_closing = state->is_closing;
+    if (is_closing && (!is_wanted || is_current(dumper))) {
+        dumper->has_last_dump = is_wanted;
         state->answers = requests;
         return;
     }
     bool is_written = make_snapshot(dumper, &err) && is_wanted && write_dump(dumper, &err);
+    dumper->has_last_dump = is_closing && is_written;
     dumper->renewed_us = clock_wall_us();
     if (is_wanted && !is_written)
         note_failure(dumper, &err);
@@ -241,7 +245,7 @@ static void dumper_main(void *context)
     }
     if (has_lock)
         dump_file_note_rights(&dumper->file);
-    if (has_lock && has_dump(dumper) && !is_current(dumper))
+    if (has_lock && has_dump(dumper) && !dumper->has_last_dump && !is_current(dumper))
         log_warn(dumper->log, "The dump may lack the latest writes. It is %" PRId64 " seconds old",
                  MAX(clock_wall_us() - dump_file_modified_us(dumper->file.path), 0) / 1000000);
     dumper->has_ended = true;
