@@ -1,6 +1,7 @@
 #include "mailraftd/signals.h"
 
 #include <signal.h>
+#include <stdlib.h>
 #include <stdatomic.h>
 #include <unistd.h>
 
@@ -81,6 +82,12 @@ static void signal_waiter_main(void *context)
     }
 }
 
+/* LeakSanitizer waits for a child process at exit, and reports an error if that child leaves no status. */
+static void keep_child_statuses(void)
+{
+    signal(SIGCHLD, SIG_DFL);
+}
+
 void signals_prepare(void)
 {
     sigset_t signals = awaited_signals();
@@ -89,6 +96,7 @@ void signals_prepare(void)
     /* We start no processes. But if we are the first process of a container, others become our children when their
      * parents end. Then the kernel must not keep them as zombies after their end. */
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
+    atexit(keep_child_statuses);
 }
 
 bool signals_run_node(const struct config *config, struct node *node, struct log *log, struct mailraft_error *err)
