@@ -6,6 +6,7 @@
 
 #define TRIP_US  (40 * MS)
 #define REQUESTS 40
+#define SAMPLES  6 /* the mean of a single sample varies by 0.1 round trips */
 
 enum kind { WRITE, READ, SCRIPT, WATCH, WAKE_UP, KIND_COUNT };
 static const char *const COMMANDS[KIND_COUNT] = {"INCR n", "GET n", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 n",
@@ -97,7 +98,9 @@ static double measure(raft_id node, enum kind kind, enum pattern pattern)
 static void check_cell(raft_id node, enum kind kind, int expected)
 {
     for (enum pattern pattern = 0; pattern < PATTERN_COUNT; pattern++) {
-        double trips = measure(node, kind, pattern);
+        double trips = 0;
+        for (int i = 0; i < SAMPLES; i++)
+            trips += measure(node, kind, pattern) / SAMPLES;
         double slack = kind == SCRIPT && pattern != ONE ? 0.8 : kind == WAKE_UP ? 0.3 : pattern != ONE ? 0.2 : 0.1;
         cr_expect(trips >= expected && trips <= expected + slack, "%s takes %.2f round trips in pattern %d, not %d",
                   COMMANDS[kind], trips, pattern, expected);
