@@ -13,7 +13,8 @@ from runner import Job, Runner
 
 LOGS = Path(".build/jobs/ci")
 CHANGED_BUDGET_S = 250                 # for the optional suites whose files have changed
-LONG_SUITES_S = {"large_memory": 750}  # processor time of the suites that far exceed the usual estimate
+# The processor time of the suites that far exceed the usual estimate.
+LONG_SUITES_S = {"large_memory": 750, "configs": 170}
 DEADLINE_S = 3300                      # of each job. Those under nice get little time until the others have ended
 ALWAYS_SANITIZED = ["blocking", "elections", "failovers", "scripts"]  # suites with processes
 LONGEST_SUITES = ["memory_limits"]     # these get an early job of their own, so that CI does not wait for them
@@ -90,7 +91,9 @@ def all_jobs() -> list[Job]:
         *(build(variant, "cluster-programs") for variant in SANITIZERS),
         *usual_tests(),
         *(test(variant, f"{variant}-cluster", f"run-cluster {only(ALWAYS_SANITIZED)}") for variant in SANITIZERS),
-        test("plain", "promises", "run-promises", RELEASES.name),
+        # The job "cluster" runs the release's tests in the other suites.
+        test("plain", "promises", f"run-promises LAST_RELEASE_TESTS='@({'|'.join(COSTLY_SUITES)})/v[0-9]*'",
+             RELEASES.name),
         *checks_of_changed_files(),
         background("planted-faults-apply", "test/sim/mutants/run --dry-run"),
         background("model-fits", f"{PYTHON} test/model/check.py --dry-run"),
