@@ -246,8 +246,8 @@ def the_files_of_a_redis_that_ran_as_root_are_served_or_the_cure_is_named() -> N
         do(f"docker run -d --name raft -p 6379:6379 -v ./redis:/data {image} sh -c 'umask 077; {server}'", WORK)
         expect('GET color', 'blue', 'sesame')
         assert users_of_servers() == {'999'}
-        warning, = (line for line in do('docker logs raft; docker rm -f raft').splitlines() if 'warning' in line)
-        assert 'appendonly.aof.manifest, so a backup' in warning
+        assert 'warning' not in do('docker logs raft; docker rm -f raft')
+        assert (WORK / 'redis/appendonlydir/appendonly.aof.manifest.before-mailraft').exists()
 
 
 @test(quick=True, needs='image')

@@ -421,9 +421,10 @@ def files_that_nobody_renews_are_named():
     server = start_redis(*flags)
     client().set("orders", 1)
     stop_redis(server)
+    in_root = set(Path("/").glob("append*"))
     for _ in range(2):
         node = start(*flags)
-        assert client().incr("orders") and client().save()
+        assert client().incr("orders") and client().save() and set(Path("/").glob("append*")) == in_root
         assert "warning" not in said() and "does not update" not in findings()
         stop(node)
     shutil.rmtree("mailraft-data")

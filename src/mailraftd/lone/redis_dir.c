@@ -432,6 +432,8 @@ void redis_dir_protect(const struct redis_dir *dir, const char *data_dir)
 {
     char path[DISK_PATH_MAX];
     struct mailraft_error err;
+    if (dir->path[0] == '\0') /* the temporary node of an import has no such directory */
+        return;
     if (may_block(dir, data_dir) &&
         !(blocker_place(manifest_of(dir, path), &err) && blocker_place(single_file_of(dir, path), &err)))
         line_print(stderr,
