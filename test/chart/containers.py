@@ -342,7 +342,9 @@ def a_service_of_redis_goes_on_with_its_data() -> None:
     expect('SET color red', 'OK', 'sesame')
     do('docker compose down; docker compose up --wait', WORK)
     expect('GET color', 'red', 'sesame')
-    assert files and all(path.read_bytes() == content for path, content in files.items())
+    endings = {'dump.rdb': '.kept-1', 'appendonly.aof.manifest': '.before-mailraft'}  # the node replaces these two
+    assert files and all(Path(f'{path}{endings.get(path.name, "")}').read_bytes() == content
+                         for path, content in files.items())
 
 
 @test(quick=True, needs='image')
