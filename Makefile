@@ -44,7 +44,7 @@ LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
 # The targets run, test and check set HASTY, which saves the half minute of that link. They leave the file
 # mailraftd.hasty, so that every other target links again.
 LINK_LTO := $(if $(HASTY),,$(LTO))
-LDFLAGS  += -fno-lto $(NO_FOLDER)
+LDFLAGS  += -fno-lto -Wl,--build-id $(NO_FOLDER)
 PIC      := -fPIC -fno-semantic-interposition
 
 # These two need Lua, which is only in the programs that run scripts.
@@ -133,7 +133,7 @@ $(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C) $(TOOLS_C),$
 $(B)/libtools.a: $(call objects,$(filter-out $(MAINS),$(TOOLS_C)))
 $(LIBRARY):
 	@rm -f $@
-	$(call step,AR)$(AR) qcs $@ $^
+	$(call step,AR)$(AR) qcsD $@ $^
 
 # The library for users' programs is one object, in which only the public names are global. The static and the shared
 # library are both made from it. Its parts are the same objects as mailraftd's, so they are position-independent. The
@@ -152,7 +152,7 @@ $(B)/lib/mailraft.o: $(PUBLIC_O) $(B)/libmailraft.a
 
 $(B)/lib/libmailraft.a: $(B)/lib/mailraft.o
 	@rm -f $@
-	$(call step,AR)$(AR) qcs $@ $^
+	$(call step,AR)$(AR) qcsD $@ $^
 
 # The library stays loaded after dlclose(), because a thread that waits for a name server may outlive its node.
 $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
@@ -165,7 +165,7 @@ $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wf
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(if $(STATIC),$(B)/conf/archive/no_unwinder.o) $(NODE_A)
 	@touch $@.hasty
 	$(call step,LD)$(HERE) $(CC) $(if $(LINK_LTO),$(filter-out -fno-lto,$(LDFLAGS)) -flto=auto,$(LDFLAGS)) \
-	    -Wframe-larger-than=131072 -Wl,--build-id -o $@ $(filter-out FORCE,$^) $(MALLOC_LIBS) $(LIBS)
+	    -Wframe-larger-than=131072 -o $@ $(filter-out FORCE,$^) $(MALLOC_LIBS) $(LIBS)
 	$(if $(HASTY),,@rm $@.hasty)
 $(if $(HASTY),,$(basename $(wildcard $(B)/mailraftd.hasty))): FORCE
 
