@@ -110,8 +110,8 @@ Test(links, delays_below_the_timeouts_slow_commands_and_depose_nobody, IS_TIMED)
     for (int i = 0; i < 5; i++) {
         int64_t began_ms = process_now_ms();
         assert_answer_of(cluster, other(cluster, leader, 1), "OK", "SET slow %d", i);
-        /* To the leader and back, and from the leader to a follower and back. */
-        cr_assert_geq(process_now_ms(), began_ms + 4 * 40 - 1);
+        /* To the leader and back. The follower may then commit by itself (raft/vouch.h). */
+        cr_assert_geq(process_now_ms(), began_ms + 2 * 40 - 1);
     }
     proxy_order(proxy, "heal");
     assert_unmoved(cluster, leader, term);
