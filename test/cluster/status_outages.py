@@ -14,6 +14,7 @@ import urllib.request
 from browser import Browser, Cluster, wait_for
 
 IDS = {1, 2, 3}
+TIMEOUT_MS = 600  # the shortest election timeout; the longest is 1.5 times as long
 
 
 def survey(id):
@@ -105,14 +106,23 @@ def a_paused_leader_is_deposed_from_the_next_election_on():
 def a_known_cause_stays():
     old, _, others = settle()
     visit(others[0])
+    # A follower blames the network only if the heartbeats before the cut were regular for a whole election timeout.
+    # The previous step has just healed one follower's links, and no event marks the end of that period.
+    time.sleep(2 * TIMEOUT_MS / 1000)
     cluster.type(f"cut {old} all")
     term = settle(set(others))[1]
+    time.sleep(TIMEOUT_MS / 1000)  # so that the cut lasts long enough to prove both directions
     cluster.type("heal")
     browser.expect(".steps span", f"Node {old} follows")
-    cause = browser.expect(".cause", f"^Node {old} was replaced by node . in term {term} because.*")[0]
+    cause = browser.expect(".cause", f"^Node {old} was replaced by node . in term {term} because.*both ways.*")[0]
     cluster.type(f"kill {old}")
     browser.expect(f"#members tr:nth-child({old}) td", r"\|no answer\|")
-    assert browser.expect(".cause", ".+")[0] == cause
+    assert (later := browser.expect(".cause", ".+")[0]) == cause, (cause, later)
+    reworded = browser.value(f"""(({{cause, steps}}) => {{
+        rememberWhy([cause.replace('both ways', ''), ...steps.map(step => step[0])].join('\\n'), {term});
+        return explanations.get({term}).cause;
+    }})(explanations.get({term}))""")
+    assert reworded == cause, "the same steps in other words replaced the cause"
     cluster.type(f"restart {old}")
 
 
@@ -189,7 +199,7 @@ def a_new_cluster_has_a_new_history():
 
 
 with (tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, contextlib.closing(Browser(folder)) as browser,
-      contextlib.closing(Cluster(folder, timeout_ms=600)) as cluster):
+      contextlib.closing(Cluster(folder, timeout_ms=TIMEOUT_MS)) as cluster):
     browser.look(1040, "light")
     for step in (a_survivor_says_what_to_do_and_shows_the_outage_later,
                  a_paused_leader_is_deposed_from_the_next_election_on, a_known_cause_stays,
