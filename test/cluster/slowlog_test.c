@@ -46,9 +46,11 @@ Test(slowlog, shows_where_the_time_went)
     bad_machine_disarm(&disks);
 
     proxy_order(proxy, "delay all all 100 100");
-    await_part(cluster, "majority=", 50, "INCR %s", "a");
+    await_part(cluster, "majority=", 150, "INCR %s", "a");
     await_part(cluster, "majority=", 150, "GET %s", "a");
-    await_part(cluster, "queue=", 150, "INCR %s", "a");
+    /* A follower that replies to a write by itself counts the forwarding as "majority". This script writes nothing, so
+     * its reply always comes from the leader. */
+    await_part(cluster, "queue=", 150, "EVAL %s 0", "return redis.call('get', 'a')");
     cluster_free(cluster);
     proxy_stop(proxy);
 }
