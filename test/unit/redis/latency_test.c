@@ -74,7 +74,7 @@ Test(latency, the_slow_log_has_commands_that_waited_but_no_passwords_and_no_deli
 Test(latency, a_full_history_drops_its_oldest_sample)
 {
     struct client *client = client_open();
-    struct latency_history *disk = &desk_sessions()->latency->histories[LATENCY_LAPS + LAP_DISK];
+    struct latency_history *disk = &desk_sessions()->latency->histories[LATENCY_LAPS + (int)LAP_DISK];
     *disk = (struct latency_history){.samples = {{1, 1}, {2, 2}}, .count = LATENCY_SAMPLES_MAX};
     client_says(client, "CONFIG SET latency-monitor-threshold 100000\r\nSET a 1\r\n");
     struct exchange *exchange = STAILQ_FIRST(&client_session(client)->queue.exchanges);
