@@ -163,7 +163,7 @@ def a_correct_cluster_passes_many_faults():
     tool("init", "--dir", "my cluster", *HOSTS)
     run_nodes(1, 2, 3)
     wait_for("the cluster", lambda: user_of(1).set("mine", "kept"))
-    run = Run("--rate", "1000", *config(2))
+    run = Run("--rate", "1000", "--duration", "3600", *config(2))  # with a sanitizer, the default may be too short
     faults = (lambda id: restart(signal.SIGKILL, id), lambda id: restart(signal.SIGTERM, id), freeze,
               lambda id: restart(signal.SIGKILL, id, id % 3 + 1), lambda _: restart(signal.SIGKILL, 1, 2, 3))
     for number in range(FAULTS):
