@@ -76,6 +76,24 @@ Test(snapshots, a_leader_whose_data_is_wrong_sends_none)
     hands_close(sim);
 }
 
+Test(snapshots, a_follower_with_wrong_data_gets_one_soon_after_the_leaders_disk_has_room_again)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id leader = sim_leader(sim), wrong = hands_next(leader, 1, 3);
+    hands_lose(leader, wrong, ENTRIES); /* the checker allows only a snapshot that is ahead of the state machine */
+    hands_write(sim, leader, "add 1");
+    sim_run_us(sim, SECOND);
+    sim_disk_fill(sim, leader, true);
+    sim_server(sim, wrong)->digests.parted = sim_machine(sim, wrong)->ghost.spoiled = true;
+    sim_run_us(sim, 200 * US);
+    cr_assert(sim_log_has(sim, leader, "Gave up a snapshot"));
+    sim_disk_fill(sim, leader, false);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert_eq(sim_leader(sim), leader);
+    cr_assert(sim_log_has(sim, wrong, "Got a snapshot of the leader"));
+    hands_close(sim);
+}
+
 /* Restarts a deposed leader whose uncommitted entries reach beyond the new leader's snapshot. */
 static void return_with_a_longer_log(struct sim *sim, raft_id deposed, raft_id leader)
 {

@@ -177,10 +177,11 @@ static void end(struct server *server, const struct mailraft_error *failure)
         digest_found_damage(server, failure);
 }
 
-bool compaction_may_retry(const struct server *server)
+bool compaction_may_retry(const struct server *server, bool repairs_voter)
 {
     int64_t failed_us = server->compaction.failed_us;
-    return failed_us == 0 || server->now_us >= failed_us + (healing_is_due(server) ? HURRY_US : RETRY_US);
+    return failed_us == 0 ||
+           server->now_us >= failed_us + (repairs_voter || healing_is_due(server) ? HURRY_US : RETRY_US);
 }
 
 /* Returns why this node cannot write a snapshot now, or NULL. */
@@ -425,7 +426,7 @@ void compaction_go_on(struct server *server)
     if (compaction->due_index == 0 && (is_due(server) || is_old(server)))
         compaction->due_index = server->raft_log.durable_index;
     if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
-        server->applied_index > compaction->status.index && compaction_may_retry(server))
+        server->applied_index > compaction->status.index && compaction_may_retry(server, false))
         begin_snapshot(server);
     if (compaction->status.saving)
         applier_hurry(server->applier, choose_pace(server));

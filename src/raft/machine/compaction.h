@@ -76,9 +76,9 @@ void compaction_go_on(struct server *server);
  * leader and come closer to that entry. */
 void compaction_ask(struct server *server);
 
-/* Returns whether the pause after a failed snapshot is over. A damaged node pauses for a shorter time, because it lacks
- * a copy until the snapshot is written, and a follower may wait for it. */
-bool compaction_may_retry(const struct server *server);
+/* Returns whether the pause after a failed snapshot is over. The pause is shorter if the snapshot would repair this
+ * node or another voter, because the cluster is missing a copy until then. */
+bool compaction_may_retry(const struct server *server, bool repairs_voter);
 
 /* Begins a snapshot that a member needs to heal, or hurries the present one. Logs why if it cannot. */
 void compaction_save(struct server *server);

@@ -71,10 +71,10 @@ static bool has_needed(const struct server *server, const struct install *instal
            (status->ended > install->needed_after && !status->failed && status->index >= install->needed_index);
 }
 
-/* Begins a snapshot, unless the last one has just failed. */
-static void write_another(struct server *server)
+/* Begins a snapshot for a follower, unless the last one has just failed. */
+static void write_another(struct server *server, int position)
 {
-    if (compaction_may_retry(server))
+    if (compaction_may_retry(server, quorum_is_voter(server, position)))
         compaction_save(server);
 }
 
@@ -95,7 +95,7 @@ static void send(struct server *server, int position, const char *cause)
         (install->sending && !is_lost(server, position)))
         return;
     if (!install->sending && !has_needed(server, install)) {
-        write_another(server);
+        write_another(server, position);
         return;
     }
     if (!install->sending) {
@@ -150,7 +150,7 @@ void install_read(struct server *server)
     if (part->index == 0) { /* a newer snapshot has replaced it, or the newest one cannot be read */
         check_own(server);
         if (install->part.index == 0)
-            write_another(server);
+            write_another(server, (int)(peer - server->peers));
         else if (install_may_starve(server, (int)(peer - server->peers)))
             log_warn(server->log, "Sending learner %d a newer snapshot, because there is no room to keep the last one",
                      peer->id);

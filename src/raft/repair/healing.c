@@ -256,7 +256,7 @@ static void write_snapshot(struct server *server)
     raft_index index = index_to_replace(healing);
     bool is_due = (index > server->compaction.status.index && server->applied_index >= index) ||
                   (healing->snapshot_index > 0 && server->applied_index >= healing->snapshot_index);
-    if (is_due && !server->digests.parted && compaction_may_retry(server))
+    if (is_due && !server->digests.parted && compaction_may_retry(server, false))
         compaction_save(server);
 }
 
