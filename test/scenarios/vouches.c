@@ -206,6 +206,40 @@ Test(vouches, for_entries_that_the_next_leader_lacks_hold_up_no_barrier)
     hands_close(sim);
 }
 
+/* The leader could have committed the entry just before the CONFIG entry, so the former voters are its majority. */
+Test(vouches, stay_valid_if_a_config_entry_follows)
+{
+    open_counters(4);
+    raft_id fourth = hands_next(leader, 3, 4);
+    sim_order(sim, leader, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, fourth, 0});
+    sim_run_us(sim, SECOND);
+    sim_disk_hang(sim, fourth, true); /* so that it stays a learner */
+    sim_order(sim, leader, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, fourth, 0, 0});
+    sim_run_us(sim, 2 * HEARTBEAT_US);
+
+    hands_lose(leader, third, ENTRIES);
+    hands_lose(leader, fourth, ENTRIES);
+    sim_disk_hang(sim, follower, true);
+    cr_assert(sim_propose_anywhere(sim, follower, "add 1"));
+    sim_run_us(sim, DUE_US);
+    raft_index index = sim_server(sim, follower)->vouched_index;
+    cr_assert_gt(index, commit_index_of(leader));
+    sim_disk_hang(sim, fourth, false);
+    sim_run_us(sim, 2 * HEARTBEAT_US);
+    hands_append(sim, leader, follower, index + 1, index + 1);
+    cr_assert(ids_have(sim_machine(sim, follower)->ghost.lineup.voters, fourth));
+    sim_disk_hang(sim, follower, false);
+    sim_run_us(sim, DUE_US);
+    cr_assert_eq(commit_index_of(follower), index, "two of four voters have the entry");
+    cr_assert_lt(commit_index_of(leader), index);
+
+    sim_kill(sim, leader);
+    hands_lose_nothing();
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(sim_counter(sim, third)->value, 1);
+    hands_close(sim);
+}
+
 /* ---- Reads that must wait ---- */
 
 /* Only the follower and the leader have the entry, and only the follower knows that it is committed. */

@@ -70,11 +70,13 @@ static const struct known *entry_of(const struct sim *sim, const struct server *
     return known;
 }
 
-/* In one step, a leader may commit an entry and append a CONFIG entry, in either order. */
+/* In one step, a leader may commit an entry and append a CONFIG entry, in either order. A follower that commits by
+ * itself may already have a later CONFIG entry. Its majority is that of the voters at the committed entry. */
 static void check_majority_holds(const struct sim *sim, const struct server *server, const struct known *known)
 {
     const struct machine *machine = sim_machine(sim, server->settings.id);
-    id_set holders = find_holders(sim, known), voters = machine->ghost.lineup.voters;
+    id_set holders = find_holders(sim, known);
+    id_set voters = server->role == FOLLOWER ? lineup_at(known).voters : machine->ghost.lineup.voters;
 
     if (!ids_are_majority(holders, voters) && !ids_are_majority(holders, lineup_in_log(machine, 0).voters))
         sim_fail("node %d has committed entry %" PRIu64 " of term %" PRIu64 ", which is only on %d of %d disks",
