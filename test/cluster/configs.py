@@ -124,8 +124,8 @@ def v1_3_has_saved_settings_that_keep_their_origin():
     client().execute_command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "script-errors", "undo")
     stop(node)
     node = start("--maxmemory", "100mb")
-    wait_for("the declaration", lambda: "Kept the caches" in log())
-    assert "back at its default name=redeliver-pops" in log()
+    for line in "Kept the caches", "back at its default name=redeliver-pops":
+        wait_for(line, lambda line=line: line in log())
     assert client().config_get("script-errors", "maxmemory-policy", "cache-databases") == {
         "script-errors": "undo", "maxmemory-policy": "allkeys-lru", "cache-databases": "1=2097152"}
     stop(node)
