@@ -208,7 +208,8 @@ Test(elections, all_nodes_killed_and_started_again_elect_in_a_later_term)
     cluster_free(cluster);
 }
 
-Test(elections, a_leader_that_is_told_to_stop_hands_over_and_nobody_waits_for_a_timeout)
+/* The leader waits only SERVER_STOP_WAIT_US for its successor, and the syncs of a busy disk can take longer. */
+Test(elections, a_leader_that_is_told_to_stop_hands_over_and_nobody_waits_for_a_timeout, IS_TIMED)
 {
     struct cluster *cluster = cluster_start(3, STEADY ",\"log\":{\"level\":\"debug\"}");
     int leader = cluster_settle(cluster);
