@@ -129,20 +129,20 @@ function remember(member) {
     past.isSilent = !member.answers;
 }
 
-/** Returns how much an explanation tells. A known cause counts for more than any number of steps.
+/** Returns how much an explanation tells. A known cause counts for more than any number of steps. The direction of a
+ * network fault breaks a tie, because only a quick survey can prove it, so the sentence could flicker.
  * @type {(explanation: Explanation) => number} */
 const worthOf = ({cause, steps}) =>
-    (/ because /.test(cause) ? 2e4 : /on record\.$/.test(cause) ? 0 : 1e4) + steps.length;
+    (/ because /.test(cause) ? 2e4 : /on record\.$/.test(cause) ? 0 : 1e4) + steps.length +
+    (/ (both ways|one way)/.test(cause) ? 0.5 : 0);
 
 /** Keeps the best explanation of each term, because a node that restarts or falls silent takes its notes with it.
- * Only new steps replace a known cause. Its wording depends on how fast the nodes respond, so it could flicker.
  * @type {(why: string, askedTerm: number) => void} */
 function rememberWhy(why, askedTerm) {
     const [cause, ...lines] = why.trim().split('\n'), term = Number(/ in term (\d+)/.exec(cause)?.[1] ?? askedTerm);
     const explanation = {cause, steps: lines.map(line => STEP.exec(line) ?? []).filter(step => step.length > 0)};
     const kept = explanations.get(term);
-    const gain = kept === undefined ? 1 : worthOf(explanation) - worthOf(kept);
-    if (term === 0 || gain > 0 || (gain === 0 && !/ because /.test(cause)))
+    if (term === 0 || kept === undefined || worthOf(explanation) >= worthOf(kept))
         explanations.set(term, explanation);
     if (askedTerm === 0)
         latestTerm = term;

@@ -122,7 +122,7 @@ def a_known_cause_stays():
         rememberWhy([cause.replace('both ways', ''), ...steps.map(step => step[0])].join('\\n'), {term});
         return explanations.get({term}).cause;
     }})(explanations.get({term}))""")
-    assert reworded == cause, "the same steps in other words replaced the cause"
+    assert reworded == cause, "a vaguer sentence replaced the cause"
     cluster.type(f"restart {old}")
 
 
