@@ -2,8 +2,8 @@
  * round trip instead of two, because the follower replies from its own state machine (requests/tags.h).
  *
  * Rule:      the leader *vouches* for an entry: it tells the follower that the entry is on the leader's disk, and that
- *            the two nodes are a majority. The follower commits as much of that as it can acknowledge. The leader
- *            reaches the same conclusion when the acknowledgement arrives, so elections need no new rule.
+ *            the two nodes are a majority. The follower commits as much of that as it can acknowledge. The entry is
+ *            then on a majority of the voters at its index, so elections need no new rule.
  * Reads:     a client may thus have a reply before the leader knows of the commit. So a read waits for every entry that
  *            was vouched for when the read arrived (reads_index() in requests/reads.h).
  * Stalls:    a vouched entry stays uncommitted while the followers' disks are stalled. A read may skip it if each

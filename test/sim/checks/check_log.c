@@ -2,8 +2,9 @@
  * that it sends, the checker compares them with the contents of the disks (durable.c).
  *
  * - Commitment: an entry is committed when the first server's commit index reaches it. At that moment, a majority of
- *   the voters in that server's newest CONFIG entry has it on disk. If a leader commits, the newest entry is of its
- *   own term (Figure 2, "Rules for Servers", Leaders).
+ *   the voters in that server's newest CONFIG entry has it on disk. For a follower, a majority of the voters at the
+ *   entry's index is also enough. If a leader commits, the newest entry is of its own term (Figure 2, "Rules for
+ *   Servers", Leaders).
  * - State machine safety: no other entry is ever committed at the same index.
  * - Leader completeness: a leader has all entries that were committed in earlier terms.
  * - Leader append-only: a leader only appends to its log.
