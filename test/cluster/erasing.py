@@ -51,18 +51,25 @@ def three_nodes_erase_a_record_while_they_serve():
 
 
 def a_standalone_node_without_history_erases_a_record_and_restarts():
+    def rejects_a_second_rewrite():
+        """The first rewrite of so little data may finish before the second command runs."""
+        first, second = user.pipeline(transaction=False).bgrewriteaof().bgrewriteaof().execute(raise_on_error=False)
+        assert first is True and (second is True or "already in progress" in str(second)), (first, second)
+        wait_for("the rewrite", lambda: user.info("persistence")["aof_rewrite_in_progress"] == 0)
+        assert not holders("mailraft-data")
+        return second is not True
+
     node = start("--history-ms", "0")
     user = client()
     write_and_delete(user)
     assert holders("mailraft-data/log") and holders("mailraft-data/snapshot")
-    first, second = user.pipeline(transaction=False).bgrewriteaof().bgrewriteaof().execute(raise_on_error=False)
-    assert first is True and "already in progress" in str(second)
-    wait_for("the rewrite", lambda: user.info("persistence")["aof_rewrite_in_progress"] == 0)
-    assert not holders("mailraft-data")
+    wait_for("a rejection", rejects_a_second_rewrite)
     for _ in range(5):
         assert user.incr("writes")
         rewrite(user)
-    assert sum(path.stat().st_size for path in Path("mailraft-data/log").glob("*.seg")) < 40 << 20
+    # Each file has space for the largest entry, 33 MiB. A busy node's files would have grown to 64 MiB by now.
+    wait_for("the spare file", lambda: len(list(Path("mailraft-data/log").glob("*.seg"))) == 2)
+    assert all(path.stat().st_size < 34 << 20 for path in Path("mailraft-data/log").glob("*.seg"))
     assert "wrong number" in error_of(user, "BGREWRITEAOF", "now") and user.save()
     assert not holders("*")
     end(node)
