@@ -171,6 +171,8 @@ def flush():
         each.ahead = each.backlog() + AHEAD
     signal_workers(applications, signal.SIGCONT)
     applications.make_busy()
+    for each in applications:
+        each.ahead = AHEAD  # the flushed jobs no longer count as a backlog, and RQ is slow to drain a long queue
     assert all(len(each.lost()) > 50 for each in applications), applications
     applications.make_idle()
     applications.await_all("must finish", lambda _: not user.exists("bull:jobs:wait", "bull:jobs:active"))
