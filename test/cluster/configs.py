@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lib import nodes as cluster
 from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, error_of, main, port_of, run, start, stop
-from lib.manual import prose
+from lib.manual import command, prose
 from lib.tool import config, init, run_nodes, start_alone, tool
 from processes import WAIT_S, kill, launch, spawn, wait_for
 
@@ -182,6 +182,8 @@ def a_lone_node_grows_with_its_settings():
     assert [each["listen"].get("also") for each in configs] == [["127.0.0.9:6379"], None, None]
     assert all(each["max_memory_policy"] == "volatile-lru" for each in configs)
     stop(node)
+    for _ in "with a dump", "without one":
+        subprocess.run(command("install.md", "before-cluster.rdb"), shell=True, check=True)
     run_nodes(1, 2, 3)
     wait_for("the nodes", lambda: all("Listening for clients" in Path(f"log{id}").read_text() for id in (1, 2, 3)))
     for id in 2, 3:
@@ -190,6 +192,7 @@ def a_lone_node_grows_with_its_settings():
     for host in "127.0.0.9", "127.0.0.2":
         assert "unknown command" in error_of(client(host=host, password=password), "FLUSHALL")
     assert "settings" in tool("doctor", *config(1), status=None)["passed"]
+    assert [path.name for path in Path().glob("*.rdb")] == ["before-cluster.rdb"]
 
 
 def a_restart_in_a_grown_cluster_keeps_the_values_of_config_set():
