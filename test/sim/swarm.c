@@ -206,6 +206,23 @@ static bool all_know_their_place(struct sim *sim, void *context)
     return changes_have_ended(sim, NULL);
 }
 
+/* A learner with much less memory than the voters stops replicating while the dataset does not fit, which may be for
+ * ever. The later checks expect every member to catch up, so such a learner is restarted with more memory. */
+static void enlarge_learners(struct sim *sim)
+{
+    for (int i = 0; i < sim->machine_count; i++) {
+        struct machine *machine = sim->machines[i];
+
+        if (!is_member(sim, i) || ids_have(sim->lineup.voters, machine->id))
+            continue;
+        machine->has_most_memory = true;
+        if (overflow_is_too_small(machine->settings.memory_bytes_max, sim->memory_bytes_max)) {
+            sim_kill(sim, machine->id);
+            sim_restart(sim, machine->id);
+        }
+    }
+}
+
 static void check_changes_end(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -217,6 +234,7 @@ static void check_changes_end(struct swarm *swarm)
         sim_fail("20 timeouts after the last change, a node does not know whether it is a member");
     for (int i = 0; i < swarm->count; i++)
         swarm->left_out[i] = !is_member(sim, i);
+    enlarge_learners(sim);
 }
 
 /* In half of the runs, a minority stays dead or cut off. */
