@@ -192,8 +192,14 @@ Test(evictions, a_pipeline_that_waits_for_evictions_keeps_no_reader_waiting, IS_
     cr_assert_lt(20 * reads_us, sim_now_us(sim) - began_us, "the reads have waited for the flood");
 }
 
-/* Fills the memory with keys that are read often, and then reads the oldest ones once more, all at a follower. */
-static void use_oldest_keys_last(void)
+/* The 30 keys that are read last are spread over all 200, so that no order by age or name spares them. */
+static int last_used_key(int i)
+{
+    return i * 200 / 30;
+}
+
+/* Fills the memory with keys that are read often, and then reads some of them once more, all at a follower. */
+static void use_some_keys_last(void)
 {
     cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory 120000 maxmemory-policy allkeys-lru"), "OK");
     for (int i = 0; i < 200; i++)
@@ -202,7 +208,7 @@ static void use_oldest_keys_last(void)
         caller_ask(client, "STRLEN old%d", i % 200);
     sim_run_us(sim, SECOND);
     for (int i = 0; i < 30; i++)
-        caller_ask(client, "STRLEN old%d", i);
+        caller_ask(client, "STRLEN old%d", last_used_key(i));
     sim_run_us(sim, SECOND);
 }
 
@@ -212,18 +218,19 @@ static void assert_those_keys_outlast_idle_ones(void)
         cr_assert_str_eq(caller_ask(client, "SET new%d %0400d", i, i), "OK");
     cr_assert_gt(info_number(admin, "cluster_evicted_keys:"), 60);
     for (int i = 0; i < 30; i++)
-        cr_assert_str_eq(caller_ask(client, "EXISTS old%d new%d", i, i), "2", "a key was evicted before idle ones");
+        cr_assert_str_eq(caller_ask(client, "EXISTS old%d new%d", last_used_key(i), i), "2",
+                         "a key was evicted before idle ones");
 }
 
 Test(evictions, lru_counts_a_single_read_at_a_follower, IS_SLOW)
 {
-    use_oldest_keys_last();
+    use_some_keys_last();
     assert_those_keys_outlast_idle_ones();
 }
 
 Test(evictions, a_new_leader_knows_the_last_uses_at_other_nodes, IS_SLOW)
 {
-    use_oldest_keys_last();
+    use_some_keys_last();
     cr_assert_str_eq(caller_ask(admin, "RAFT TRANSFER %d", follower % 3 + 1), "OK");
     assert_those_keys_outlast_idle_ones();
 }

@@ -184,8 +184,10 @@ Test(round_trips, a_resting_follower_is_asked_soon_after_the_other_falls_silent)
     const struct server *server = sim_server(sim, leader);
     struct caller *caller = open_used(leader);
     raft_id resting = NO_ONE;
-    while (resting == NO_ONE) {
+    /* A regular heartbeat goes to all followers, so one that is due soon would hide a stall. */
+    while (resting == NO_ONE || server->heartbeats.due_us < server->now_us + 20 * MS) {
         keep_reading(caller, MS);
+        resting = NO_ONE;
         for (int i = 0; i < server->peer_count; i++)
             resting = server->peers[i].late_rounds >= 4 ? server->peers[i].id : resting;
     }
