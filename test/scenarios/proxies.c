@@ -123,3 +123,25 @@ Test(proxies, all_nodes_of_an_idle_cluster_hear_each_other_however_long_the_hear
     cr_assert_neq(sim_leader(sim), NO_ONE);
     sim_free(sim);
 }
+
+/* The leader would list the dead node's data directory, and the members would then shut its successor out. */
+Test(proxies, a_dead_node_is_not_added_over_its_open_connection)
+{
+    struct sim *sim = open_cluster(5);
+    struct caller *admin = caller_open(sim, sim_leader(sim));
+    struct node_settings settings;
+    sim_configure(&settings, 4, 4);
+    sim_add_node(sim, &settings);
+    sim_run_us(sim, 3 * (int64_t)SECOND);
+    sim_power_cut(sim, 4);
+    sim_run_us(sim, 2 * (int64_t)LINKS_PATIENCE_US);
+    cr_assert_not_null(strstr(caller_ask(admin, "RAFT ADD 4 LEARNER"), "node 4 is not connected to leader"));
+    sim_restart(sim, 4);
+    for (int i = 0; i < 2; i++) { /* a living node is added however long it has waited, also after its removal */
+        sim_run_us(sim, RETURN_US);
+        cr_assert_str_eq(caller_ask(admin, "RAFT ADD 4"), "OK");
+        cr_assert_str_eq(caller_ask(admin, "RAFT REMOVE 4"), "OK");
+    }
+    caller_close(admin);
+    sim_free(sim);
+}

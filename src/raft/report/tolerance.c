@@ -12,8 +12,8 @@ static bool reaches(const struct server *server, int position)
     for (int channel = 0; channel < CHANNEL_COUNT; channel++)
         if (!peer->connected[channel] || peer->reached[channel] == 0)
             return false;
-    bool is_silent = peer->probed_us != 0 && server->now_us - peer->probed_us >= 2 * links_patience_us(server);
-    return !is_silent && !links_are_stuck(server, position) && credential_check_passes(server, peer);
+    return !links_are_silent(server, position) && !links_are_stuck(server, position) &&
+           credential_check_passes(server, peer);
 }
 
 /* Returns the members that a node does not reach, by its own account. */
