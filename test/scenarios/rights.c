@@ -372,6 +372,21 @@ Test(rights, a_transaction_shows_the_users_that_it_has_changed)
     sim_free(sim);
 }
 
+Test(rights, a_transaction_whose_watch_fails_changes_neither_the_users_nor_the_login)
+{
+    struct sim *sim = open_with_bob(1);
+    struct caller *caller = caller_open(sim, sim_leader(sim) % 3 + 1);
+    static const char *const COMMANDS[] = {"WATCH a", "INCR a", "MULTI", "ACL SETUSER eve on >e +@all",
+                                           "AUTH bob secret"};
+    for (size_t i = 0; i < sizeof COMMANDS / sizeof *COMMANDS; i++)
+        cr_assert_neq(caller_ask(caller, "%s", COMMANDS[i])[0], '-');
+    cr_assert_str_eq(caller_ask(caller, "EXEC"), "nil", "an aborted transaction has replies");
+    cr_assert_str_eq(caller_ask(caller, "ACL WHOAMI"), "\"default\"", "an aborted transaction has logged in");
+    cr_assert_str_eq(caller_ask(caller, "ACL USERS"), "[\"bob\", \"default\"]");
+    caller_close(caller);
+    sim_free(sim);
+}
+
 static bool forbids_forward(struct sim *sim, const struct machine *from, const struct parcel *parcel)
 {
     (void)sim, (void)from;
