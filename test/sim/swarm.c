@@ -206,15 +206,31 @@ static bool all_know_their_place(struct sim *sim, void *context)
     return changes_have_ended(sim, NULL);
 }
 
+static bool stops_only_with_cause(struct sim *sim, void *learner)
+{
+    const struct machine *machine = learner;
+    const struct server *server = sim_server(sim, machine->id);
+    size_t limit = machine->settings.memory_bytes_max;
+
+    if (server == NULL)
+        return false;
+    return server->overflow.phase != OVERFLOW_FULL ||
+           (sim_leader(sim) != NO_ONE && sim_server(sim, sim_leader(sim))->machine.bytes > limit - limit / 10);
+}
+
 /* A learner with much less memory than the voters stops replicating while the dataset does not fit, which may be for
  * ever. The later checks expect every member to catch up, so such a learner is restarted with more memory. */
-static void enlarge_learners(struct sim *sim)
+static void enlarge_learners(struct swarm *swarm)
 {
+    struct sim *sim = swarm->sim;
+
     for (int i = 0; i < sim->machine_count; i++) {
         struct machine *machine = sim->machines[i];
 
         if (!is_member(sim, i) || ids_have(sim->lineup.voters, machine->id))
             continue;
+        if (!sim_run_until(sim, 20 * swarm->timeout_us, stops_only_with_cause, machine))
+            sim_fail("learner %d does not ask for a snapshot, although the dataset fits it again", machine->id);
         machine->has_most_memory = true;
         if (overflow_is_too_small(machine->settings.memory_bytes_max, sim->memory_bytes_max)) {
             sim_kill(sim, machine->id);
@@ -234,7 +250,7 @@ static void check_changes_end(struct swarm *swarm)
         sim_fail("20 timeouts after the last change, a node does not know whether it is a member");
     for (int i = 0; i < swarm->count; i++)
         swarm->left_out[i] = !is_member(sim, i);
-    enlarge_learners(sim);
+    enlarge_learners(swarm);
 }
 
 /* In half of the runs, a minority stays dead or cut off. */
