@@ -44,10 +44,23 @@ static void tell_arrived(void *fake_stack, const void **from_stack, size_t *from
 }
 
 /* Clears the address sanitizer's marks on the stack of a discarded coroutine. Otherwise the next user of the stack
- * would seem to access invalid memory. */
-static void tell_forgotten(void *stack)
+ * would seem to access invalid memory.
+ *
+ * The sanitizer frees a fake stack only when its fiber leaves for the last time, which a killed coroutine never does.
+ * So this function reports a switch to that coroutine and back. fake_stack: NULL if there is none to free. */
+static void tell_forgotten(void *stack, void *fake_stack)
 {
+    void *own_fake_stack;
+    const void *own_stack;
+    size_t own_size;
+
     ASAN_UNPOISON_MEMORY_REGION(stack, STACK_BYTES);
+    if (fake_stack == NULL)
+        return;
+    tell_leaving(&own_fake_stack, stack, STACK_BYTES);
+    tell_arrived(fake_stack, &own_stack, &own_size);
+    tell_leaving(NULL, own_stack, own_size);
+    tell_arrived(own_fake_stack, NULL, NULL);
 }
 
 #else
@@ -62,9 +75,9 @@ static void tell_arrived(void *fake_stack, const void **from_stack, size_t *from
     (void)fake_stack, (void)from_stack, (void)from_size;
 }
 
-static void tell_forgotten(void *stack)
+static void tell_forgotten(void *stack, void *fake_stack)
 {
-    (void)stack;
+    (void)stack, (void)fake_stack;
 }
 
 #endif
@@ -235,6 +248,7 @@ struct coroutine *coroutine_new(struct coroutine_stable *stable, void (*main)(vo
     coroutine->main = main;
     coroutine->context = context;
     coroutine->ended = false;
+    coroutine->inside_fake = NULL;
     coroutine->inside_fiber = fiber_new();
     coroutine_prepare(coroutine);
     return coroutine;
@@ -243,7 +257,7 @@ struct coroutine *coroutine_new(struct coroutine_stable *stable, void (*main)(vo
 void coroutine_free(struct coroutine_stable *stable, struct coroutine *coroutine)
 {
     fiber_free(coroutine->inside_fiber);
-    tell_forgotten(coroutine->stack);
+    tell_forgotten(coroutine->stack, coroutine->ended ? NULL : coroutine->inside_fake);
     coroutine->next = stable->idle;
     stable->idle = coroutine;
 }
