@@ -22,7 +22,9 @@ struct key_name {
 
 static struct text key_of(struct text name, struct key_name *key)
 {
-    memcpy(mempcpy(key->bytes, KEY_PREFIX, strlen(KEY_PREFIX)), name.bytes, name.size);
+    void *end = mempcpy(key->bytes, KEY_PREFIX, strlen(KEY_PREFIX));
+    if (name.size > 0)
+        memcpy(end, name.bytes, name.size);
     return (struct text){key->bytes, strlen(KEY_PREFIX) + name.size};
 }
 
