@@ -274,6 +274,8 @@ void membership_warn(struct server *server)
     if (server->membership.excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
         news <= server->membership.outsider_logged || server->healing.standing.debt.index > 0)
         return;
+    if (server->configuration.index == 0 && server->voted_for != NO_ONE)
+        return; /* this node voted in the first election, and the entry that lists it is probably on its way */
     server->membership.outsider_logged = news;
     char ours[ID_TEXT_MAX], known[ID_TEXT_MAX];
     id_format(server->data_id.bytes, ours);

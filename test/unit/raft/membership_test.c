@@ -33,6 +33,19 @@ Test(membership, keeps_an_unlisted_node_from_standing_if_it_reaches_a_member_of_
     stage_close(sim);
 }
 
+Test(membership, does_not_warn_a_founder_that_hears_of_the_birth_before_it_gets_the_first_entry)
+{
+    struct sim *sim = stage_open(3);
+    stage_deliver(sim, REQUEST_VOTE, 2, 1);
+    cr_assert_eq(stage_server(sim)->voted_for, 2);
+    peer_knows_of_the_birth(sim, 3);
+    sim_open_channel(sim, 1, 3, CHANNEL_URGENT);
+    sim_run_us(sim, 10 * US);
+    cr_assert(membership_is_outsider(stage_server(sim)));
+    cr_assert_not(sim_log_has(sim, 1, "Our data folder is not known to the cluster"));
+    stage_close(sim);
+}
+
 Test(membership, keeps_a_node_with_rejoin_empty_out_of_a_birth)
 {
     static struct node_settings settings;
