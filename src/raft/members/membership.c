@@ -32,10 +32,14 @@ static bool lists_us(const struct server *server)
 }
 
 /* A node with --rejoin-empty or "birth": "never" takes part in no birth, because both say that there is a cluster. */
+static bool may_bootstrap(const struct server *server)
+{
+    return !server->settings.rejoin_empty && server->settings.birth != BIRTH_NEVER;
+}
+
 bool membership_is_outsider(const struct server *server)
 {
-    bool is_told = server->settings.rejoin_empty || server->settings.birth == BIRTH_NEVER;
-    return !lists_us(server) && (is_told || is_connected_to_born(server));
+    return !lists_us(server) && (!may_bootstrap(server) || is_connected_to_born(server));
 }
 
 bool membership_asks_to_rejoin(const struct node_settings *settings, const struct storage_opened *opened)
@@ -274,7 +278,7 @@ void membership_warn(struct server *server)
     if (server->membership.excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
         news <= server->membership.outsider_logged || server->healing.standing.debt.index > 0)
         return;
-    if (server->configuration.index == 0 && server->voted_for != NO_ONE)
+    if (may_bootstrap(server) && server->configuration.index == 0 && server->voted_for != NO_ONE)
         return; /* this node voted in the first election, and the entry that lists it is probably on its way */
     server->membership.outsider_logged = news;
     char ours[ID_TEXT_MAX], known[ID_TEXT_MAX];

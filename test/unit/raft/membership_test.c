@@ -46,6 +46,26 @@ Test(membership, does_not_warn_a_founder_that_hears_of_the_birth_before_it_gets_
     stage_close(sim);
 }
 
+Test(membership, logs_a_rejoin_after_the_node_has_voted_and_restarted)
+{
+    static struct node_settings settings;
+    sim_configure(&settings, 1, 3);
+    settings.rejoin_empty = true;
+    struct sim *sim = stage_open_with(&settings);
+    struct message request = stage_request_vote(sim, 2, 1);
+    request.data_id = stage_server(sim)->data_id;
+    sim_deliver(sim, 1, &request);
+    cr_assert(stage_expect(sim, 2, RESPONSE_VOTE).vote_granted);
+    sim_kill(sim, 1);
+    sim_log_clear(sim, 1);
+    sim_restart(sim, 1);
+    sim_settle(sim);
+    cr_assert(sim_log_has(sim, 1, "Our data folder is not known to the cluster"));
+    leader_lists(sim, 1, 3);
+    cr_assert(sim_log_has(sim, 1, "The cluster lists our data folder"));
+    stage_close(sim);
+}
+
 Test(membership, keeps_a_node_with_rejoin_empty_out_of_a_birth)
 {
     static struct node_settings settings;
