@@ -11,7 +11,7 @@ from lib.nodes import configure, leader, member, run_nodes
 from lib.tool import tool
 from processes import WAIT_S, end, nodes, wait_for
 
-*SEARCH, _ = shlex.split(command("backup-and-restore.md", "grep -r"))
+*SEARCH, _ = shlex.split(command("history.md", "grep -r"))
 SECRET = SEARCH[-1]
 
 
