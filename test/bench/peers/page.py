@@ -17,11 +17,12 @@ SIDES = REDIS_ALONE, VALKEY, VALKEY_ALONE, ETCD = 'Redis alone', 'Valkey + 2 rep
 SIDE_EVERY = 4  # the SIDES take part in only one of this many rounds
 POLLS_US = (0, 50, 150)
 LARGE_VALUE_BYTES = 100
+RATE_HEADING, P99_HEADING = 'Requests per second', 'p99 latency in ms'
 # The columns of the first table, each with its part and the server to compare with. The plot has the first five.
-COLUMNS = {'loopback': ('fast', REDIS), f'nodes {DELAY_MS} ms apart': ('far', REDIS),
-           'three zones': ('zones', REDIS), 'three zones, WAITAOF': ('zones', REDIS_WAITING),
-           '10 M keys, in a snapshot': ('snapshots', REDIS), 'ten million keys': ('large', REDIS),
-           'slow disk': ('slow', REDIS)}
+COLUMNS = {'Loopback': ('fast', REDIS), f'Nodes {DELAY_MS} ms apart': ('far', REDIS),
+           'Three zones': ('zones', REDIS), 'Three zones, WAITAOF': ('zones', REDIS_WAITING),
+           '10M keys, in a snapshot': ('snapshots', REDIS), '10M keys': ('large', REDIS),
+           'Slow disk': ('slow', REDIS)}
 PLOTTED = dict(list(COLUMNS.items())[:5])
 
 # table[row][server][round] is a turn. in_snapshots is a second part with the same servers.
@@ -80,12 +81,12 @@ def by_server(part, corner, names, figure):
 
 
 def disk_tables(part):
-    return [by_server(part, 'requests per second', (OURS, REDIS, *SIDES), rate),
-            by_server(part, '99 % of the replies within, ms', (OURS, REDIS, *SIDES), p99)]
+    return [by_server(part, RATE_HEADING, (OURS, REDIS, *SIDES), rate),
+            by_server(part, P99_HEADING, (OURS, REDIS, *SIDES), p99)]
 
 
 def pair_table(part):
-    return table(['', 'per second: mailraft', REDIS, '99 % within, ms: mailraft', REDIS],
+    return table(['Load', f'{RATE_HEADING}: {OURS}', REDIS, f'{P99_HEADING}: {OURS}', REDIS],
                  ([row, rate(turns, OURS), rate(turns, REDIS), p99(turns, OURS), p99(turns, REDIS)]
                   for row, turns in part.table.items()))
 
@@ -102,79 +103,81 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
     fast, slow, far, large, polling = (parts[name] for name in ('fast', 'slow', 'far', 'large', 'polling'))
     pollers = (*map(polling_name, POLLS_US), REDIS)
     blocks = [
-        '# Beside Redis, Valkey and etcd',
-        '`make bench PEERS=1` writes this page and its plot. Do not edit them. [The first page](README.md) leads to '
-        'the other figures.',
+        '# Comparison with Redis, Valkey and etcd',
         quick and '**This was a quick run, with short turns and few keys. Its figures are not exact.**',
-        'A Redis that must keep its data runs as a primary with two replicas, and all three sync each write. So that '
-        'is the peer to compare with. A standalone Redis does a third of the work, and shows the limit. If a ratio is '
-        'above 1, mailraft is faster. Half of the rounds had a ratio within the range beside it.',
-        '![The ratios of the next table](peers.svg)',
-        table([f'requests per second: mailraft / {REDIS}', *COLUMNS],
+        "The plot and the first table show mailraft's throughput divided by that of a Redis primary with two replicas, "
+        'where all three sync every write. mailraft is faster where the ratio is above 1. Half of the rounds had a '
+        'ratio within the range in parentheses. A standalone Redis, which does a third of the work, is listed '
+        '[further down](#loopback) as an upper bound.',
+        '![The ratios in the next table](peers.svg)',
+        table([f'Throughput: mailraft / {REDIS}', *COLUMNS],
               ([row, *(ratio_and_range(parts[part].table.get(row), name) for part, name in COLUMNS.values())]
                for row in fast.table)),
         '## Method',
-        f'All servers and their clients share {machine}. The others are '
+        '`make bench PEERS=1` generates this page and its plot, so do not edit them. See the [index](README.md) for '
+        'the other benchmarks.',
+        f'All servers and their clients share {machine}. The other servers are '
         + ', '.join(f'{name} {version}' for name, version in versions.items() if version) + '.'
         + (f' Not installed, and so not measured: {", ".join(missing)}.' if missing else ''),
-        '- **mailraft** has three nodes with the default settings. It answers a write when a majority has it on disk. '
-        'A read sees every write that was acknowledged before it began. For the row "by lease", the nodes have '
-        '`"reads": "lease"`.\n'
-        '- **Redis** and **Valkey** have `appendfsync always`, and rewrite their append-only file as by default. They '
+        '- **mailraft** has three nodes with the default settings. It acknowledges a write when a majority has it on '
+        'disk, and a read sees every write that was acknowledged before the read began. In the rows marked "by lease", '
+        'the nodes have `"reads": "lease"`.\n'
+        '- **Redis** and **Valkey** have `appendfsync always` and the default rewrites of the append-only file, and '
         'save no other snapshots. The primary does not wait for its replicas, so a failover can lose writes.\n'
-        '- **etcd** has three nodes with the default settings, and promises the same as mailraft.',
-        f'There are {fast.keys:,} keys of 16 bytes, and values have {VALUE_BYTES}. Clients are connected to the leader '
-        'or primary. They wait for each reply, unless they send 16 requests at once. `redis-benchmark` plays them. For '
-        'etcd, `h2load` sends what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add '
-        'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed. '
-        'Of ten calls through ioredis, eight are a `GET`, one is a `MULTI` with two writes, and one is a script.',
-        'The servers take short turns in rotating order. A turn begins when the replicas, snapshots and rewrites of '
-        'the one before have come to rest. With 100,000 keys, a turn of `SET` with 16 at once is long enough to '
-        'include snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a '
-        'round. '
-        f'So a ratio may differ from the quotient of two rates. Rounds for each disk: {fast.rounds}. Valkey, etcd and '
-        f'the standalone Redis take part in {math.ceil(fast.rounds / SIDE_EVERY)}. An empty field was not measured.'
-        + (f' Turns that were repeated because a request had failed: {repeated}.' if repeated else ''),
+        '- **etcd** has three nodes with the default settings, and gives the same guarantees as mailraft.',
+        f'The dataset has {fast.keys:,} keys of 16 bytes with values of {VALUE_BYTES} bytes. Unless stated otherwise, '
+        '`redis-benchmark` generates the load, and its clients connect to the leader or primary. They wait for each '
+        'reply, except in the rows marked "16 at once", which use pipelines of 16 requests. For etcd, `h2load` sends '
+        'what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add jobs, and 2 workers with '
+        'a concurrency of 20 each. A job is timed from when it is added until it is completed. The calls through '
+        'ioredis are 80% `GET`, 10% `MULTI` with two writes, and 10% scripts.',
+        'In each round, every server gets one short turn, and the order rotates. A turn begins only after the previous '
+        "turn's replication, snapshots and rewrites have finished. With 100,000 keys, a turn of pipelined `SET`s is "
+        'long enough to include snapshots and rewrites. Each figure is the median of the rounds. Ratios are computed '
+        'within each round, so they may differ from the quotient of two rates. An empty cell was not measured.'
+        + (f' Turns that were repeated because a request failed: {repeated}.' if repeated else ''),
         '## Loopback',
+        f'Rounds: {fast.rounds}, of which Valkey, etcd and the standalone Redis take part in '
+        f'{math.ceil(fast.rounds / SIDE_EVERY)}.',
         *disk_tables(fast),
         '## Slow disk',
-        'A preloaded library adds 1 ms to each `fsync` and `fdatasync` of every server. Reads are missing, because '
-        'they do not wait for the disk.',
+        'A preloaded library adds 1 ms to each `fsync` and `fdatasync` of every server. Reads are omitted, because '
+        f'they do not wait for the disk. Rounds: {slow.rounds}.',
         pair_table(slow),
         '## A network between the nodes',
-        f'`mailraft-relay` delays all traffic between the nodes by {DELAY_MS} ms in each direction, also that between '
-        f'Redis and its replicas. With its own work, it adds a measured **{relay_ms:.2f} ms** to an idle round trip. '
-        'The relay shares the same cores. Clients are not delayed, and the disk is fast. '
-        'mailraft waits for a round trip in each write, and in each read without a lease. Redis never waits for one. '
+        f'`mailraft-relay` delays all traffic between the nodes, and between Redis and its replicas, by {DELAY_MS} ms '
+        f'in each direction. Including its own overhead, it adds a measured **{relay_ms:.2f} ms** to an idle round '
+        'trip. The relay shares the same cores. Clients are not delayed, and the disk is fast. mailraft waits for a '
+        'round trip in every write and in every read without a lease, whereas Redis never does. '
         f'Rounds: {far.rounds}.',
         pair_table(far),
         '## Three zones',
-        'The network is the same, but each zone has a third of the clients, and each client sends an equal share of '
-        'the requests. The rate is that of the first 95 %, so the slower zones decide. '
-        'Our clients use the node of their zone. Those of Redis use its '
-        'primary, two thirds of them through the relay, whose work then counts against Redis. In the last column, they '
-        'add `WAITAOF 1 1 0` to the writes that they send at once. That is the nearest promise to ours, though a '
-        'failover may still lose such a write. `zone_load.c` plays the clients, except for BullMQ, which has one '
-        f'worker in each zone and sends no `WAITAOF`. Rounds: {zones.rounds}.',
-        by_server(zones, 'requests per second', (OURS, REDIS, REDIS_WAITING), rate),
-        by_server(zones, '99 % of the replies within, ms', (OURS, REDIS, REDIS_WAITING), p99),
+        'The network delay is the same, but each zone has a third of the clients, and each client sends an equal share '
+        'of the requests. The rate covers the first 95% of the requests, so the slower zones determine it. '
+        "mailraft's clients connect to the node in their own zone. Redis's clients connect to the primary, two thirds "
+        "of them through the relay, so the relay's CPU time counts against Redis. In the last column, they add "
+        "`WAITAOF 1 1 0` to each write or pipeline of writes. That is the closest that Redis comes to mailraft's "
+        'guarantee, although a failover may still lose such a write. `zone_load.c` generates the load, except for '
+        f'BullMQ, which has one worker in each zone and sends no `WAITAOF`. Rounds: {zones.rounds}.',
+        by_server(zones, RATE_HEADING, (OURS, REDIS, REDIS_WAITING), rate),
+        by_server(zones, P99_HEADING, (OURS, REDIS, REDIS_WAITING), p99),
         '## Ten million keys',
-        f'The servers have {large.keys:,} keys with values of {LARGE_VALUE_BYTES} bytes, on loopback. At this size, '
-        'few turns meet a snapshot or a rewrite. [Another page](keys.md) has a load that is long enough for those. '
-        f'Rounds: {large.rounds}.',
+        f'The servers run on loopback, and hold {large.keys:,} keys with values of {LARGE_VALUE_BYTES} bytes. At this '
+        'size, few turns overlap a snapshot or a rewrite. [A separate benchmark](keys.md) runs long enough to include '
+        f'them. Rounds: {large.rounds}.',
         pair_table(large),
         'In the next table, and in the plot, all three nodes are writing a snapshot or a rewrite when a turn begins. '
         f'Rounds: {parts["snapshots"].rounds}.',
         pair_table(parts['snapshots']),
         '## Other commands and nodes',
-        'These run on loopback. Redis gets all writes at its primary, and its replicas may answer with stale data. '
-        f'Rounds: {parts["others"].rounds}.',
+        'These loads run on loopback. Redis receives all writes on its primary, and its replicas may return stale '
+        f'data. Rounds: {parts["others"].rounds}.',
         pair_table(parts['others']),
         '## Polling',
-        'The setting `busy_poll_us` says how long a thread of mailraft stays awake while it waits. Polling costs '
-        f'processor time, and saves the time to wake the thread. The disk is fast. Rounds: {polling.rounds}.',
-        by_server(polling, 'requests per second', pollers, rate),
-        by_server(polling, 'processor seconds for 100,000 requests, all nodes', pollers, cpu)]
+        '`busy_poll_us` sets how long a mailraft thread polls before it sleeps. Polling uses CPU time, but avoids the '
+        f'latency of waking the thread. The disk is fast. Rounds: {polling.rounds}.',
+        by_server(polling, RATE_HEADING, pollers, rate),
+        by_server(polling, 'CPU seconds per 100,000 requests, all nodes', pollers, cpu)]
     return '\n\n'.join(wrap(block) for block in blocks if block) + '\n'
 
 
@@ -184,7 +187,7 @@ def plot(parts, version, quick):
     """Returns SVG. It has its own background, so that it can be read on light and dark pages."""
     left, panel, top, row_height = 260, 180, 56, 22
     rows = list(parts['fast'].table)
-    ratios = {heading: {row: quartiles(turns, name)[1] for row, turns in parts[part].table.items()}
+    ratios = {heading: {row: quartiles(turns, name)[1] for row, turns in parts[part].table.items() if name in turns}
               for heading, (part, name) in PLOTTED.items()}
     unit = (panel - 60) / max(1, *(value for each in ratios.values() for value in each.values()))
     bottom = top + row_height * len(rows)
