@@ -13,7 +13,7 @@ from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFT, MAILRAFTD, SOURCE, client, main
-from lib.manual import block, shows
+from lib.manual import block, quoted, shows
 from lib.nodes import configure, error_of, leader, member, run_nodes
 from lib.tool import config, init, run_nodes as run_made, tool
 from processes import WAIT_S, kill, nodes, spawn, wait_for
@@ -66,7 +66,7 @@ def the_readme_starts_three_nodes_and_follows_their_logs():
     shutil.copytree(SOURCE / "conf", "conf")
     Path("bin").mkdir()
     Path("bin/mailraftd").symlink_to(MAILRAFTD)
-    shell = spawn("bash", "-c", block(README, "bin/mailraftd") + block(README, "kill ") + "wait", log="screen")
+    shell = spawn("bash", "-c", block(README, "bin/mailraftd") + quoted(README, "kill %") + "; wait", log="screen")
     for id in 1, 2, 3:
         await_on_screen(f"node={id} .*(Leader!|Following leader)")
     wait_for("a write", lambda: client(6401).set("color", "blue"))
