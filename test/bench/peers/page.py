@@ -108,7 +108,7 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         "The plot and the first table show mailraft's throughput divided by that of a Redis primary with two replicas, "
         'where all three sync every write. mailraft is faster where the ratio is above 1. Half of the rounds had a '
         'ratio within the range in parentheses. A standalone Redis, which does a third of the work, is listed '
-        '[further down](#loopback) as an upper bound.',
+        '[further down](#loopback) as an upper bound for writes.',
         '![The ratios in the next table](peers.svg)',
         table([f'Throughput: mailraft / {REDIS}', *COLUMNS],
               ([row, *(ratio_and_range(parts[part].table.get(row), name) for part, name in COLUMNS.values())]
@@ -130,8 +130,8 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'reply, except in the rows marked "16 at once", which use pipelines of 16 requests. For etcd, `h2load` sends '
         'what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add jobs, and 2 workers with '
         'a concurrency of 20 each. A job is timed from when it is added until it is completed. The calls through '
-        'ioredis are 80% `GET`, 10% `MULTI` with two writes, and 10% scripts.',
-        'In each round, every server gets one short turn, and the order rotates. A turn begins only after the previous '
+        'ioredis use 10,000 keys, and are 80% `GET`, 10% `MULTI` with two writes, and 10% scripts.',
+        'The servers take short turns, in an order that rotates with each round. A turn begins only after the previous '
         "turn's replication, snapshots and rewrites have finished. With 100,000 keys, a turn of pipelined `SET`s is "
         'long enough to include snapshots and rewrites. Each figure is the median of the rounds. Ratios are computed '
         'within each round, so they may differ from the quotient of two rates. An empty cell was not measured.'
@@ -166,11 +166,12 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'size, few turns overlap a snapshot or a rewrite. [A separate benchmark](keys.md) runs long enough to include '
         f'them. Rounds: {large.rounds}.',
         pair_table(large),
-        'In the next table, and in the plot, all three nodes are writing a snapshot or a rewrite when a turn begins. '
+        'In the next table, and in the plot, all three nodes are writing a snapshot or a rewrite when a turn begins. A '
+        'snapshot outlasts several turns, so each server runs all loads before the other one does. '
         f'Rounds: {parts["snapshots"].rounds}.',
         pair_table(parts['snapshots']),
         '## Other commands and nodes',
-        'These loads run on loopback. Redis receives all writes on its primary, and its replicas may return stale '
+        'These loads run on loopback. Redis gets all writes on its primary, and its replicas may return stale '
         f'data. Rounds: {parts["others"].rounds}.',
         pair_table(parts['others']),
         '## Polling',
