@@ -10,7 +10,7 @@
 # Every target accepts CC=clang-22, SANITIZE=thread or SANITIZE=address,undefined, WERROR=1, and V=1, which shows the
 # commands. All products are in .build/<compiler>-<variant>/. Only those of the plain variant are copied to bin/.
 
-VERSION := 1.4.0
+VERSION := 1.5.0
 PREFIX  ?= /usr/local
 LIBDIR  ?= $(PREFIX)/lib
 CC      := $(if $(filter default,$(origin CC)),gcc,$(CC))

@@ -22,8 +22,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.4.0
-    helm.sh/chart: mailraft-1.4.0
+    app.kubernetes.io/version: 1.5.0
+    helm.sh/chart: mailraft-1.5.0
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: mailraft}}
@@ -38,8 +38,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.4.0
-    helm.sh/chart: mailraft-1.4.0
+    app.kubernetes.io/version: 1.5.0
+    helm.sh/chart: mailraft-1.5.0
 data:
   # An extra argument for mailraftd, or "--" for none. Unlike a change to `args`, a change here does not restart pods.
   option: "--"
@@ -100,8 +100,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.4.0
-    helm.sh/chart: mailraft-1.4.0
+    app.kubernetes.io/version: 1.5.0
+    helm.sh/chart: mailraft-1.5.0
 spec:
   type: ClusterIP
   selector: {app: mailraft}
@@ -118,8 +118,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.4.0
-    helm.sh/chart: mailraft-1.4.0
+    app.kubernetes.io/version: 1.5.0
+    helm.sh/chart: mailraft-1.5.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # the nodes must find each other before any of them is ready
@@ -141,8 +141,8 @@ metadata:
     app.kubernetes.io/instance: mailraft
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: mailraft
-    app.kubernetes.io/version: 1.4.0
-    helm.sh/chart: mailraft-1.4.0
+    app.kubernetes.io/version: 1.5.0
+    helm.sh/chart: mailraft-1.5.0
   annotations:
     checksum/pod: c464ced641e14b8d
 spec:

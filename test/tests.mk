@@ -42,8 +42,8 @@ CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c))
 OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
 CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
 # The commits that were released, oldest first. Tests run their real programs.
-RELEASES       := cadd401 413732bc
-LAST_RELEASE_TESTS := @(release|examples|small_cluster|configs|access)/v1_3_*
+RELEASES       := cadd401 98b29ba7
+LAST_RELEASE_TESTS := @(release|examples|small_cluster|configs)/v1_4_*
 release_program = .build/releases/$(1)/mailraftd
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
 CHECK_O  := $(call objects,test/marks.c $(if $(SANITIZE),test/check.c,test/criterion_hooks.c))

@@ -1,12 +1,11 @@
 """access.py TEST - denied access stays denied, with real nodes. It is run as lone.py is."""
 import hashlib
 import json
-import os
 import signal
 import socket
 from pathlib import Path
 
-from lib.daemon import MAILRAFTD, SOURCE, client, error_of, fails, main, port_of, run, start, stop
+from lib.daemon import MAILRAFTD, client, error_of, fails, main, port_of, run, start, stop
 from lib.nodes import configure, member, run_nodes
 from lib.tool import tool
 from processes import WAIT_S, kill, launch, nodes, wait_for
@@ -230,32 +229,6 @@ def a_single_node_draws_a_secret_until_it_gets_one_and_grows():
     assert run("--force-new-cluster", "--yes", "1.json").returncode == 0
     start_node(1)
     await_service(1)
-
-
-def v1_3_gets_a_secret_by_the_printed_steps_and_is_named_by_client_kill():
-    configure_without_secret(3, election_timeout_ms={"min": 1000, "max": 2000})
-    for id in 1, 2, 3:
-        start_node(id, SOURCE / os.environ["MAILRAFTD_413732bc"])
-    await_service(1, 2, 3)
-    kill(1)
-    assert_rejected(1)
-    add_secret(1, 2, 3)
-    reload(2)
-    reload(3)
-    start_node(1)
-    await_service(1, 2, 3)
-
-    operator, workers = member(1, password=OLD), [member(id, password=OLD, client_name="worker") for id in nodes]
-    assert all(worker.ping() for worker in workers)
-    wait_for("all workers", lambda: [each["name"] for each in operator.client_list()].count("worker") == 3)
-    assert workers[0].config_set("list-all-clients", "yes")
-    wait_for("all workers", lambda: [each["name"] for each in workers[0].client_list()].count("worker") == 3)
-    assert "node 2 runs 1.3 or earlier and node 3 runs 1.3" in error_of(operator, "CLIENT", "KILL", "TYPE", "pubsub")
-    for id in 2, 3:
-        kill(id)
-        start_node(id)
-        await_service(1, 2, 3)
-    wait_for("a complete kill", lambda: operator.client_kill_filter(_type="pubsub") == 0)
 
 
 # ---- CLIENT ----

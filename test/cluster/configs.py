@@ -15,11 +15,10 @@ JSON_VALUES = [-1, 0, 1, 8, 5000, 70000, 1 << 21, 1 << 41, True, None, "", "64mb
                "1=1mb:allkeys-lru", "KEA", "a\tb", "keys flushall", "127.0.0.1:9000", [], {"env": "HOME"}]
 REDIS_VALUES = ["", "-1", "0", "1", "5000", "10001", "2147483648", "64mb", "yes", "NO", "local", "Allkeys-LRU", "1=1mb",
                 "KEA", "warning", "x y", "a\tb"]
-NEW_SETTINGS = {"anonymous_sentinel", "ephemeral", "history-ms"}
 
 
 def last_release():
-    return str(SOURCE / os.environ["MAILRAFTD_413732bc"])
+    return str(SOURCE / os.environ["MAILRAFTD_98b29ba7"])
 
 
 def log():
@@ -32,7 +31,7 @@ def outcome(program, *arguments):
     """Returns the exit status, the config without its peer port, and the setting that each error or warning names."""
     done = subprocess.run([program, "--print-config", *arguments], capture_output=True, text=True, timeout=WAIT_S)
     named = [re.match(r"mailraftd: (?:warning: )?(?:(?:node\.json|redis\.conf(?::\d+)?): )?([^\s:]*)", line)[1]
-             for line in done.stderr.splitlines() if "warning: add cluster.secret" not in line]  # only 1.3 needs that
+             for line in done.stderr.splitlines()]
     return done.returncode, json.loads(re.sub(r'"peer": "127.0.0.1:\d+"', '"peer": ""', done.stdout) or "0"), named
 
 
@@ -47,9 +46,9 @@ def names_in(page, heading):
     return re.findall(r"`([\w.-]+)[` ]", " ".join(rows))
 
 
-def v1_3_makes_the_same_of_json_configs():
+def v1_4_makes_the_same_of_json_configs():
     accepted = 0
-    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - NEW_SETTINGS - {"feature_level_max"}:
+    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"}:
         for value in JSON_VALUES:
             settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
             outer, _, inner = path.partition(".")
@@ -59,10 +58,10 @@ def v1_3_makes_the_same_of_json_configs():
     assert accepted > 200, accepted
 
 
-def v1_3_makes_the_same_of_directives():
+def v1_4_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     accepted = 0
-    for name in set(names) - NEW_SETTINGS - {"list-all-clients", "feature-level-max"}:  # a default and a range differ
+    for name in set(names):
         for value in REDIS_VALUES:
             Path("redis.conf").write_text(f"{name} {value or repr('')}\n")
             accepted += assert_alike("redis.conf")
@@ -75,13 +74,12 @@ def start_release(*arguments, program=None):
     return node
 
 
-def v1_3_answers_config_alike():
+def v1_4_answers_config_alike():
     # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
     shortest = "client-timeout-ms", "1"
 
     def settings_of(user):
-        repeated = "loglevel", "save", "appendonly", "appendfsync"  # these now read back as they were set
-        return [pair for pair in user.config_get("*").items() if pair[0] not in repeated]
+        return list(user.config_get("*").items())
 
     def answers(node):
         user = client()
@@ -100,7 +98,6 @@ def v1_3_answers_config_alike():
         return result
 
     flags = "--maxmemory", "100mb", "--notify-keyspace-events", "KEA", "--cache-databases", "1=2mb", "--timeout", "300"
-    flags += "--list-all-clients", "no", "--script-errors", "keep", "--redeliver-pops", "jobs"  # their defaults differ
     for old, new in zip(answers(start_release(*flags)), answers(start_alone(*flags)), strict=True):
         assert old == new, (old, new)
 
@@ -115,22 +112,6 @@ def config_get_repeats_what_config_set_has_named_as_redis_does():
         assert user.config_get(name) == {name: value}
     limit = user.info("memory")["maxmemory"]
     assert user.config_get("maxmemory") == {"maxmemory": str(limit)}
-
-
-def v1_3_has_saved_settings_that_keep_their_origin():
-    caches = "--cache-databases", "1=2mb"
-    node = start_release("--maxmemory", "100mb", "--redeliver-pops", "jobs", "--script-errors", "keep", *caches)
-    wait_for("the config", lambda: client().config_get("script-errors") == {"script-errors": "keep"})
-    client().execute_command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "script-errors", "undo")
-    stop(node)
-    node = start("--maxmemory", "100mb")
-    for line in "Kept the caches", "back at its default name=redeliver-pops":
-        wait_for(line, lambda line=line: line in log())
-    assert client().config_get("script-errors", "maxmemory-policy", "cache-databases") == {
-        "script-errors": "undo", "maxmemory-policy": "allkeys-lru", "cache-databases": "1=2097152"}
-    stop(node)
-    start("--maxmemory", "100mb", "--cache-databases", "")
-    assert client().config_get("cache-databases") == {"cache-databases": ""}
 
 
 # ---- Growing ----

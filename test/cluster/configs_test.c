@@ -6,11 +6,10 @@ TestSuite(configs, .timeout = 300);
 
 #define SCRIPTED(...) ISOLATED_TEST(configs, "test/cluster/configs.py", __VA_ARGS__)
 
-SCRIPTED(v1_3_makes_the_same_of_json_configs, NEEDS("the last release"))
-SCRIPTED(v1_3_makes_the_same_of_directives, NEEDS("the last release"))
-SCRIPTED(v1_3_answers_config_alike, NEEDS("the last release"))
+SCRIPTED(v1_4_makes_the_same_of_json_configs, NEEDS("the last release"))
+SCRIPTED(v1_4_makes_the_same_of_directives, NEEDS("the last release"))
+SCRIPTED(v1_4_answers_config_alike, NEEDS("the last release"))
 SCRIPTED(config_get_repeats_what_config_set_has_named_as_redis_does)
-SCRIPTED(v1_3_has_saved_settings_that_keep_their_origin, NEEDS("the last release"))
 SCRIPTED(a_lone_node_grows_with_its_settings, IS_SLOW)
 SCRIPTED(a_restart_in_a_grown_cluster_keeps_the_values_of_config_set, IS_SLOW)
 SCRIPTED(a_json_config_grows_with_its_settings, IS_SLOW)

@@ -263,5 +263,4 @@ Test(disks, a_leader_whose_disk_hangs_is_replaced_and_can_be_stopped)
 #define STALLED(...) ISOLATED_TEST(disks, "test/cluster/stalls.py", __VA_ARGS__)
 
 STALLED(a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_cause, IS_TIMED)
-STALLED(v1_3_takes_over_from_a_stalled_leader, NEEDS("a release"))
 STALLED(while_all_disks_stall_reads_continue_and_writes_wait, IS_TIMED)

@@ -160,8 +160,8 @@ def upgrade_the_counter(released):
     assert_mailraftd_refuses("--force-new-cluster", "--yes")
 
 
-def v1_3_has_built_a_program_that_runs_with_this_library():
-    upgrade_the_counter(library_of("413732bc"))
+def v1_4_has_built_a_program_that_runs_with_this_library():
+    upgrade_the_counter(library_of("98b29ba7"))
 
 
 def go_back_and_restore(released):
@@ -187,8 +187,8 @@ def go_back_and_restore(released):
     stop(1, 2, 3)
 
 
-def v1_3_comes_back_without_a_setting_and_its_backup_is_restored():
-    go_back_and_restore(library_of("413732bc"))
+def v1_4_comes_back_without_a_setting_and_its_backup_is_restored():
+    go_back_and_restore(library_of("98b29ba7"))
 
 
 if __name__ == "__main__":

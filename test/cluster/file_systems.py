@@ -41,7 +41,7 @@ def file_system():
     subprocess.run(f"truncate -s 1G image && {MKFS} image", shell=True, check=True)
     mount()
     configure(1, data_dir="disk/data", max_memory_bytes="256mb", segment_bytes="32mb", max_entry_bytes="10mb",
-              log_keep_bytes=0, election_timeout_ms=None, feature_level_max=9)
+              log_keep_bytes=0, election_timeout_ms=None)
     start()
     yield
     kill(1)
@@ -109,7 +109,7 @@ def power_cuts_lose_no_acknowledged_write():
             subprocess.run(["umount", "disk"], check=True)
             mount()
             Path("log1").unlink()
-            start(SOURCE / os.environ["MAILRAFTD_413732bc"] if cut == POWER_CUTS - 1 else MAILRAFTD)
+            start(SOURCE / os.environ["MAILRAFTD_98b29ba7"] if cut == POWER_CUTS - 1 else MAILRAFTD)
             check(acknowledged)
 
 

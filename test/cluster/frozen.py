@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import examples
-from lib.daemon import MAILRAFTD, SOURCE, client, main, run
+from lib.daemon import MAILRAFTD, SOURCE, client, main, run, start, stop
 from lib.nodes import member, run_nodes
 from lib.tool import tool
 from processes import end, kill, spawn, wait_for
@@ -33,7 +33,7 @@ def await_highest_level(user):
 
 
 def the_clients_that_waited_in_a_crash_take_no_job_and_no_longer_count():
-    for commit in unpacked("waiting", 8):
+    for commit in unpacked("waiting", 9):
         run_nodes(1, 2)
         assert member(1).lrange("list", 0, -1) == ["saved", "logged"] and member(2).get("last") == "acknowledged"
         run_nodes(3)
@@ -49,7 +49,7 @@ def the_clients_that_waited_in_a_crash_take_no_job_and_no_longer_count():
 
 
 def a_corrupt_log_with_packed_frames_is_refused_and_left_as_it_is():
-    for _ in (commit for commit in unpacked("waiting", 8) if commit == "3e199b5"):
+    for _ in (commit for commit in unpacked("waiting", 9) if commit == "3e199b5"):
         path = next(path for path in Path("data1/log").iterdir() if b"logged" in path.read_bytes())
         whole = path.read_bytes()
         path.write_bytes(damaged := whole.replace(b"logged", b"lngged"))
@@ -74,12 +74,25 @@ def assert_goes_on(*arguments, **login):
 
 
 def standalone_nodes_open_whole_and_do_not_import_their_dump_again():
-    for _ in unpacked("standalone", 6):
+    for _ in unpacked("standalone", 7):
         assert_goes_on()
 
 
+def saved_settings_keep_their_origin():
+    for _ in unpacked("settings", 2):
+        node = start("--maxmemory", "100mb")
+        for line in "Kept the caches", "back at its default name=redeliver-pops":
+            wait_for(line, lambda line=line: line in Path("out").read_text())
+        assert client().config_get("script-errors", "maxmemory-policy", "cache-databases") == {
+            "script-errors": "undo", "maxmemory-policy": "allkeys-lru", "cache-databases": "1=2097152"}
+        stop(node)
+        node = start("--maxmemory", "100mb", "--cache-databases", "")
+        assert client().config_get("cache-databases") == {"cache-databases": ""}
+        stop(node)
+
+
 def the_directories_of_init_run_and_grow():
-    for _ in unpacked("init", 6):
+    for _ in unpacked("init", 7):
         tool("init", "--renew", "--dir", ".")  # the archived certificates may have expired
         assert_goes_on("node1/mailraft.json", ssl=True, ssl_ca_certs="client/ca.crt",
                        password=Path("client/password").read_text().strip())
@@ -90,7 +103,7 @@ def the_directories_of_init_run_and_grow():
 def the_data_and_the_backups_of_the_library_open_whole():
     subprocess.run(["cc", "-o", "kv", SOURCE / "src/library/examples/kv.c", f"-I{examples.PREFIX}/include",
                     examples.PREFIX / "lib/libmailraft.so"], check=True)
-    for _ in unpacked("library", 5):
+    for _ in unpacked("library", 6):
         shutil.copy("../../kv", ".")
         examples.assert_mailraftd_refuses()
         examples.start("./kv", 1, 2, 3)

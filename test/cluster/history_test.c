@@ -36,7 +36,7 @@ Test(history, holds_every_moment_while_its_files_are_repacked)
     repack_and_read("MAILRAFTD", FEATURE_HIGHEST);
 }
 
-Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_3, NEEDS("a release"))
+Test(history, holds_every_moment_while_its_files_are_repacked_also_for_v1_4, NEEDS("a release"))
 {
-    repack_and_read("MAILRAFTD_413732bc", 10);
+    repack_and_read("MAILRAFTD_98b29ba7", 11);
 }

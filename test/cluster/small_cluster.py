@@ -18,7 +18,7 @@ from lib.tool import config, init, run_nodes, tool
 from processes import end, nodes, wait_for
 
 MEMORY = 128 * MIB
-LAST_RELEASE = SOURCE / os.environ["MAILRAFTD_413732bc"]
+LAST_RELEASE = SOURCE / os.environ["MAILRAFTD_98b29ba7"]
 FILL = "for i = ARGV[1], ARGV[1] + 49 do redis.call('SETRANGE', i, 4199, 'v') end"
 serials = itertools.count(step=50)
 
@@ -113,13 +113,13 @@ def run_recipes(disk_bytes, is_full, write, **settings):
     return before, after
 
 
-def v1_3_and_the_recipes_with_three_quarters_of_the_data():
+def v1_4_and_the_recipes_with_three_quarters_of_the_data():
     before, after = run_recipes(256 * MIB, lambda info: info["used_memory"] >= 24 * MIB,
                                 lambda user: user.mset(dict.fromkeys(range(50), "w" * 4200)), max_memory_bytes="32mb")
     assert after == before
 
 
-def v1_3_and_the_recipes_with_a_full_cache():
+def v1_4_and_the_recipes_with_a_full_cache():
     before, after = run_recipes(3 * 96 * MIB + 400_000_000, lambda info: info["evicted_keys"] > 0,
                                 lambda user: user.eval(FILL, 0, next(serials)),
                                 max_memory_bytes="96mb", max_memory_policy="allkeys-lru")

@@ -11,11 +11,11 @@ from processes import launch, nodes, wait_for
 EXPLANATION = "gave up leadership because its disk stalled"
 
 
-def start(*programs):
-    """Starts a node with each program, and lets node 1 lead."""
-    configure(len(programs), disk_stall_ms=1000, refuse_without_leader=True)
-    for id, program in enumerate(programs, 1):
-        launch(id, program, f"{id}.json", env=os.environ | {
+def start():
+    """Starts three nodes, and lets node 1 lead."""
+    configure(3, disk_stall_ms=1000, refuse_without_leader=True)
+    for id in 1, 2, 3:
+        launch(id, MAILRAFTD, f"{id}.json", env=os.environ | {
             "LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "stall",
             "PRELOAD_ARMED": str(Path(f"stall{id}").absolute()), "ASAN_OPTIONS": "verify_asan_link_order=0"})
     wait_for("the cluster", lambda: all(member(id).set("color", "blue") for id in nodes))
@@ -40,7 +40,7 @@ def stall_the_leader():
 
 
 def a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_cause():
-    start(MAILRAFTD, MAILRAFTD, MAILRAFTD)
+    start()
     wait_for("a good status", lambda: "All is well" in str(status()))
     planned = [changes(id, "handover") for id in nodes]
     stall_the_leader()
@@ -52,14 +52,8 @@ def a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_caus
     assert [changes(id, "handover") for id in nodes] == planned and EXPLANATION not in str(status())
 
 
-def v1_3_takes_over_from_a_stalled_leader():
-    released = SOURCE / os.environ["MAILRAFTD_413732bc"]
-    start(MAILRAFTD, released, released)
-    stall_the_leader()
-
-
 def while_all_disks_stall_reads_continue_and_writes_wait():
-    start(MAILRAFTD, MAILRAFTD, MAILRAFTD)
+    start()
     readers = [member(id, single_connection_client=True) for id in nodes]
     term = readers[0].info("raft")["raft_term"]
     for id in nodes:

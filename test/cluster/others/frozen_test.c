@@ -9,5 +9,6 @@ TestSuite(frozen, NEEDS("namespaces"), .timeout = 300);
 SCRIPTED(the_clients_that_waited_in_a_crash_take_no_job_and_no_longer_count)
 SCRIPTED(a_corrupt_log_with_packed_frames_is_refused_and_left_as_it_is)
 SCRIPTED(standalone_nodes_open_whole_and_do_not_import_their_dump_again)
+SCRIPTED(saved_settings_keep_their_origin)
 SCRIPTED(the_directories_of_init_run_and_grow)
 SCRIPTED(the_data_and_the_backups_of_the_library_open_whole)

@@ -97,6 +97,16 @@ static const struct archive OF_413732BC = {
     .last_logged = "2027-01-05T10:56:37.921708Z index=746 wrote db=0",
 };
 
+/* This one also has saved settings with their origin, and the results of level 11. */
+static const struct archive OF_98B29BA7 = {
+    .path = "test/cluster/releases/98b29ba7.tar.gz",
+    .level = FEATURE_SETTINGS,
+    .rows = 86,
+    .voters = {1, 2, 3},
+    .first_logged = "2027-01-08T21:36:32.270451Z index=364 wrote db=0",
+    .last_logged = "2027-01-08T21:36:35.055302Z index=757 wrote db=0",
+};
+
 static const struct archive *archive; /* the one that this test has unpacked */
 
 /* ---- Nodes ---- */
@@ -428,6 +438,15 @@ Test(release_data, the_history_of_413732bc_reaches_back_behind_its_snapshot)
     cluster_free(cluster);
 }
 
+Test(release_data, the_history_of_98b29ba7_reaches_back_behind_its_snapshot)
+{
+    struct cluster *cluster = unpack(&OF_98B29BA7);
+    for (int id = 1; id <= VOTER_COUNT; id++)
+        check_change(cluster, id, "s:expired", "2027-01-08T21:36:29.596640Z index=10 expired db=0");
+    check_going_back(cluster, "363", 38, "32");
+    cluster_free(cluster);
+}
+
 /* In the end, a new snapshot has moved the release's own snapshot and log into the history. */
 Test(release_data, of_c5c7137e_is_whole_with_users_and_history_at_the_highest_level_and_after_restarts)
 {
@@ -485,6 +504,14 @@ Test(release_data, of_413732bc_is_whole_with_its_cache_at_the_highest_level_and_
     cluster_free(cluster);
 }
 
+Test(release_data, of_98b29ba7_is_whole_with_its_cache_at_the_highest_level_and_after_restarts)
+{
+    struct cluster *cluster = unpack(&OF_98B29BA7);
+    upgrade(cluster, check_rows_users_and_history);
+    check_going_back(cluster, "757", 76, "64");
+    cluster_free(cluster);
+}
+
 static void check_backup(const struct archive *chosen)
 {
     struct cluster *origin = unpack(chosen), *copy = restore(origin, "backup.snap");
@@ -524,7 +551,12 @@ Test(release_data, a_backup_of_41c6272d_is_restored_whole)
     check_backup(&OF_41C6272D);
 }
 
-Test(release_data, a_backup_of_413732bc_is_restored_whole, IS_QUICK)
+Test(release_data, a_backup_of_413732bc_is_restored_whole)
 {
     check_backup(&OF_413732BC);
+}
+
+Test(release_data, a_backup_of_98b29ba7_is_restored_whole, IS_QUICK)
+{
+    check_backup(&OF_98B29BA7);
 }

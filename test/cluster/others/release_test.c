@@ -28,7 +28,7 @@ struct release {
     int level;
 };
 
-static const struct release V1_3 = {"MAILRAFTD_413732bc", FEATURE_SCRIPT_ERRORS};
+static const struct release V1_4 = {"MAILRAFTD_98b29ba7", FEATURE_SETTINGS};
 
 static const struct release *old; /* the one that this test has started */
 
@@ -200,17 +200,8 @@ static bool node_3_has_highest_format(struct cluster *cluster, void *context)
     return identity_read(path, &identity, &ignored) && identity.format == IDENTITY_FORMAT_HIGHEST;
 }
 
-Test(release, v1_3_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
+static void assert_no_way_back(struct cluster *cluster)
 {
-    struct cluster *cluster = start_old_cluster(&V1_3);
-    struct load *load = start_clients(cluster);
-    for (int id = 1; id <= NODES; id++) {
-        cr_assert_eq(serving_feature_level(cluster, id), old->level);
-        replace(cluster, load, id, NEW);
-    }
-    serving_await_feature_level(cluster, FEATURE_HIGHEST);
-    let_each_lead(cluster);
-    cluster_wait(cluster, "the highest format", node_3_has_highest_format, NULL);
     end_waiting(cluster, 3);
     cluster_stop(cluster, 3);
     cluster->program = old->program;
@@ -219,20 +210,36 @@ Test(release, v1_3_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     cluster_start_node(cluster, 3, NULL);
     cluster_settle(cluster);
     begin_waiting(cluster, 3);
+}
+
+Test(release, v1_4_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
+{
+    struct cluster *cluster = start_old_cluster(&V1_4);
+    struct load *load = start_clients(cluster);
+    for (int id = 1; id <= NODES; id++) {
+        cr_assert_eq(serving_feature_level(cluster, id), old->level);
+        replace(cluster, load, id, NEW);
+    }
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    let_each_lead(cluster);
+    cluster_wait(cluster, "the highest format", node_3_has_highest_format, NULL);
+    if (old->level < FEATURE_HIGHEST)
+        assert_no_way_back(cluster);
     finish(cluster, load, 1);
 }
 
-/* Gives node 2 a config that keeps the cluster at the level of the old release, or takes that setting out again. */
+/* Gives node 2 a config that keeps the cluster at the level of the old release, or takes that setting out again.
+ * While there is no higher level, a downgrade must work without the setting. */
 static void hold_level(struct cluster *cluster, bool holds)
 {
     char settings[sizeof SETTINGS + 32];
     snprintf(settings, sizeof settings, SETTINGS ",\"feature_level_max\":%d", old->level);
-    cluster_write_config_of(cluster, 2, holds ? settings : SETTINGS);
+    cluster_write_config_of(cluster, 2, holds && old->level < FEATURE_HIGHEST ? settings : SETTINGS);
 }
 
-Test(release, v1_3_comes_back_node_by_node_while_one_node_holds_its_level)
+Test(release, v1_4_comes_back_node_by_node_while_the_cluster_has_its_level)
 {
-    struct cluster *cluster = start_old_cluster(&V1_3);
+    struct cluster *cluster = start_old_cluster(&V1_4);
     hold_level(cluster, true);
     struct load *load = start_clients(cluster);
     for (int id = 1; id <= NODES; id++)
@@ -258,14 +265,14 @@ static void make_backups_in_a_row(const struct release *release)
     cluster_free(cluster);
 }
 
-Test(release, v1_3_makes_backups_in_a_row_from_a_node_of_today)
+Test(release, v1_4_makes_backups_in_a_row_from_a_node_of_today)
 {
-    make_backups_in_a_row(&V1_3);
+    make_backups_in_a_row(&V1_4);
 }
 
 /* ---- Folders that the programs have laid out ---- */
 
-static const struct release TODAY = {NEW, FEATURE_HIGHEST}, TODAY_AT_LEVEL_10 = {NEW, FEATURE_SCRIPT_ERRORS};
+static const struct release TODAY = {NEW, FEATURE_HIGHEST}, TODAY_AT_LEVEL_11 = {NEW, FEATURE_SETTINGS};
 
 static void carry_between(const struct release *from, const struct release *to, const char *function)
 {
@@ -278,29 +285,29 @@ static void carry_between(const struct release *from, const struct release *to, 
     free(first);
 }
 
-Test(release, v1_3_opens_the_folder_of_a_lone_node_of_today)
+Test(release, v1_4_opens_the_folder_of_a_lone_node_of_today)
 {
-    carry_between(&TODAY_AT_LEVEL_10, &V1_3, "open_a_lone_node");
+    carry_between(&TODAY_AT_LEVEL_11, &V1_4, "open_a_lone_node");
 }
 
-Test(release, v1_3_has_left_a_lone_node_that_rises_to_the_highest_level)
+Test(release, v1_4_has_left_a_lone_node_that_rises_to_the_highest_level)
 {
-    carry_between(&V1_3, &TODAY, "open_a_lone_node");
+    carry_between(&V1_4, &TODAY, "open_a_lone_node");
 }
 
-Test(release, v1_3_runs_and_grows_the_folders_of_todays_init)
+Test(release, v1_4_runs_and_grows_the_folders_of_todays_init)
 {
-    carry_between(&TODAY_AT_LEVEL_10, &V1_3, "run_and_grow_the_folders_of_init");
+    carry_between(&TODAY_AT_LEVEL_11, &V1_4, "run_and_grow_the_folders_of_init");
 }
 
-Test(release, v1_3_knows_each_setting_that_todays_init_writes)
+Test(release, v1_4_knows_each_setting_that_todays_init_writes)
 {
-    carry_between(&TODAY, &V1_3, "check_the_configs_of_init");
+    carry_between(&TODAY, &V1_4, "check_the_configs_of_init");
 }
 
-Test(release, v1_3_restores_a_backup_of_today)
+Test(release, v1_4_restores_a_backup_of_today)
 {
-    carry_between(&TODAY_AT_LEVEL_10, &V1_3, "restore_a_backup");
+    carry_between(&TODAY_AT_LEVEL_11, &V1_4, "restore_a_backup");
 }
 
 /* ---- Users ---- */
@@ -446,7 +453,7 @@ static void carry_users(const struct release *release)
     cluster_free(cluster);
 }
 
-Test(release, v1_3_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
+Test(release, v1_4_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
 {
-    carry_users(&V1_3);
+    carry_users(&V1_4);
 }

@@ -15,12 +15,11 @@ from lib.nodes import member
 from processes import end, kill, launch, spawn, wait_for
 
 RELEASE = Path(MAILRAFTD).parent
+LEVEL = int(re.search(rf"{RELEASE.name} \| [\d.]+ \| 1 to (\d+)", (SOURCE / "src/contributing.md").read_text())[1])
 
 
 def await_level(user):
-    table = (SOURCE / "src/contributing.md").read_text()
-    level = int(re.search(rf"{RELEASE.name} \| [\d.]+ \| 1 to (\d+)", table)[1])
-    wait_for("the release's level", lambda: user.info("raft")["raft_feature_level"] == level)
+    wait_for("the release's level", lambda: user.info("raft")["raft_feature_level"] == LEVEL)
 
 
 def fill(user):
@@ -70,6 +69,17 @@ def standalone():
     fill_with_user(spawn(MAILRAFTD, log="log"), client())
 
 
+def settings():
+    """Some of the saved settings come from the config, and the others from CONFIG SET."""
+    node = spawn(MAILRAFTD, "--maxmemory", "100mb", "--redeliver-pops", "jobs", "--script-errors", "keep",
+                 "--cache-databases", "1=2mb", log="log")
+    await_level(client())
+    wait_for("the config", lambda: client().config_get("redeliver-pops", "script-errors") == {
+        "redeliver-pops": "jobs", "script-errors": "keep"})
+    client().execute_command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "script-errors", "undo")
+    end(node)
+
+
 def init():
     subprocess.run([MAILRAFT, "init", "127.0.0.1", "--dir", "."], check=True, stdout=subprocess.DEVNULL)
     fill_with_user(spawn(MAILRAFTD, "node1/mailraft.json", log="log"),
@@ -89,7 +99,7 @@ def library():
 
 
 def all_of_a_release():
-    kinds = [waiting, *([standalone, init] if Path(MAILRAFT).exists() else []),
+    kinds = [waiting, *([standalone, init] if Path(MAILRAFT).exists() else []), *([settings] if LEVEL >= 10 else []),
              *([library] if (RELEASE / "library/examples/kv.c").exists() else [])]
     for kind in kinds:
         os.mkdir(kind.__name__)
