@@ -90,6 +90,7 @@ enum letter_kind {
     /* Among the requests that wait in the server. */
     LETTER_CONFIRM, /* does this node still lead, and is this entry committed? [index, proposer] */
     LETTER_FENCE,   /* a REQUEST_FENCE (requests.h) that waits for trials [number, proposer] */
+    LETTER_STALL,   /* the commands behind it came after another stall (raft/machine/trials.h) */
 
     /* To the scribe, in the inner lane. */
     LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */

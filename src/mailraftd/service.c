@@ -119,9 +119,9 @@ static void ask(void *context, struct letter_list *letters)
 
 static bool start_clients(struct service *service, struct log *log, struct mailraft_error *err)
 {
-    const struct connection_calls connection = {connection_send,         connection_admit, connection_push,
-                                                connection_load,         connection_pause, connection_close,
-                                                connection_acknowledged, connection_reset, connection_note_write};
+    const struct connection_calls connection = {
+        connection_send,  connection_admit,        connection_push,  connection_load,       connection_pause,
+        connection_close, connection_acknowledged, connection_reset, connection_note_write, connection_has_hung_up};
     service->settings.sessions.shortcut = node_shortcut(service->node);
     service->sessions = sessions_new(&service->settings.sessions, &connection, service->pile, ask, service, log);
     const struct clients_calls calls = sessions_calls(service->sessions);

@@ -59,6 +59,8 @@ struct clients {
     size_t count_at_pause;       /* how many connections there were when accepting failed */
     bool refuses;                /* the main door takes no connections */
     int64_t listen_us;           /* when to try again, after that door could not listen; 0: it has not failed */
+    uint64_t interruptions;      /* as the sessions last counted them */
+    bool is_delayed[DOOR_COUNT]; /* the door has not been found empty since that count changed */
     bool stopping;
     int steps, idle_steps; /* of the stop so far */
     size_t unsent_bytes;   /* at the end of the last step */
@@ -261,12 +263,13 @@ static bool concerns_one_client(int error)
 static void accept_some(struct clients *clients, const struct door *door)
 {
     bool is_main = door == &clients->doors[DOOR_MAIN], is_operator = door == &clients->doors[DOOR_OPERATOR];
-    if (is_main && clients->refuses)
-        return;
+    bool *is_delayed = &clients->is_delayed[door - clients->doors];
     for (int i = 0; i < ACCEPTS_MAX && clients->accept_us == 0; i++) {
-        struct stream *knocked = door_knocked(door);
-        if (knocked == NULL)
+        struct stream *knocked = is_main && clients->refuses ? NULL : door_knocked(door);
+        if (knocked == NULL) {
+            *is_delayed = false;
             return;
+        }
         struct endpoint peer = {.size = sizeof peer.v6};
         int socket = accept4(stream_fd(knocked), &peer.any, &peer.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (socket < 0 && !concerns_one_client(errno))
@@ -276,7 +279,31 @@ static void accept_some(struct clients *clients, const struct door *door)
             clients->connections.calls.mark_sentinel(session);
         else if (session != NULL && !is_main)
             clients->connections.calls.mark_operator(session);
+        if (session != NULL && *is_delayed)
+            clients->connections.calls.mark_delayed(session);
     }
+}
+
+/* Accepts the clients that have waited through an interruption. This ends only when a door is found empty, and epoll
+ * does not report that. */
+static void accept_delayed(struct clients *clients)
+{
+    const struct clients_calls *calls = &clients->connections.calls;
+    uint64_t interruptions = calls->interruptions != NULL ? calls->interruptions(calls->context) : 0;
+    for (int i = 0; i < DOOR_COUNT; i++) {
+        clients->is_delayed[i] |= interruptions != clients->interruptions && clients->doors[i].count > 0;
+        if (clients->is_delayed[i])
+            accept_some(clients, &clients->doors[i]);
+    }
+    clients->interruptions = interruptions;
+}
+
+static bool accepts_delayed(const struct clients *clients)
+{
+    for (int i = 0; i < DOOR_COUNT; i++)
+        if (clients->is_delayed[i])
+            return clients->accept_us == 0;
+    return false;
 }
 
 /* ---- Waiting ---- */
@@ -344,7 +371,7 @@ static bool linger(struct clients *clients, int64_t now_us)
 static void await_work(struct clients *clients)
 {
     int64_t now_us = clock_now_us(), deadline_us = next_deadline_us(clients);
-    if (connections_busy(&clients->connections) || deadline_us <= now_us) {
+    if (connections_busy(&clients->connections) || accepts_delayed(clients) || deadline_us <= now_us) {
         clients->ready = poll_events(clients, 0);
         return;
     }
@@ -400,6 +427,7 @@ static void run_round(struct clients *clients)
     for (int i = 0; i < LETTERS_MAX && take_letter(clients); i++)
         ;
     follow_refusal(clients); /* before accepting, because a letter may have sent all clients away */
+    accept_delayed(clients);
     for (int i = 0; i < clients->ready; i++)
         handle_event(clients, &clients->events[i]);
     connections_resume(connections);

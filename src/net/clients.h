@@ -90,6 +90,10 @@ struct clients_calls {
     void (*mark_operator)(void *session);       /* follows `opened` for a client of listen_operator or listen_unix */
     void (*mark_sentinel)(void *session);       /* likewise for listen_sentinel */
     int64_t (*stop_deadline_us)(void *context); /* see clients_stop(); NULL: there is none */
+    /* Returns a count. When it changes, `mark_delayed` follows `opened` for the clients that wait to be accepted at
+     * that moment. May be NULL. */
+    uint64_t (*interruptions)(void *context);
+    void (*mark_delayed)(void *session);
 };
 
 struct clients_settings {
@@ -196,6 +200,10 @@ struct connection_load connection_load(const struct connection *connection); /* 
 /* (thread) Returns how many of the given_bytes the client's machine has certainly acknowledged. At the Unix socket, all
  * that were written count. Also works during `closed`. Costs a system call. */
 uint64_t connection_acknowledged(const struct connection *connection);
+
+/* (thread) Returns whether the client has closed its end, even behind requests that have not been read. Must not be
+ * called from within `bytes`. Costs system calls. */
+bool connection_has_hung_up(struct connection *connection);
 
 void connection_pause(struct connection *connection, bool paused); /* (thread) stops reading, or goes on */
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -11,6 +12,8 @@
 
 #define READ_SMALL_BYTES (4 * 1024) /* one read of a stranger, or of a new request while input_bytes_max is exceeded */
 #define TLS_BUFFERED_MAX 256        /* this many clients keep their buffers for TLS while they are idle */
+
+#define READ_AHEAD_BYTES (1024 * 1024) /* how far to look for the end of TLS; more than a socket usually holds */
 
 /* ---- Input that the session cannot use yet ---- */
 
@@ -205,6 +208,37 @@ void reading_read(struct connection *connection)
 bool reading_is_pending(const struct connection *connection)
 {
     return connection->tls != NULL && reading_is_allowed(connection) && tls_has_pending(connection->tls);
+}
+
+/* Returns whether the client has ended TLS. Some clients, such as Python's asyncio, then wait for the same from us
+ * before they close their socket. The requests before that end must be read to find it, and are kept. */
+static bool has_ended_tls(struct connection *connection)
+{
+    while (connection->input_size < READ_AHEAD_BYTES && !is_input_full(connection->set)) {
+        size_t held = connection->input_size, room;
+        uint8_t *bytes = choose_buffer(connection, &room);
+        ssize_t got = receive(connection, bytes + held, room - held);
+        if (got < 0)
+            return connection->broken;
+        connection_mark_resumed(connection);
+        if (got == 0)
+            return true;
+        connection->received_bytes += (size_t)got;
+        keep_input(connection, bytes, held + (size_t)got);
+    }
+    return false;
+}
+
+bool connection_has_hung_up(struct connection *connection)
+{
+    struct pollfd event = {.fd = connection->socket, .events = POLLRDHUP | POLLIN};
+    if (connection->ended || connection->broken)
+        return true;
+    (void)poll(&event, 1, 0);
+    if ((event.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0)
+        return true;
+    return connection->tls != NULL && tls_is_established(connection->tls) && !connection->closing &&
+           (event.revents != 0 || tls_has_pending(connection->tls)) && has_ended_tls(connection);
 }
 
 void connection_pause(struct connection *connection, bool paused)

@@ -30,6 +30,7 @@ static void hear_leader(struct server *server)
         log_info(server->log, "Following leader %d", server->leader_id);
     }
     bool is_heartbeat = server->letter->link.channel == CHANNEL_URGENT;
+    late_forwards_hear_leader(server);
     if (is_heartbeat) {
         lease_promise(server);
         digest_heard(server);

@@ -57,6 +57,7 @@ int64_t housekeeping_before_wait(struct server *server)
         housekeeping_look_at_route(server);
     trials_check(server);
     backlog_report(server);
+    late_forwards_poll(server);
     int64_t heartbeat_us = backpressure_go_on(server);
     int64_t barrier_us = barriers_go_on(server);
 
@@ -69,13 +70,15 @@ int64_t housekeeping_before_wait(struct server *server)
 
     /* 4. Show operators the result. */
     int64_t due_us = clock_earlier(clock_earlier(probe_us, scrub_us), clock_earlier(barrier_us, heartbeat_us));
-    return clock_earlier(due_us, publish_status(server));
+    return clock_earlier(clock_earlier(due_us, interruptions_due_us(server)), publish_status(server));
 }
 
 void housekeeping_after_wait(struct server *server)
 {
     server_watch_machine(server);
     evidence_watch(server);
+    if (interruptions_watch(server) && !server->waiting)
+        housekeeping_look_at_route(server);
     if (server->letter != NULL)
         publish_letter(server);
 }

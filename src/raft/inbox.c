@@ -207,6 +207,8 @@ static void take_request(struct server *server)
                                                                : REQUEST_QUERY;
     if (backpressure_hold(server))
         return;
+    if (kind == REQUEST_COMMAND && interruptions_check_command(server))
+        housekeeping_look_at_route(server);
     if (letter->is_local)
         barriers_take_query(server);
     else if (route_leads_on(server))

@@ -38,7 +38,7 @@ static void check_trials(const struct server *server)
     const struct trials *trials = &server->trials;
     assert(trials->term <= server->current_term);
     assert(trials->tried.first == NULL || trials->term != 0);
-    assert(trials->held.first == NULL || trials->exclusive);
+    assert(trials->held.first == NULL || trials_hold_commands(server));
     if (trials->exclusive && route_may_lead_others(server)) /* otherwise nothing would release the held commands */
         assert(trials->term != 0 || trials->waiting.first != NULL);
 }

@@ -15,6 +15,7 @@
 #include "raft/progress.h"
 #include "raft/quorum.h"
 #include "raft/report/lag.h"
+#include "raft/requests/late_forwards.h"
 #include "raft/vouch.h"
 
 struct server;
@@ -94,6 +95,7 @@ struct peer {
     size_t owed;                /* how many have no answer yet */
     struct letter_list answers; /* they leave with the next dispatch_flush() */
     size_t answers_bytes;
+    struct forward_link forward_link;
 };
 
 /* Notes that a connection has opened or closed: LETTER_CONNECTED, LETTER_DISCONNECTED, LETTER_REACHED or

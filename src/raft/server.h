@@ -79,6 +79,8 @@
 #include "raft/requests/cluster_time.h"
 #include "raft/requests/downtime.h"
 #include "raft/requests/forward.h"
+#include "raft/requests/interruptions.h"
+#include "raft/requests/late_forwards.h"
 #include "raft/requests/lease.h"
 #include "raft/requests/proposals.h"
 #include "raft/requests/reads.h"
@@ -263,6 +265,8 @@ struct server {
     struct replicas replicas;
     struct read_lease lease;
     struct forwarding forwarding;
+    struct late_forwards late_forwards;
+    struct interruptions interruptions;
     struct tags tags;
     struct backlog backlog;
     struct backpressure backpressure;

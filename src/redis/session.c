@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/operating/saving.h"
+#include "redis/queue/abandoned.h"
 #include "redis/queue/doubt.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/acl.h"
@@ -79,6 +80,7 @@ void session_free(struct session *session)
     tree_remove(&session->sessions->forest, &session->sessions->by_id, session->id, text_from(""));
     forest_sweep(&session->sessions->forest, SIZE_MAX);
     stand_in(session, NULL);
+    abandoned_forget(session);
     receipts_end_session(session);
     queue_clear(session);
     precedence_remove_applicant(session);

@@ -12,6 +12,7 @@
 #include "redis/configuring/saved_settings.h"
 #include "redis/configuring/tidier.h"
 #include "redis/operating/client_commands.h"
+#include "redis/queue/abandoned.h"
 #include "redis/queue/idle.h"
 #include "redis/operating/raft_commands.h"
 #include "redis/operating/saving.h"
@@ -117,6 +118,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     TAILQ_INIT(&sessions->unanswered);
     TAILQ_INIT(&sessions->timers);
     STAILQ_INIT(&sessions->free_exchanges);
+    abandoned_init(sessions);
     precedence_init(sessions);
     blocked_init(sessions);
     receipts_init(sessions);
@@ -237,14 +239,14 @@ static void *opened(void *context, struct connection *connection, const char *pe
 static void ended(void *context)
 {
     struct session *session = context;
-    session->has_hung_up = true;
+    abandoned_note_hang_up(session);
     quit(session);
 }
 
 static void hung_up(void *context)
 {
     struct session *session = context;
-    session->has_hung_up = true;
+    abandoned_note_hang_up(session);
     queue_flush(session);
 }
 
@@ -351,6 +353,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
         blocked_leave_route(sessions);
         local_reads_recall(sessions);
     }
+    abandoned_take_status(sessions, status);
     note_route(sessions, status);
     outage_take_status(sessions, status);
     bool removed = status->excluded && !sessions->status.excluded && status->configured.count > 0;
@@ -558,7 +561,7 @@ static int64_t deadline_us(void *context)
     until_us = clock_earlier(clock_earlier(until_us, sessions->announcer.due_us), tracking_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, local_reads_due_us(sessions)), drain_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, receipts_due_us(sessions)), tracking_send_due_us(sessions));
-    until_us = clock_earlier(until_us, idle_due_us(sessions));
+    until_us = clock_earlier(clock_earlier(until_us, idle_due_us(sessions)), abandoned_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -569,6 +572,8 @@ static int64_t deadline_us(void *context)
 static void due(void *context, int64_t now_us)
 {
     struct sessions *sessions = context;
+    if (abandoned_due_us(sessions) <= now_us)
+        abandoned_go_on(sessions, now_us);
     while (time_out_us(sessions) <= now_us)
         outcomes_time_out(TAILQ_FIRST(&sessions->unanswered), now_us);
     queue_wake_timers(sessions, now_us);
@@ -605,6 +610,7 @@ void sessions_end(struct sessions *sessions)
 {
     sessions->stopped = true;
     disconnect_all(sessions, "this node stops");
+    abandoned_log(sessions);
     for (struct letter *letter; (letter = letter_list_take(&sessions->news)) != NULL;)
         letter_free(letter);
     sessions->news_taken = 0;
@@ -645,6 +651,17 @@ static void mark_sentinel(void *context)
     session->is_sentinel = true;
 }
 
+static uint64_t interruptions(void *context)
+{
+    const struct sessions *sessions = context;
+    return sessions->status.interruptions;
+}
+
+static void mark_delayed(void *context)
+{
+    abandoned_check_connection(context);
+}
+
 struct clients_calls sessions_calls(struct sessions *sessions)
 {
     return (struct clients_calls){.context = sessions,
@@ -663,5 +680,7 @@ struct clients_calls sessions_calls(struct sessions *sessions)
                                   .refuses = refuses,
                                   .mark_operator = mark_operator,
                                   .mark_sentinel = mark_sentinel,
+                                  .interruptions = interruptions,
+                                  .mark_delayed = mark_delayed,
                                   .must_log_in = must_log_in};
 }

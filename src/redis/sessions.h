@@ -10,6 +10,7 @@
  *            answer after client_timeout_us, the client gets -CLUSTERDOWN. Queries have no effect, so this is true of
  *            every query. If a command may have been executed, the client gets -UNCERTAIN instead. It gets that earlier
  *            if the server cannot find the outcome in the log (raft/requests/tags.h).
+ * Abandoned: the write of a client that has hung up is not sent after an outage (queue/abandoned.h).
  * Time:      client_timeout_us counts from the request's arrival, or from the last sign of progress if that is later.
  *            Such a sign is a LETTER_FLOWING, or the first new route since something was executed. For a request that
  *            waits for this node's own applier, a LETTER_BUSY or LETTER_APPLYING is one, too.

@@ -528,8 +528,8 @@ static void apply_no_op(void)
 
 static void desk_open(void)
 {
-    static const struct connection_calls CONNECTION = {on_send,  on_admit,        on_push, on_load,      on_pause,
-                                                       on_close, on_acknowledged, NULL,    on_note_write};
+    static const struct connection_calls CONNECTION = {on_send,  on_admit,        on_push, on_load,       on_pause,
+                                                       on_close, on_acknowledged, NULL,    on_note_write, NULL};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .slow_us = SLOW_US_USUAL,

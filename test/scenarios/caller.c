@@ -55,6 +55,11 @@ void caller_close(struct caller *caller)
     free(caller);
 }
 
+void caller_shut(struct caller *caller)
+{
+    cable_leave(caller->cable, false);
+}
+
 /* ---- Commands ---- */
 
 static void say(struct caller *caller, const char *format, va_list values)

@@ -11,6 +11,7 @@ struct caller;
 
 struct caller *caller_open(struct sim *sim, raft_id node);
 void caller_close(struct caller *caller); /* also while it waits for answers; NULL has no effect */
+void caller_shut(struct caller *caller);  /* closes only the sending side, so answers still arrive */
 
 /* Sends a command at once. The words are separated by spaces. */
 __attribute__((format(printf, 2, 3))) void caller_say(struct caller *caller, const char *format, ...);

@@ -44,6 +44,7 @@ struct clients {
     uint64_t numbers; /* connections so far */
     bool stop_asked;
 
+    uint64_t interruptions;             /* as the sessions counted them in the last round */
     bool stopping;                      /* used only by the thread */
     uint64_t noted_arrival;             /* of the newest exchange in the next field */
     raft_index committed[ARRIVALS_MAX]; /* a ring: the last entry that was committed before each exchange came */
@@ -196,6 +197,11 @@ void connection_note_write(struct connection *connection)
     connection->clients->life->machine->ghost.write_replies++;
 }
 
+bool connection_has_hung_up(struct connection *connection)
+{
+    return connection->ended || connection->sending != SENDING;
+}
+
 void connection_pause(struct connection *connection, bool paused)
 {
     connection->paused = paused;
@@ -219,13 +225,15 @@ void connection_reset(struct connection *connection, const char *reason)
 
 /* ---- Rounds ---- */
 
-static void begin_session(struct connection *connection)
+static void begin_session(struct connection *connection, bool is_delayed)
 {
     const struct clients_calls *calls = &connection->clients->calls;
     char peer[40];
 
     snprintf(peer, sizeof peer, "10.0.0.1:%llu", 10000 + (unsigned long long)++connection->clients->numbers);
     connection->session = calls->opened(calls->context, connection, peer, "10.0.0.2:6400");
+    if (is_delayed)
+        calls->mark_delayed(connection->session);
 }
 
 /* Bytes that the session did not use stay, and are used again when more have arrived. */
@@ -286,9 +294,12 @@ static void run_round(struct clients *clients)
     int64_t now_us;
 
     take_letters(clients);
+    bool is_delayed = calls->interruptions(calls->context) != clients->interruptions;
+
+    clients->interruptions = calls->interruptions(calls->context);
     for (struct connection *connection = clients->first; connection != NULL; connection = connection->next) {
         if (connection->session == NULL)
-            begin_session(connection);
+            begin_session(connection, is_delayed);
         drain(connection);
         while (has_input(connection))
             use_input(connection);

@@ -146,6 +146,8 @@ static void proposal_fire(struct event *event)
             cachers_call(swarm->cachers);
         if (swarm->tenants != NULL)
             tenants_call(swarm->tenants);
+        if (swarm->quitter != NULL && !swarm->is_mended)
+            quitter_call(swarm->quitter);
         if (swarm->has.evictions)
             flooder_call(&swarm->flooder);
         if (swarm->has.little_memory)
@@ -329,6 +331,16 @@ static void depose_leaders(struct swarm *swarm)
         for (int i = 0; i < swarm->count; i++)
             faults_mend(swarm->faults, swarm->sim->machines[i]);
     }
+}
+
+/* The other clients rest meanwhile, because so many calls would make the seed slow. */
+static void outlast_quitter(struct swarm *swarm)
+{
+    event_cancel(swarm->sim, &swarm->next_proposal);
+    quitter_outlast_outage(swarm->quitter, 10 * swarm->timeout_us);
+    for (int i = 0; i < swarm->count; i++)
+        faults_mend(swarm->faults, swarm->sim->machines[i]);
+    event_schedule(swarm->sim, &swarm->next_proposal, swarm->sim->now_us);
 }
 
 /* Returns whether all nodes that are not left out follow one leader, and none is about to change its term. */
@@ -1050,12 +1062,17 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
         await_successors(swarm);
     if (faults_include(swarm->faults, DEPOSAL))
         depose_leaders(swarm);
+    if (swarm->quitter != NULL)
+        outlast_quitter(swarm);
     if (swarm->has.changes)
         operators_end(swarm->sim);
     check_after_faults(swarm);
+    if (swarm->quitter != NULL)
+        quitter_check(swarm->quitter, swarm->has.tenants);
     note_result(swarm->sim, swarm);
     if (swarm->users != NULL)
         users_free(swarm->users);
+    quitter_free(swarm->quitter);
     rovers_free(swarm->rovers);
     restorer_free(swarm->restorer);
     cachers_free(swarm->cachers);

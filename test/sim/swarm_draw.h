@@ -7,6 +7,7 @@
 #include "sim/clients/cachers.h"
 #include "sim/clients/flooder.h"
 #include "sim/faults/faults.h"
+#include "sim/clients/quitter.h"
 #include "sim/clients/restorer.h"
 #include "sim/clients/rovers.h"
 #include "sim/faults/squeeze.h"
@@ -47,6 +48,7 @@ struct traits {
     bool disconnects;   /* the nodes have disconnect_without_leader */
     bool redelivers;    /* the nodes have redeliver_pops, and the cables of workers may be slow */
     bool script_errors; /* each life of a node has its own value of script_errors */
+    bool quitter;       /* a client times out, closes its connection, and continues elsewhere */
     bool locked;        /* the default user is locked, so tenants are the only clients */
 };
 
@@ -68,6 +70,7 @@ struct swarm {
     struct restorer *restorer;   /* NULL: no client uses DUMP and RESTORE */
     struct cachers *cachers;     /* NULL: no client caches */
     struct tenants *tenants;     /* NULL: no client logs in */
+    struct quitter *quitter;     /* NULL: the run lacks that trait */
     int count;                   /* of machines */
     int founders;                /* the first machines; the others wait to be added */
     int64_t timeout_us;          /* longest election timeout; durations are multiples of it */

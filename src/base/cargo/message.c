@@ -178,6 +178,8 @@ const char *message_describe(const struct message *message, char *text, size_t s
     case FORWARD:
         add(&description, " large_bytes=%" PRIu64 " request_connection=%" PRIu64, message->large_bytes,
             message->request_connection);
+        if (message->time_us != 0)
+            add(&description, " time_us=%" PRId64 " view=%" PRIu64, message->time_us, message->round);
         break;
     case RESPONSE_DIARY:
     case REQUEST_CLIENT_COMMAND:

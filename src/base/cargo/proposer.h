@@ -44,7 +44,8 @@ enum outcome {
     OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
     OUTCOME_DROPPED,      /* it was not executed, and should not be sent again (trials.h, barriers.h in raft/) */
     OUTCOME_UNLOGGABLE,   /* not executed, because its answer is too large for the log (raft/machine/trial_log.h) */
-    OUTCOME_LAST = OUTCOME_UNLOGGABLE
+    OUTCOME_LATE,         /* not executed; only in a FORWARDED (raft/requests/late_forwards.h) */
+    OUTCOME_LAST = OUTCOME_LATE
 };
 
 #endif

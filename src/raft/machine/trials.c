@@ -135,7 +135,7 @@ static void mind_slow_trials(struct server *server)
 /* ---- Fences ---- */
 
 /* Returns the number of the oldest command that may still be logged; UINT64_MAX: there is none. A held command is never
- * the oldest, because it is logged before the trial that holds it back ends. */
+ * the oldest, because it is taken as soon as the trials that hold it back end. */
 static uint64_t oldest_number(const struct trials *trials)
 {
     if (trials->term != 0)
@@ -158,8 +158,46 @@ void trials_fence(struct server *server, const struct proposer *proposer)
     fence->number = ++server->trials.last_number;
     fence->proposer = *proposer;
     struct letter_list *queued = &trials_sender(server, proposer)->queued;
-    letter_list_add(queued->first != NULL ? queued : &server->trials.fences, fence);
+    if (queued->first != NULL)
+        letter_list_add(queued, fence);
+    else
+        letter_list_add(trials_hold_all(server) ? &server->trials.held : &server->trials.fences, fence);
     answer_fences(server);
+}
+
+/* ---- Stalls ---- */
+
+bool trials_hold_all(const struct server *server)
+{
+    return oldest_number(&server->trials) <= server->trials.stalled_number;
+}
+
+bool trials_hold_commands(const struct server *server)
+{
+    return server->trials.exclusive || trials_hold_all(server);
+}
+
+bool trials_stand_still(const struct server *server)
+{
+    const struct trials *trials = &server->trials;
+    if (trials->term == 0)
+        return trials->waiting.first != NULL;
+    return trials->tried.first != NULL || applier_trial_began_us(server->applier) == CLOCK_NEVER;
+}
+
+/* The commands that were held before the stall now outlast their trial, so the fences must wait behind them. */
+void trials_note_stall(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    bool was_stalled = trials_hold_all(server);
+    if (!was_stalled)
+        trials->stalled_number = trials->last_number;
+    if (trials->held.first == NULL)
+        return;
+    if (!was_stalled)
+        letter_list_join(&trials->held, &trials->fences);
+    else if (trials->held.last->kind != LETTER_STALL)
+        letter_list_add(&trials->held, letter_new(LETTER_STALL));
 }
 
 /* ---- Ordered commands ---- */
@@ -224,16 +262,26 @@ static void put_back(struct trials *trials, struct letter_list *commands)
     letter_list_join(&trials->waiting, commands);
 }
 
+static void take_held(struct server *server, const struct letter *held)
+{
+    struct request request = {REQUEST_QUERY_BEHIND, 0, held->client, held->request.bytes, held->request.size};
+    if (held->kind == LETTER_PROPOSE)
+        proposals_take_forwarded(server, request.bytes, request.size, &held->proposer);
+    else if (held->kind == LETTER_READ)
+        reads_take_forwarded(server, &request, &held->proposer);
+    else if (held->kind == LETTER_FENCE)
+        trials_fence(server, &held->proposer);
+    else /* LETTER_STALL */
+        server->trials.stalled_number = server->trials.last_number;
+}
+
 static void release_held(struct server *server)
 {
     server->trials.exclusive = false;
-    for (struct letter *held; (held = letter_list_take(&server->trials.held)) != NULL; letter_free(held)) {
-        struct request request = {REQUEST_QUERY_BEHIND, 0, held->client, held->request.bytes, held->request.size};
+    for (struct letter *held; !trials_hold_all(server) && (held = letter_list_take(&server->trials.held)) != NULL;) {
         stopwatch_lap(&held->proposer.stopwatch, LAP_APPLY, server->now_us);
-        if (held->kind == LETTER_PROPOSE)
-            proposals_take_forwarded(server, request.bytes, request.size, &held->proposer);
-        else
-            reads_take_forwarded(server, &request, &held->proposer);
+        take_held(server, held);
+        letter_free(held);
     }
     reads_hand_over(server);
     release_ordered(server);
@@ -251,6 +299,8 @@ static void try_again(struct trials *trials)
 static void end_trial(struct server *server)
 {
     server->trials.term = 0;
+    if (server->trials.held.first != NULL && !trials_hold_commands(server) && route_may_lead_others(server))
+        release_held(server); /* the commands from before a stall are settled */
     release_ordered(server);
     answer_fences(server);
 }
@@ -398,6 +448,7 @@ static void refuse_waiting(struct server *server)
     if (server->role != LEADER)
         forget_senders(&server->trials);
     server->trials.exclusive = false;
+    server->trials.stalled_number = 0;
     server->trials.look_us = 0;
 }
 

@@ -27,6 +27,9 @@
  *            committed. One that needs none waits until the trials of the earlier ones have ended.
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
+ * Stalls:    commands that have waited for a trial through a stall are not overtaken, because their clients may have
+ *            given up and written newer data (raft/requests/interruptions.h). All later commands are held back until
+ *            they are settled, even those that need a trial. Each further stall divides the held commands likewise.
  * Joined:    some commands are in a trial only to keep their place in a pipeline, and must not fail for that. They are
  *            not given up with a backlog. If they write, their answers may have any size while the disks have room.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
@@ -62,10 +65,11 @@ struct trials {
     int64_t look_us;                         /* when to look whether it is slow; 0: there is no need */
     bool was_slow;                           /* the last trial was, and no other has begun since */
     bool exclusive;            /* no other command is logged until the running trial, or else the next, has run */
-    struct letter_list held;   /* these other commands, and the queries behind them */
+    struct letter_list held;   /* these other commands, or all after a stall, and what must stay behind them */
     struct letter_list fences; /* a LETTER_FENCE for each member that waits until earlier commands are settled */
     uint64_t last_number;      /* of the newest letter in `waiting` or `fences` */
     uint64_t first_number;     /* of the first command of the present trial */
+    uint64_t stalled_number;   /* the commands up to this number have waited through a stall */
     uint64_t ended;            /* how many trials the applier has run */
     struct trial_log log;
     struct sender *senders; /* a list of those since we lead */
@@ -80,6 +84,15 @@ struct sender *trials_sender(struct server *server, const struct proposer *propo
 
 /* Returns whether an ordered command that needs no trial must wait. */
 bool trials_hold_ordered(const struct server *server, const struct sender *sender);
+
+/* Returns whether commands are unsettled while the applier runs no trial. */
+bool trials_stand_still(const struct server *server);
+
+/* Keeps later commands from overtaking those that wait now. */
+void trials_note_stall(struct server *server);
+
+bool trials_hold_commands(const struct server *server); /* a new command that needs no trial goes to `held` */
+bool trials_hold_all(const struct server *server);      /* so does one that needs a trial */
 
 /* Takes a LETTER_TRIED, and logs the effects. */
 void trials_tried(struct server *server);

@@ -2,6 +2,8 @@
 
 #include "raft/requests/dispatch.h"
 
+#define INTERVAL_US_MAX (SERVICE_GAP_US / 10) /* so that slow heartbeats do not make a busy leader seem silent */
+
 /* Returns whether the applier has worked without a break since the last look. */
 static bool is_applier_busy(const struct server *server, const struct backlog *before)
 {
@@ -36,7 +38,8 @@ void backlog_report(struct server *server)
     if (server->now_us < server->backlog.due_us)
         return;
     struct backlog before = server->backlog;
-    server->backlog = (struct backlog){.due_us = server->now_us + server->settings.heartbeat_us / 2,
+    int64_t interval_us = clock_earlier(server->settings.heartbeat_us / 2, INTERVAL_US_MAX);
+    server->backlog = (struct backlog){.due_us = server->now_us + interval_us,
                                        .applied_index = server->applied_index,
                                        .rests = applier_rests(server->applier),
                                        .trials = server->trials.ended,

@@ -24,7 +24,7 @@ struct backlog {
     uint64_t rests, trials, parts;
 };
 
-/* Reports progress, if there was any. Looks at most twice for each heartbeat. */
+/* Reports progress, if there was any. Looks twice for each heartbeat, or more often if heartbeats are slow. */
 void backlog_report(struct server *server);
 
 #endif

@@ -171,11 +171,11 @@ bool proposals_take_next(struct server *server, const void *request, size_t size
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &command);
     else if (command.size + (proposer->is_tagged ? TAG_BYTES : 0) > server_entry_bytes_max(server) - ENTRY_HEAD_BYTES)
         applier_reply(proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL);
-    else if (needs_trial(server, &command))
+    else if (needs_trial(server, &command) && !trials_hold_all(server))
         await_trial(server, &command, proposer);
     else if (proposer->is_ordered && trials_hold_ordered(server, trials_sender(server, proposer)))
         is_taken = false;
-    else if (server->trials.exclusive) /* the request is prepared again when its turn has come */
+    else if (trials_hold_commands(server)) /* the request is prepared again when its turn has come */
         keep(server, &server->trials.held, request, size, proposer);
     else
         log_command(server, &command, proposer);

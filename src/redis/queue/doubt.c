@@ -61,7 +61,8 @@ bool doubt_closes(struct session *session, const struct exchange *first, const s
         return false;
     if (sessions->settings.disconnect_without_leader)
         return sessions->hooks->may_abort(session, command);
-    if (!is_application(session, command) || is_in_doubt(session, first != NULL ? &answer : NULL))
+    if (session->is_abandoned || !is_application(session, command) ||
+        is_in_doubt(session, first != NULL ? &answer : NULL))
         return false;
     if (sessions->drain.phase != DRAIN_NONE || sessions->status.stops)
         return true; /* a shutdown is no outage, and needs no warning */

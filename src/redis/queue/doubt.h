@@ -8,6 +8,7 @@
  *            back. It stays so until it has neither an exchange nor unread input, because redis-py resends a whole
  *            pipeline. All its requests then wait for up to doubt_timeout_us, and get their errors only after that.
  * Errors:    our tools, the operator port, the Sentinel port, RAFT and logins get their errors at the usual time.
+ *            An abandoned session gets its errors, too, because its client does not send anything again (abandoned.h).
  * Threads:   the clients' thread. */
 #ifndef REDIS_DOUBT_H
 #define REDIS_DOUBT_H

@@ -172,6 +172,7 @@ struct connection_calls {
     uint64_t (*acknowledged)(const struct connection *connection);
     void (*reset)(struct connection *connection, const char *reason);
     void (*note_write)(struct connection *connection);
+    bool (*has_hung_up)(struct connection *connection);
 };
 
 /* Returns the address at which a member serves clients, or NULL if it serves none or there is no such member. */

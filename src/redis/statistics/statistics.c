@@ -295,6 +295,7 @@ void statistics_reset(const struct session *session)
     session->sessions->commands = 0;
     session->sessions->failed_logins = 0;
     session->sessions->output_bytes = 0;
+    session->sessions->abandoned.writes = 0;
     memset(session->sessions->requests_by_path, 0, sizeof session->sessions->requests_by_path);
     statistics->evicted_before = maxmemory_evicted(&throttle_memory(session->sessions)->settings);
 }

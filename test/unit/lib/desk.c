@@ -456,8 +456,8 @@ struct session *client_session(const struct client *client)
 
 void desk_open_unconnected(void)
 {
-    static const struct connection_calls CONNECTION = {on_send,  on_admit,        on_push, on_load,      on_pause,
-                                                       on_close, on_acknowledged, NULL,    on_note_write};
+    static const struct connection_calls CONNECTION = {on_send,  on_admit,        on_push, on_load,       on_pause,
+                                                       on_close, on_acknowledged, NULL,    on_note_write, NULL};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .slow_us = SLOW_US_USUAL,

@@ -1,0 +1,77 @@
+#include "raft/requests/late_forwards.h"
+
+#include "raft/server.h"
+
+#define POLL_US     100000
+#define LARGE_BYTES (16 * 1024)
+
+/* ---- The follower ---- */
+
+/* Entries may take long over a slow link, so their time counts only until the term's first heartbeat. */
+void late_forwards_hear_leader(struct server *server)
+{
+    struct late_forwards *state = &server->late_forwards;
+    if (server->letter->link.channel != CHANNEL_URGENT && state->term == server->current_term)
+        return;
+    state->term = server->current_term;
+    state->lead_us = clock_earlier(server->message->time_us, CLUSTER_TIME_MAX / 2) - server->now_us;
+}
+
+void late_forwards_stamp(const struct server *server, struct message *forward)
+{
+    const struct late_forwards *state = &server->late_forwards;
+    if (server->settings.is_embedded || state->term != forward->curr_term)
+        return;
+    forward->time_us = server->now_us + state->lead_us;
+    forward->round = server->routing.view;
+}
+
+/* ---- The leader ---- */
+
+void late_forwards_note_arrival(const struct server *server, struct peer *peer)
+{
+    struct forward_link *link = &peer->forward_link;
+    int64_t gap_us = server->now_us - link->moved_us;
+    if (gap_us > SERVICE_GAP_US)
+        link->gap_end_us = server->now_us;
+    if (gap_us > LINKS_PATIENCE_US)
+        link->long_gap_end_us = server->now_us;
+    link->moved_us = server->now_us;
+}
+
+void late_forwards_poll(struct server *server)
+{
+    if (server->role != LEADER || server->settings.is_embedded || server->now_us < server->late_forwards.poll_us)
+        return;
+    server->late_forwards.poll_us = server->now_us + POLL_US;
+    for (struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++) {
+        if (!peer->connected[CHANNEL_CLIENTS])
+            continue;
+        uint64_t bytes = mailbox_intake(server->mailbox, peer->id, CHANNEL_CLIENTS).bytes;
+        if (bytes != peer->forward_link.bytes)
+            late_forwards_note_arrival(server, peer);
+        peer->forward_link.bytes = bytes;
+    }
+}
+
+static bool is_late(const struct server *server, const struct forward_link *link)
+{
+    const struct letter *letter = server->letter;
+    bool is_large = letter->body.size + letter->large.size >= LARGE_BYTES;
+    int64_t since_gap_us = server->now_us - (is_large ? link->long_gap_end_us : link->gap_end_us);
+    int64_t age_us = cluster_time_now(&server->time, server->now_us) - server->message->time_us;
+    return age_us > since_gap_us + SERVICE_GAP_US;
+}
+
+bool late_forwards_reject(const struct server *server, struct peer *peer)
+{
+    struct forward_link *link = &peer->forward_link;
+    uint64_t view = server->message->round;
+    if (server->message->time_us == 0)
+        return false;
+    if (is_late(server, link)) {
+        link->late_incarnation = peer->incarnation;
+        link->late_view = view;
+    }
+    return link->late_incarnation == peer->incarnation && link->late_view == view;
+}
