@@ -126,6 +126,17 @@ def a_busy_leader_has_answered_so_a_client_may_send_and_close():
     assert time.monotonic() - began > OUTAGE_S
 
 
+def a_short_failover_to_a_busy_leader_drops_nothing():
+    configure(3, script_timeout_ms=2000 * OUTAGE_S, election_timeout_ms={"min": 150, "max": 300})
+    run_nodes(1, 2, 3)
+    old, node = leader(), follower()
+    large = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$30000\r\n" + b"v" * 30000 + b"\r\n"  # too large to join the script
+    sender = send_and_shut(connect(node), b'EVAL "while true do end" 0\r\n' + large)
+    time.sleep(0.1)
+    nodes[old].kill()
+    assert replies_of(sender).endswith(b"\r\n+OK\r\n")
+
+
 # ---- Real libraries ----
 
 @contextlib.contextmanager

@@ -13,13 +13,16 @@
 
 static struct sim *sim;
 static raft_id leader, follower, other;
+static int64_t client_timeout_us = 60 * SECOND;
+static size_t flight_bytes_max;
 
 /* timeout_us: the minimum election timeout. With a long one, a leader outlasts the outages. */
 static void begin_with(int count, int64_t timeout_us)
 {
     sim = sim_new(1);
     sim_log_keep(sim);
-    sim_serve(sim, 60 * SECOND);
+    sim_serve(sim, client_timeout_us);
+    sim->flight_bytes_max = flight_bytes_max;
     for (raft_id id = 1; id <= count; id++) {
         struct node_settings settings;
         sim_configure(&settings, id, count);
@@ -173,6 +176,29 @@ Test(abandoned, a_write_that_waits_behind_an_unanswered_one_is_dropped_and_that_
     sim_free(sim);
 }
 
+Test(abandoned, a_write_that_waits_for_room_behind_timed_out_requests_is_dropped)
+{
+    client_timeout_us = 200 * MS;
+    begin_steady();
+    struct caller *crowd[12];
+    for (int i = 0; i < 12; i++)
+        crowd[i] = connect_to(follower);
+    struct caller *gone = connect_to(follower);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_hang(sim, id, true);
+    for (int i = 0; i < 12; i++)
+        caller_say(crowd[i], "SET ballast %01900d", i);
+    sim_run_us(sim, 50 * MS);
+    caller_say(gone, "SET state %0100d", 0); /* a short request would be read in spite of the line */
+    sim_run_us(sim, 400 * MS);
+    caller_shut(gone);
+    sim_run_us(sim, 3 * SECOND);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_hang(sim, id, false);
+    ASSERT_REPLIES(gone, DROPPED);
+    sim_free(sim);
+}
+
 Test(abandoned, a_job_that_was_popped_for_a_departed_worker_is_put_back)
 {
     begin();
@@ -193,6 +219,25 @@ Test(abandoned, a_job_that_was_popped_for_a_departed_worker_is_put_back)
 
 /* ---- Between the nodes ---- */
 
+#define LARGE_WRITES 10 /* they leave in one forward of over 16 KiB */
+
+/* The follower is paused meanwhile, so that it reads them all at once. */
+static void send_large_forward(struct caller *caller)
+{
+    sim_pause(sim, follower);
+    for (int i = 0; i < LARGE_WRITES; i++)
+        caller_say(caller, "SET state %01900d", i);
+    sim_run_us(sim, 10 * MS);
+    sim_resume(sim, follower);
+}
+
+static void assert_large_replies(struct caller *caller, const char *expected)
+{
+    for (int i = 0; i < LARGE_WRITES; i++)
+        cr_assert_str_eq(caller_wait(caller), expected);
+    caller_close(caller);
+}
+
 Test(abandoned, a_stuck_forward_runs_after_the_link_heals_only_if_its_client_is_still_there)
 {
     begin();
@@ -209,6 +254,47 @@ Test(abandoned, a_stuck_forward_runs_after_the_link_heals_only_if_its_client_is_
     ASSERT_REPLIES(patient, "1");
     assert_answer_of(leader, "\"done\"", "GET state");
     cr_assert_eq(sim_leader(sim), leader);
+    sim_free(sim);
+}
+
+Test(abandoned, a_large_forward_that_was_stuck_for_a_second_is_dropped)
+{
+    flight_bytes_max = 1024 * 1024;
+    begin_steady();
+    struct caller *gone = connect_to(follower);
+    sim_cut(sim, follower, leader);
+    send_large_forward(gone);
+    caller_shut(gone);
+    sim_run_us(sim, SECOND);
+    assert_answer_of(other, "OK", "SET state done");
+    sim_heal(sim);
+    assert_large_replies(gone, DROPPED);
+    assert_answer_of(leader, "\"done\"", "GET state");
+    sim_free(sim);
+}
+
+static bool is_interrupted(struct sim *world, void *context)
+{
+    (void)context;
+    return sim_server(world, follower)->interruptions.count > 0;
+}
+
+Test(abandoned, a_large_forward_gets_over_a_link_that_keeps_pausing)
+{
+    flight_bytes_max = 1024 * 1024;
+    begin_steady();
+    struct caller *writer = connect_to(follower);
+    sim_cut(sim, follower, leader);
+    send_large_forward(writer);
+    sim_run_us(sim, 800 * MS);
+    sim_heal(sim);
+    cr_assert(sim_run_until(sim, SECOND, is_interrupted, NULL));
+    sim_cut(sim, follower, leader); /* the second attempt gets stuck, too */
+    sim_run_us(sim, 800 * MS);
+    cr_assert_not(caller_has_answer(writer));
+    sim_heal(sim);
+    assert_large_replies(writer, "OK");
+    cr_assert_eq(sim_server(sim, follower)->interruptions.count, 1);
     sim_free(sim);
 }
 

@@ -381,7 +381,7 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .connections_max = 100,
                      .subscription_bytes_max = 256 * 1024 * 1024,
                      .monitor_bytes_max = 64 * 1024 * 1024,
-                     .flight_bytes_max = 16 * 1024,
+                     .flight_bytes_max = the_sim->flight_bytes_max != 0 ? the_sim->flight_bytes_max : 16 * 1024,
                      .tracking_bytes_max = 456,
                      .pid = node->pid},
         .clients = {.connections_max = 100,

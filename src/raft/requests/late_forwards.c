@@ -4,6 +4,7 @@
 
 #define POLL_US     100000
 #define LARGE_BYTES (16 * 1024)
+#define RESEND_US   2000000 /* a large forward that leaves this soon after a late one may be its second attempt */
 
 /* ---- The follower ---- */
 
@@ -54,13 +55,17 @@ void late_forwards_poll(struct server *server)
     }
 }
 
-static bool is_late(const struct server *server, const struct forward_link *link)
+static bool is_late(const struct server *server, struct forward_link *link)
 {
-    const struct letter *letter = server->letter;
-    bool is_large = letter->body.size + letter->large.size >= LARGE_BYTES;
-    int64_t since_gap_us = server->now_us - (is_large ? link->long_gap_end_us : link->gap_end_us);
     int64_t age_us = cluster_time_now(&server->time, server->now_us) - server->message->time_us;
-    return age_us > since_gap_us + SERVICE_GAP_US;
+    int64_t left_us = server->now_us - age_us;
+    if (link->gap_end_us - left_us <= SERVICE_GAP_US)
+        return false;
+    if (server->letter->body.size + server->letter->large.size < LARGE_BYTES)
+        return true;
+    bool may_be_resent = link->large_late_us != 0 && left_us - link->large_late_us <= RESEND_US;
+    link->large_late_us = server->now_us;
+    return !may_be_resent || link->long_gap_end_us - left_us > SERVICE_GAP_US;
 }
 
 bool late_forwards_reject(const struct server *server, struct peer *peer)

@@ -6,8 +6,8 @@
  * Gaps:      the leader notes when no byte has arrived on a follower's clients channel for SERVICE_GAP_US, or when it
  *            has not run itself for so long. Probes keep a working link from having such gaps (links.h).
  * Late:      a FORWARD is late if it left more than SERVICE_GAP_US before a gap ended. So a slow link or a long round
- *            trip makes nothing late. A large FORWARD tolerates gaps of up to LINKS_PATIENCE_US, because it might
- *            never get over a lossy link without a shorter one.
+ *            trip makes nothing late. A large FORWARD that follows a late one tolerates gaps of up to
+ *            LINKS_PATIENCE_US, because it might never get over a lossy link without a shorter one.
  * Rejection: the commands of a late FORWARD get OUTCOME_LATE, and so do all later commands of the same view, which
  *            keeps each client's commands in order. The follower then starts a new view (interruptions.h).
  * Versions:  a FORWARD without a time is never late. Version 1.4 and the library send none, and 1.4 ignores it.
@@ -32,6 +32,7 @@ struct forward_link {
     int64_t moved_us;                     /* when bytes were last found to have arrived */
     int64_t gap_end_us;                   /* when the last gap ended */
     int64_t long_gap_end_us;              /* when the last one of more than LINKS_PATIENCE_US ended */
+    int64_t large_late_us;                /* when a large FORWARD last came after a gap; 0: never */
     uint64_t late_incarnation, late_view; /* the route whose commands are rejected; zeros: none */
 };
 

@@ -39,15 +39,18 @@ static int64_t progress_us_of(const struct exchange *exchange)
     return MAX(progress_us, MAX(exchange->arrived_us, session->outcomes.answered_us));
 }
 
-/* Returns whether a failover has taken too long for a request's session. The progress of other clients does not end a
- * failover, because the request may still wait for the old route's outcome, or come back again and again. */
+/* Returns whether a failover has taken too long for a request's session. It ends when the request is on the new route.
+ * The progress of other clients does not end it, because the request may still wait for the old route's outcome. */
 static bool is_left_behind(const struct exchange *exchange, int64_t now_us)
 {
     struct session *session = exchange->session;
     const struct abandoned *state = &session->sessions->abandoned;
     if (exchange->arrival <= state->rerouted_arrival && session->rerouted_us <= session->outcomes.answered_us)
         session->rerouted_us = state->rerouted_us;
-    return session->rerouted_us > session->outcomes.answered_us && now_us - session->rerouted_us > SERVICE_GAP_US;
+    bool is_resent =
+        exchange->state == EXCHANGE_IN_FLIGHT && session->pipeline.flight_view == session->sessions->status.view;
+    int64_t took_us = (is_resent ? state->rerouted_us : now_us) - session->rerouted_us;
+    return session->rerouted_us > session->outcomes.answered_us && took_us > SERVICE_GAP_US;
 }
 
 /* Returns the request behind which the session's next writes wait, or NULL. */
@@ -60,10 +63,20 @@ static const struct exchange *oldest_request(const struct session *session)
     return session->line != NULL ? TAILQ_FIRST(&session->sessions->unanswered) : NULL;
 }
 
+/* Requests that have timed out keep their room while the leader stalls, so a session may wait behind no request. */
+static bool awaits_room_in_vain(const struct session *session, int64_t now_us)
+{
+    const struct sessions *sessions = session->sessions;
+    return session->line != NULL && sessions->status.writes_may_wait &&
+           now_us - MAX(sessions->abandoned.stalled_us, sessions->flowing_us) > SERVICE_GAP_US;
+}
+
 static bool is_unserved(const struct session *session, int64_t now_us)
 {
     const struct sessions *sessions = session->sessions;
     if (!sessions->status.open && now_us - sessions->abandoned.unserved_us > SERVICE_GAP_US)
+        return true;
+    if (awaits_room_in_vain(session, now_us))
         return true;
     const struct exchange *oldest = oldest_request(session);
     return oldest != NULL && awaits_leader(oldest) &&
@@ -109,6 +122,8 @@ void abandoned_take_status(struct sessions *sessions, const struct status *statu
     struct abandoned *state = &sessions->abandoned;
     if (sessions->status.open && !status->open)
         state->unserved_us = clock_earlier(clock_now_us(), status->answered_us + sessions->settings.heartbeat_us);
+    if (status->writes_may_wait && !sessions->status.writes_may_wait)
+        state->stalled_us = clock_now_us();
     if (status->view != sessions->status.view) {
         state->rerouted_us = clock_now_us();
         state->rerouted_arrival = sessions->last_arrival;

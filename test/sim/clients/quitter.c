@@ -228,12 +228,12 @@ void quitter_check(const struct quitter *quitter, bool users_change)
             long number = strtol(at + strlen(MARK), &rest, 10);
             const struct attempt *attempt = &quitter->attempts[number];
 
+            if (!users_change && rest[0] == ':' && was_dropped(attempt, rest[1] - '0'))
+                sim_fail("entry %" PRIu64 " has a write that was dropped, or that follows a dropped one", index);
             if (attempt->closed_us != 0 && attempt->closed_us + PROMISE_US < newest_us)
                 sim_fail("entry %" PRIu64 " has an abandoned write of attempt %ld, after one that began %" PRId64
                          " ms after its client had closed",
                          index, number, (newest_us - attempt->closed_us) / 1000);
-            if (!users_change && rest[0] == ':' && was_dropped(attempt, rest[1] - '0'))
-                sim_fail("entry %" PRIu64 " has a write that was dropped, or that follows a dropped one", index);
             if (attempt->began_us > newest_us)
                 newest_us = attempt->began_us;
         }
