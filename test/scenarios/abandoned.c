@@ -196,6 +196,8 @@ Test(abandoned, a_write_that_waits_for_room_behind_timed_out_requests_is_dropped
     for (raft_id id = 1; id <= 3; id++)
         sim_disk_hang(sim, id, false);
     ASSERT_REPLIES(gone, DROPPED);
+    for (int i = 0; i < 12; i++)
+        caller_close(crowd[i]);
     sim_free(sim);
 }
 
