@@ -37,6 +37,8 @@ override CFLAGS += -std=c23 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WAR
 HERE      := PWD=/proc/self/cwd
 NO_FOLDER := -ffile-prefix-map=/proc/self/cwd=.
 override CFLAGS += $(NO_FOLDER)
+# Not every compiler hardens programs by default.
+override CFLAGS += -fPIE -fstack-protector-strong
 CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 # gcc optimises mailraftd as a whole when it links it. The objects also hold plain code, so that tests link quickly.
@@ -45,6 +47,7 @@ LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
 # mailraftd.hasty, so that every other target links again.
 LINK_LTO := $(if $(HASTY),,$(LTO))
 LDFLAGS  += -fno-lto -Wl,--build-id $(NO_FOLDER)
+override LDFLAGS += -pie -Wl,-z,relro,-z,now
 PIC      := -fPIC -fno-semantic-interposition
 
 # These two need Lua, which is only in the programs that run scripts.
@@ -156,7 +159,8 @@ $(B)/lib/libmailraft.a: $(B)/lib/mailraft.o
 
 # The library stays loaded after dlclose(), because a thread that waits for a name server may outlive its node.
 $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
-	$(call step,LD)$(CC) $(LDFLAGS) -shared -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
+	$(call step,LD)$(CC) $(filter-out -pie,$(LDFLAGS)) -shared \
+	    -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
 	    $(if $(SANITIZE),,-Wl$(comma)--no-undefined) -o $@ $< $(PUBLIC_LIBS)
 
 # A node's threads have stacks of 256 KiB (base/thread.c). The tool and the mover run on their main threads.
