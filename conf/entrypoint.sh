@@ -177,6 +177,20 @@ unread_protection() {
     done
 }
 
+# Refuses to start a new node with less protection than the variables ask for. A node with data only warns.
+refuse_unread_protection() {
+    if [ -n "$(bitnami ACLFILE)" ]; then
+        say "REDIS_ACLFILE is not supported, so the node would serve without those users. Remove the variable, set" \
+            "REDIS_PASSWORD, and create the users with ACL SETUSER"
+        exit 2
+    fi
+    if is_yes "$(bitnami TLS_ENABLED)" && [ -z "$(setting cert_file '')" ]; then
+        say "REDIS_TLS_ENABLED is not supported, so the node would serve without TLS. Set tls-port, tls-cert-file," \
+            "tls-key-file and tls-ca-cert-file with flags or in a config, or remove the variable"
+        exit 2
+    fi
+}
+
 # ALLOW_EMPTY_PASSWORD must not open a server that had a password.
 take_bitnami_password() {
     MAILRAFT_DEFAULT_PASSWORD=$(bitnami PASSWORD)
@@ -244,6 +258,7 @@ check_lone_node() {
     data_dir=$(setting data_dir /)
     folder=$(dirname "$data_dir")
     [ ! -d "$folder" ] || check_folder "$folder" # an ephemeral node's directory does not exist yet
+    ! is_bitnami || has_node "$folder" || refuse_unread_protection
     if drops_root && is_in_volume "$folder"; then # the image's own files stay root's, whatever a config names
         give_lone_files
     fi

@@ -24,6 +24,9 @@ void attention_add(struct json_object *survey);
 /* Returns whether a member with this state of RAFT MEMBERS is lost for the majority. */
 bool attention_is_lost(const char *state);
 
+/* Returns whether only ACL keeps clients out of a member, while anybody may use its peer port. */
+bool attention_acl_can_be_bypassed(const struct json_object *setup);
+
 /* Returns the surplus (space.h) below which a disk needs attention. */
 double attention_least_surplus(double data_bytes);
 

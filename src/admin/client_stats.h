@@ -19,9 +19,10 @@ struct cache_stats {
     _Atomic uint64_t evicted_keys; /* by the whole cluster */
 };
 
-struct client_stats {              /* all zeros at first */
-    _Atomic bool is_loading;       /* a lone node does not serve yet (redis/finding/startup.h) */
-    _Atomic bool has_acl_password; /* the default user is on, and ACL has given it a password */
+struct client_stats {                /* all zeros at first */
+    _Atomic bool is_loading;         /* a lone node does not serve yet (redis/finding/startup.h) */
+    _Atomic bool has_acl_password;   /* the default user is on, and ACL has given it a password */
+    _Atomic bool acl_guards_default; /* ACL has switched the default user off, or has taken its nopass away */
     _Atomic uint64_t clients, connections, failed_logins;
     _Atomic uint64_t refused_clients;  /* because of max_clients */
     _Atomic uint64_t script_rollbacks; /* requests of this node's clients; see RECORD_ROLLBACK */

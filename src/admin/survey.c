@@ -195,6 +195,7 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_guard(add_object(object, "clients"), &setup->clients, facts->board->passwords > 0);
     add_flag(object, "has_password", facts->board->passwords > 0);
     add_flag(object, "has_acl_password", facts->stats->has_acl_password);
+    add_flag(object, "acl_guards_default", facts->stats->acl_guards_default);
     add_flag(object, "unlocks_default_user", setup->unlocks_default_user);
     add_flag(object, "has_two_values", facts->board->passwords > 1 || facts->board->secrets > 1);
     add_flag(object, "dump_failed", setup->dump_has_failed != NULL && *setup->dump_has_failed);

@@ -65,6 +65,7 @@ struct config {
     bool tls_optional;
     struct config_secret password, cluster_secret;
     bool is_secret_drawn;            /* cluster_secret is not from the config (credentials_guard_peers) */
+    const char *auto_rejoin_source;  /* the flag or variable that has switched auto_rejoin on; NULL: none */
     struct credentials *credentials; /* what was loaded, and from which files */
 };
 
@@ -93,6 +94,9 @@ bool config_check_budgets(const struct config *config, uint64_t limit, struct ma
 
 /* Returns the size of a file of the log on a full disk. */
 uint64_t config_least_segment_bytes(const struct config *config);
+
+/* Refuses a config that does not allow auto_rejoin. source: as auto_rejoin_source. */
+bool config_check_rejoining(const struct config *config, const char *source, struct mailraft_error *err);
 
 /* Returns whether other machines can reach a peer address, and need neither a certificate nor a secret there. */
 bool config_peers_exposed(const struct config *config);

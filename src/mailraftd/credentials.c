@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "config/placeholder.h"
 #include "config/secret_file.h"
+#include "mailraftd/sizing.h"
 #include "storage/folder.h"
 
 #define DAY_S (24 * 60 * 60)
@@ -134,12 +135,26 @@ bool credentials_guard_peers(struct config *config, struct mailraft_error *err)
             "through the peer port. To add it: (1) run `(umask 077; openssl rand -hex 32 > secret)`, and "
             "put that file next to every node's config; (2) add \"secret\": {\"file\": \"secret\"} to "
             "the cluster section of every config; (3) send SIGHUP to the nodes that are running; (4) "
-            "start this node. If you trust every user who can reach the peer ports, set "
+            "start the others. If you trust every user who can reach the peer ports, set "
             "\"trusted_network\": true instead",
             config->path);
     credentials_draw(&config->cluster_secret);
     config->is_secret_drawn = true;
     return true;
+}
+
+/* Adds the steps for a config like the packaged one, whose two files the operator has yet to create. */
+static bool explain_missing_files(const struct config *config, struct mailraft_error *err)
+{
+    const char *password = config->password.file, *secret = config->cluster_secret.file;
+    if (err->os_errno != ENOENT || password[0] == '\0' || secret[0] == '\0')
+        return false;
+    struct mailraft_error cause = *err;
+    return error_raise(err, &CONFIG_ERROR,
+                       "%s. For a new cluster, create both files once: `(umask 077; openssl rand -hex 32 > password; "
+                       "openssl rand -hex 32 > secret)`. Then install the same ones on every node: `install -g "
+                       "mailraft -m 640 password %s; install -g mailraft -m 640 secret %s`",
+                       cause.message, password, secret);
 }
 
 bool credentials_open(struct config *config, struct mailraft_error *err)
@@ -154,7 +169,9 @@ bool credentials_open(struct config *config, struct mailraft_error *err)
     credentials->wanted = *config;
     credentials->loaded = credentials->seen = take_stamps(credentials);
     credentials->seen_us = clock_now_us();
-    return read_secrets(config, credentials->secrets, err) && apply(config, credentials->secrets, err);
+    if (!read_secrets(config, credentials->secrets, err))
+        return explain_missing_files(config, err);
+    return apply(config, credentials->secrets, err);
 }
 
 bool credentials_check(const struct config *config, struct mailraft_error *err)
@@ -284,19 +301,32 @@ static bool check_whole(const struct credentials *credentials, const struct read
     return true;
 }
 
-/* Reads the config's file again. From now on, the files that it names are the ones to watch. */
-static bool read_config(const struct config *config, struct mailraft_error *err)
+/* Keeps a secret that was drawn earlier. Removing a configured one is left for check_change() to refuse. */
+static bool guard_peers_again(const struct config *config, struct config *fresh, struct mailraft_error *err)
 {
-    struct config *fresh = memory_new(sizeof *fresh), *wanted = &config->credentials->wanted;
-    bool good = config_read(config->path, config->node.id, fresh, err);
-    if (good && !config_secret_is_given(&fresh->cluster_secret) && wanted->is_secret_drawn) {
+    const struct config *wanted = &config->credentials->wanted;
+    if (config_secret_is_given(&fresh->cluster_secret) ||
+        (secret_is_set(config->node.secret) && !wanted->is_secret_drawn))
+        return true;
+    if (!credentials_guard_peers(fresh, err))
+        return false;
+    if (wanted->is_secret_drawn) {
         fresh->cluster_secret = wanted->cluster_secret;
         fresh->is_secret_drawn = true;
-    } else if (good && !secret_is_set(config->node.secret)) { /* a missing secret stops only the next startup */
-        credentials_guard_peers(fresh, &(struct mailraft_error){0});
     }
+    return true;
+}
+
+/* Reads the config's file again, and refuses it if the next start would. From now on, the files that it names are the
+ * ones to watch. */
+static bool read_config(const struct config *config, struct mailraft_error *err)
+{
+    struct config *fresh = memory_new(sizeof *fresh);
+    bool good = config_read(config->path, config->node.id, fresh, err) &&
+                config_check_rejoining(fresh, config->auto_rejoin_source, err) &&
+                guard_peers_again(config, fresh, err) && sizing_check_config(fresh, err);
     if (good)
-        *wanted = *fresh;
+        config->credentials->wanted = *fresh;
     memory_free(fresh);
     return good;
 }

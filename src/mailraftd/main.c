@@ -262,13 +262,6 @@ static void fit_memory(struct config *config, const struct memory_limit *memory)
     config->node.warnings[1] = warning;
 }
 
-static bool check_budgets(const struct config *config, struct mailraft_error *err)
-{
-    struct memory_limit memory;
-    memory_limit_find("", &memory);
-    return sizing_check_caches(config, &memory, err) || (config->path != NULL && error_prefix(err, "%s", config->path));
-}
-
 /* Finds out whether a node with a JSON config takes the data of a Redis over. Each member of a larger cluster would
  * make a cluster of its own from that data. */
 static bool find_source(struct config *config, struct mailraft_error *err)
@@ -472,7 +465,7 @@ static int serve_alone(const struct program_options *options, struct config *con
     json_object_put(object);
     if (status != 0)
         return status;
-    if (!owner_drop_root(&err) || !check_budgets(config, &err))
+    if (!owner_drop_root(&err) || !sizing_check_config(config, &err))
         return die_of(&err);
     if (options->check)
         return credentials_check(config, &err) ? check(config, options->path != NULL ? options->path : "flags")
@@ -500,20 +493,18 @@ static int print_file(const struct program_options *options, struct config *conf
 
 /* Sets whether the node may rejoin with an empty folder. The chart uses the variable, because an older image would
  * refuse the flag. */
-static bool set_rejoining(struct node_settings *node, const struct program_options *options, struct mailraft_error *err)
+static bool set_rejoining(struct config *config, const struct program_options *options, struct mailraft_error *err)
 {
     const char *variable = getenv("MAILRAFT_AUTO_REJOIN");
     struct text value = text_from(variable != NULL ? variable : "");
     if (value.size > 0 && !text_is(value, "yes") && !text_is(value, "no"))
         return error_raise(err, &CONFIG_ERROR, "MAILRAFT_AUTO_REJOIN \"%.40s\" is invalid; expected yes or no",
                            variable);
-    node->rejoin_empty = options->rejoin_empty;
-    node->auto_rejoin = options->auto_rejoin || text_is(value, "yes");
-    return !node->auto_rejoin || node->birth != BIRTH_MAJORITY ||
-           error_raise(err, &CONFIG_ERROR,
-                       "%s cannot be used with \"birth\": \"majority\", because nodes with empty data directories "
-                       "could bootstrap a second cluster",
-                       options->auto_rejoin ? "--auto-rejoin" : "MAILRAFT_AUTO_REJOIN");
+    config->node.rejoin_empty = options->rejoin_empty;
+    config->node.auto_rejoin = options->auto_rejoin || text_is(value, "yes");
+    if (config->node.auto_rejoin)
+        config->auto_rejoin_source = options->auto_rejoin ? "--auto-rejoin" : "MAILRAFT_AUTO_REJOIN";
+    return config_check_rejoining(config, config->auto_rejoin_source, err);
 }
 
 int main(int count, char **arguments)
@@ -547,7 +538,7 @@ int main(int count, char **arguments)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
     bool starts_or_checks = options.backup.target == NULL && options.restore == NULL && !options.force_new_cluster;
     if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err) ||
-        !redirect(&config, &options, reach, &err) || !set_rejoining(&config.node, &options, &err) ||
+        !redirect(&config, &options, reach, &err) || !set_rejoining(&config, &options, &err) ||
         (starts_or_checks && !credentials_guard_peers(&config, &err)) || !credentials_open(&config, &err))
         return die_of(&err);
     if (options.backup.target != NULL)
@@ -555,8 +546,8 @@ int main(int count, char **arguments)
     if (config.paths.warning[0] != '\0' && (options.check || options.restore != NULL || options.force_new_cluster))
         line_print(stderr, "mailraftd: warning: %s", config.paths.warning); /* there is no state log */
     if (options.check)
-        return check_budgets(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
-                                                                                : die_of(&err);
+        return sizing_check_config(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
+                                                                                      : die_of(&err);
     config_place(&config, &options.placement);
     if (options.restore != NULL || options.force_new_cluster) {
         complete_config(&config);
@@ -564,5 +555,5 @@ int main(int count, char **arguments)
         return new_cluster(&config, options.restore, only_plans, &err) ? end_of_answer() : die_of(&err);
     }
     config.leaves_out = options.leaves_out;
-    return check_budgets(&config, &err) && find_source(&config, &err) ? serve(&config) : die_of(&err);
+    return sizing_check_config(&config, &err) && find_source(&config, &err) ? serve(&config) : die_of(&err);
 }

@@ -20,4 +20,7 @@ void sizing_fit(struct config *config, const struct memory_limit *memory);
  * max_memory_bytes that it names, because the reader may have other memory than the node. */
 bool sizing_check_caches(const struct config *config, const struct memory_limit *memory, struct mailraft_error *err);
 
+/* Does so with this process's memory, and names the config's file in the error. */
+bool sizing_check_config(const struct config *config, struct mailraft_error *err);
+
 #endif

@@ -11,6 +11,7 @@
 #include "redis/queue/queue.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/transactions/transaction.h"
+#include "resp/number.h"
 
 #define ATTEMPT_US 250000 /* a DEMAND_ATTEMPT waits for a busy leader this long, and at most twice as long */
 
@@ -94,6 +95,19 @@ static bool has_waited_without_leader(const struct sessions *sessions)
            clock_now_us() - sessions->outage.answered_us >= sessions->settings.client_timeout_us;
 }
 
+/* Returns false, after putting an error, if a user that may have been deleted begins a download. */
+static bool allows_download(struct session *session, const struct command *command, const struct text *words)
+{
+    int64_t offset;
+    if (command->run != run_raft_fetch || !number_read(words[3], &offset) || offset != 0 ||
+        login_rests_on_config(session))
+        return true;
+    reply_put_error(session_reply(session),
+                    "CLUSTERDOWN without a leader, only the default user may download the data. Log in with the "
+                    "config's password, or restart this node with unlock_default_user; not executed");
+    return false;
+}
+
 bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count)
 {
     if (session->inquiry == INQUIRY_ANSWERED || (session->inquiry == INQUIRY_NONE && !session->sessions->outage.lasts))
@@ -105,7 +119,7 @@ bool inquiry_allows(struct session *session, const struct command *command, cons
     }
     if (session->inquiry == INQUIRY_NONE || demand <= DEMAND_ATTEMPT || goes_without(session->sessions, demand) ||
         (demand == DEMAND_ANY_LEADER && has_waited_without_leader(session->sessions)))
-        return true;
+        return allows_download(session, command, words);
     reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed",
                     session->sessions->accounts->is_known ? "no leader has confirmed this connection's rights"
                                                           : "this node does not know its users yet");

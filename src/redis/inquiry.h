@@ -6,7 +6,7 @@
  * Strangers: a node that does not know its users answers a client without a login only CMD_ALWAYS_OPEN. Any other
  *            command waits for a leader, and is refused after client_timeout_us.
  * Flagged:   CMD_ASKS_LEADER waits for a leader, too. If none comes, the users that the node knows decide, so that
- *            operators can still inspect it and save its data. The node has no data that are newer than those users.
+ *            operators can still inspect it. But only the default user may then begin to download its data.
  * Logins:    ask if there is a leader, so that a new password counts at once. One that would be refused waits for one.
  *            If none comes, it is not called wrong, unless the node knows no password but requirepass. One that would
  *            be accepted waits only briefly for a busy leader, and then stays unconfirmed (login.h).

@@ -323,6 +323,22 @@ def a_config_that_is_not_read_keeps_a_setup_of_bitnami_closed() -> None:
 
 
 @test(quick=True, needs='image')
+def a_new_node_refuses_bitnami_variables_that_it_would_ignore() -> None:
+    run = 'docker run -v ./old:/bitnami/redis/data -e REDIS_PASSWORD=sesame'
+    do('mkdir -m 777 old; openssl req -x509 -newkey ed25519 -noenc -subj /CN=node -keyout pem -out pem; chmod 644 pem',
+       WORK)
+    for variable in 'REDIS_ACLFILE=/users.acl', 'VALKEY_ACLFILE=/users.acl', 'REDIS_TLS_ENABLED=yes':
+        is_refused(f'{run} -e {variable} mailraft', 'is not supported, so the node would serve without', WORK)
+    assert not any((WORK / 'old').iterdir())
+    do(f'{run} -d --name raft -p 6379:6379 -v ./pem:/pem -e REDIS_TLS_ENABLED=yes mailraft --tls-port 6443 '
+       '--tls-cert-file /pem --tls-key-file /pem --tls-auth-clients no', WORK)
+    expect('SET color blue', 'OK', 'sesame')
+    do(f'docker rm -f raft; {run} -d --name raft -p 6379:6379 -e REDIS_ACLFILE=/users.acl mailraft', WORK)
+    expect('GET color', 'blue', 'sesame')
+    assert 'REDIS_ACLFILE is ignored' in do('docker logs raft')
+
+
+@test(quick=True, needs='image')
 def a_service_of_redis_goes_on_with_its_data() -> None:
     need_compose()
     (WORK / 'compose.yaml').write_text('\n'.join(lines_with('command: redis-server')))
@@ -386,16 +402,17 @@ def a_folder_of_mailraft_init_keeps_its_data_in_the_volume() -> None:
 @test(quick=True, needs='image')
 def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
     do(f'install -d -m 700 etc; install -m 600 {SOURCE}/conf/mailraft.json etc', WORK)
+    do('echo sesame >etc/password; echo 4f1c9a7be2d390b7c1e55a624f1c9a7b >etc/secret', WORK)
     do('\n'.join(lines_with('--id 1')[:-1]), WORK)
     for number in 1, 2, 3:
         do(start_member(number, f'-d --name raft{number} -p 638{number}:6379'), WORK)
-    expect('SET color blue', 'OK', port=6381)
+    expect('SET color blue', 'OK', 'sesame', port=6381)
     await_output('docker exec raft2 mailraft status', 'raft3')
     await_output('docker exec raft1 mailraftd --id 1 --backup - /etc/mailraft/mailraft.json >FILE', 'good')
     do(f'docker rm -f raft1 raft2 raft3; rm -r {folder_of("raft1")}/*; install FILE {folder_of("raft1")}', WORK)
     assert 'Node 1 is now the only member' in do(f'{start_member(1)} --restore /var/lib/mailraft/FILE', WORK)
     do(start_member(1, '-d --name raft1 -p 6379:6379'), WORK)
-    expect('GET color', 'blue')
+    expect('GET color', 'blue', 'sesame')
 
     # Without its config, no member becomes a lone node.
     for arguments in ('mailraft --id 1', 'mailraft --id 1 --', 'mailraft --restore FILE', 'mailraft --rejoin-empty',

@@ -1,18 +1,22 @@
 """access.py TEST - denied access stays denied, with real nodes. It is run as lone.py is."""
 import hashlib
 import json
+import re
 import signal
 import socket
+import subprocess
 from pathlib import Path
 
-from lib.daemon import MAILRAFTD, client, error_of, fails, main, port_of, run, start, stop
-from lib.nodes import configure, member, run_nodes
+from lib.daemon import MAILRAFT, MAILRAFTD, MOVER, SOURCE, client, error_of, fails, main, port_of, run, start, stop
+from lib.manual import example_command_rules
+from lib.nodes import configure, member, run_nodes, url
 from lib.tool import tool
 from processes import WAIT_S, kill, launch, nodes, wait_for
 
 OLD, NEW = "old-4f1c9a7be2d3", "new-90b7c1e55a62"
 RAFT = {"sync": ["RAFT BACKUP", "RAFT FETCH 1 0"], "failover": ["RAFT TRANSFER", "SENTINEL FAILOVER mailraft"],
-        "replicaof": ["RAFT ADD 9", "RAFT REMOVE 9", "RAFT REPLACE 8 9", "RAFT CANCEL"]}
+        "replicaof": ["RAFT ADD 9", "RAFT REMOVE 9", "RAFT REPLACE 8 9", "RAFT CANCEL"],
+        "info": ["RAFT MEMBERS", "RAFT SURVEY", "RAFT WHY"]}
 
 
 def hash_of(password):
@@ -25,11 +29,13 @@ def raft_needs_its_counterpart_unless_a_rule_names_it():
     start()
     operator = client()
     everything = {command for commands in RAFT.values() for command in commands}
-    cases = [("+@all", everything), ("+@admin", everything), ("+@all -sync -psync -replicaof -failover", set()),
-             ("+@dangerous -sync -replicaof -failover", set()), ("+@all -@admin +sync +replicaof +failover", set()),
-             ("+@all -sync -replicaof -failover +raft", everything), ("+@all -sync -failover +@admin", everything),
-             ("+raft +sentinel +@admin -sync -replicaof -failover", everything), ("+sentinel", set()),
-             ("+raft -@dangerous +@admin -sync -replicaof -failover", set()),
+    denials = "-sync -replicaof -failover -info"
+    cases = [("+@all", everything), ("+@admin +info", everything), ("+@admin", everything - {*RAFT["info"]}),
+             (f"+@all -psync {denials}", set()), (f"+@dangerous {denials}", set()), ("+@dangerous", everything),
+             ("+@all -@admin +sync +replicaof +failover +info", set()), (f"+@all {denials} +raft", everything),
+             ("+@all -sync -failover +@admin", everything), ("+@all -info +@admin", everything - {*RAFT["info"]}),
+             (f"+raft +sentinel +@admin {denials}", everything), ("+sentinel", set()),
+             (f"+raft -@dangerous +@admin {denials}", set()), ("+raft|why", {"RAFT WHY"}),
              ("(+@all -sync)", everything - {*RAFT["sync"]}), ("+raft|backup +raft|fetch", {*RAFT["sync"]}),
              *((f"+@all -{name}", everything - {*commands}) for name, commands in RAFT.items())]
     for rules, allowed in cases:
@@ -39,8 +45,47 @@ def raft_needs_its_counterpart_unless_a_rule_names_it():
             assert (verdict == "OK") == (command in allowed), (rules, command, verdict)
             if command not in allowed:
                 assert "no permissions" in error_of(client(username="shop", password="any"), *command.split())
-    operator.execute_command("ACL", "SETUSER", "shop", "reset", "on", "nopass", "+@all", "-sync", "-replicaof")
-    assert operator.execute_command("ACL", "DRYRUN", "shop", "RAFT", "MEMBERS") == "OK"
+
+
+def only_the_default_user_downloads_the_data_without_a_leader():
+    def back_up(password, *options, status):
+        Path("password").write_text(password)
+        return tool("backup", "--allow-stale", "--url", url(1), "--password-file", "password", *options, "stale.snap",
+                    status=status)
+
+    def restart_alone(**settings):
+        kill(1)
+        configure(2, **short, **settings)
+        start_node(1)
+        wait_for("the node", lambda: member(1, username="job", password="job").info("server"))
+
+    short = {"election_timeout_ms": {"min": 150, "max": 300}, "client_timeout_ms": 500}
+    configure(2, requirepass=OLD, **short)
+    start_node(1), start_node(2)
+    await_service(1, 2)
+    for user, password in ("job", "job"), ("default", NEW):
+        member(1, password=OLD).execute_command("ACL", "SETUSER", user, "on", f">{password}", "~*", "+@all")
+    back_up("job", "--user", "job", status=0)
+    kill(2)
+    assert "unlock_default_user" in back_up("job", "--user", "job", status=1)["error"]
+    assert "unlock_default_user" in back_up(NEW, status=1)["error"]
+    back_up(OLD, status=3)
+    restart_alone()
+    assert "unlock_default_user" in back_up(NEW, status=1)["error"]
+    restart_alone(unlock_default_user=True)
+    tool("backup", "--allow-stale", "--url", url(1), "stale.snap", status=3)
+    assert "unlock_default_user" in back_up("job", "--user", "job", status=1)["error"]
+
+
+def the_manuals_user_runs_functions_and_scripts_but_removes_none():
+    start()
+    operator, shop = client(), client(username="shop", password="any")
+    operator.function_load("#!lua name=billing\nredis.register_function('total', function() return 7 end)")
+    operator.execute_command("ACL", "SETUSER", "shop", "on", "nopass", *example_command_rules())
+    assert shop.fcall("total", 0) == 7 and shop.evalsha(shop.script_load("return 1"), 0) == 1
+    for command in ("FUNCTION FLUSH", "FUNCTION DELETE billing", "FUNCTION LOAD REPLACE x", "FUNCTION RESTORE x FLUSH",
+                    "FUNCTION KILL", "SCRIPT FLUSH", "SCRIPT KILL"):
+        assert "no permissions" in error_of(shop, *command.split()), command
 
 
 # ---- requirepass ----
@@ -174,9 +219,9 @@ def await_service(*ids):
     wait_for("writes", lambda: all(member(id, password=OLD).set("key", "value") for id in ids))
 
 
-def reload(id):
+def reload(id, outcome="Reloaded the credentials"):
     def count():
-        return Path(f"log{id}").read_text().count("Reloaded the credentials")
+        return len(re.findall(outcome, Path(f"log{id}").read_text()))
 
     before = count()
     nodes[id].send_signal(signal.SIGHUP)
@@ -229,6 +274,84 @@ def a_single_node_draws_a_secret_until_it_gets_one_and_grows():
     assert run("--force-new-cluster", "--yes", "1.json").returncode == 0
     start_node(1)
     await_service(1)
+
+
+def a_reload_rejects_what_a_start_would_reject():
+    def rejects(reason, cluster, **settings):
+        configure(2, requirepass=OLD, **settings)
+        edit_cluster(1, **cluster)
+        assert reason in run("--auto-rejoin", "--check", "1.json").stderr
+        reload(1, f"Kept the old credentials: .*{reason}")
+        assert member(1).ping()
+
+    configure(2)
+    edit_cluster(1, secret=None), edit_cluster(2, secret=None)
+    launch(1, MAILRAFTD, "--auto-rejoin", "1.json")
+    run_nodes(2)
+    rejects("cluster.secret: is missing", {"secret": None})
+    rejects("--auto-rejoin cannot be used", {"birth": "majority"})
+    rejects("cache_databases", {}, max_memory_bytes=None, cache_databases="1=900000gb")
+    configure(2, requirepass=OLD)
+    wait_for("the password", lambda: fails(member(1).ping))
+
+
+def assert_acl_bypass(ids, *contact):
+    findings = tool("doctor", *contact, status=None)["findings"]
+    found = [(each["nodes"], "SIGHUP" in each["cure"]) for each in findings if each["check"] == "ports"]
+    assert found == ([(ids, True)] if ids else []), findings
+    lines = tool("status", "--wait", str(WAIT_S), *contact)["details"]
+    assert [int(line.split()[1]) for line in lines if "peer port" in line] == ids, lines
+
+
+def an_acl_password_without_a_secret_is_reported_on_each_node():
+    Path("password").write_text(OLD)
+    contact = "--url", url(1), "--password-file", "password"
+    configure(2, max_memory_bytes=None, election_timeout_ms={"min": 1500, "max": 2500})
+    edit_cluster(1, secret=None), edit_cluster(2, secret=None)
+    run_nodes(1, 2)
+    assert_acl_bypass([], "--url", url(1))
+    member(1).execute_command("ACL", "SETUSER", "default", f">{OLD}")
+    await_service(1, 2)
+    assert_acl_bypass([1, 2], *contact)
+    add_secret(1, 2)
+    reload(1), reload(2)
+    assert_acl_bypass([], *contact)
+
+
+def a_single_node_is_reported_too_unless_it_is_standalone_and_has_drawn_a_secret():
+    def switch_default_off(operator):
+        operator.execute_command("ACL", "SETUSER", "admin", "on", "nopass", "~*", "+@all")
+        operator.execute_command("ACL", "SETUSER", "default", "off")
+
+    Path("password").write_text("any")
+    login = "--user", "admin", "--password-file", "password"
+    start()
+    switch_default_off(client())
+    assert_acl_bypass([], *login)
+    configure(1, max_memory_bytes=None)
+    edit_cluster(1, secret=None)
+    run_nodes(1)
+    switch_default_off(member(1))
+    assert_acl_bypass([1], "--url", url(1), *login)
+
+
+# ---- What is shipped ----
+
+def the_packaged_config_starts_only_with_its_two_files():
+    Path("mailraft.json").write_text((SOURCE / "conf/mailraft.json").read_text().replace("/var/lib/mailraft", "data"))
+    for missing in "password", "secret":
+        for result in run("--id", "1", "mailraft.json"), run("--id", "1", "--check", "mailraft.json"):
+            assert result.returncode == 2 and re.search(f"{missing}: No such file.* once: .* install -g mailraft -m 640",
+                                                        result.stderr), result
+        Path(missing).write_text(OLD * 2)
+    assert run("--id", "1", "--check", "mailraft.json").returncode == 0 and not Path("data").exists()
+
+
+def the_programs_are_hardened():
+    for program in MAILRAFTD, MAILRAFT, MOVER:
+        facts = subprocess.check_output(["readelf", "-W", "--segments", "--dynamic", "--dyn-syms", program], text=True)
+        for sign in "FLAGS_1.* PIE", "GNU_RELRO", "FLAGS_1.* NOW", "__stack_chk_fail":
+            assert re.search(sign, facts), (program, sign)
 
 
 # ---- CLIENT ----

@@ -60,6 +60,18 @@ Test(init, only_the_owner_reads_the_secrets_and_no_node_gets_the_key_of_the_auth
               "has node3 'listen:{peer:[::]:7722,client:[::]:7000,operator:[::]:7001,admin:[::]:8722}'");
 }
 
+Test(init, a_node_is_added_only_while_the_directories_have_the_same_password_and_secret)
+{
+    run_alone("init 192.0.2.1 192.0.2.2 192.0.2.3 --dir c\n"
+              "for file in password secret; do\n"
+              "    openssl rand -hex 32 | tee c/node1/$file >c/node2/$file\n"
+              "    said=$(init --add 192.0.2.4 --dir c 2>&1) && exit 1\n"
+              "    [[ $said == *\"node3/$file differs from the one in node1, node2.\"* && ! -e c/node4 ]]\n"
+              "    printf '%s\\r\\n' \"$(cat c/node1/$file)\" >c/node3/$file\n"
+              "done\n"
+              "rm c/node2/secret; init --add 192.0.2.4 --dir c; cmp c/node{3,4}/password");
+}
+
 Test(init, nodes_on_one_host_get_ports_of_their_own)
 {
     run_alone("init localhost 127.0.0.1:6380 localhost --dir c; init --add localhost --dir c/\n"

@@ -13,7 +13,7 @@ from pathlib import Path
 from lib.applications import AHEAD, ALL_KINDS, WORKERS, Applications
 from lib.daemon import MAILRAFTD, client, main, start, stop
 from lib.hosts import add_bridge, add_host, host, run
-from lib.manual import quoted
+from lib.manual import example_command_rules, quoted
 from lib.tool import config, recipe_for_queues, tool
 from processes import end, kill, nodes, spawn
 
@@ -34,7 +34,7 @@ def run_nodes(*ids):
     await_health()
 
 
-def start_cluster(*options, **workload):
+def start_cluster(*options, before=lambda: None, **workload):
     """Starts the cluster of the manual, and returns its applications."""
     add_bridge()
     hosts.update({id: add_host(id) for id in IDS})
@@ -42,6 +42,7 @@ def start_cluster(*options, **workload):
     run("mount", "--bind", "hosts", "/etc/hosts")
     tool("init", "--dir", "my cluster", *options, *(f"raft{id}" for id in IDS))
     run_nodes(*IDS)
+    before()
     return Applications("my cluster/client", **workload)
 
 
@@ -108,6 +109,25 @@ def lone():
 
     nodes[1] = start("--port", "6379")
     restart_under(Applications(kinds=ALL_KINDS), restart)
+
+
+def example_user():
+    """The applications have only the commands of the manual's example user."""
+    def connect(id, **login):
+        return client(host=f"raft{id}", ssl=True, ssl_ca_certs="my cluster/ca.crt", **login)
+
+    def limit():
+        operator = connect(1, password=Path("my cluster/node1/password").read_text().strip())
+        operator.execute_command("ACL", "SETUSER", "admin", "on", ">admin", "+@all")
+        operator.execute_command("ACL", "SETUSER", "default", "~*", "&*", *example_command_rules())
+
+    applications = start_cluster(before=limit, kinds=ALL_KINDS, with_debian=True)
+    applications.make_busy()
+    applications.await_all_jobs()
+    print(applications)
+    for id in IDS:
+        denials = connect(id, username="admin", password="admin").acl_log()
+        assert not denials, (id, denials)
 
 
 def outages():

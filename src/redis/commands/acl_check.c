@@ -22,31 +22,40 @@ static bool names_command(const struct acl_rule *rule, const struct command *com
     return rule->command == command || (rule->command->subcommands != NULL && text_is(words[0], rule->command->name));
 }
 
-/* Returns the command of Redis that gives the same access as a subcommand of RAFT, or NULL. Deny lists that were
- * written for Redis can name only that one. */
-static const char *counterpart_of(const struct command *command)
+/* The command of Redis that gives the same access as a subcommand of RAFT. Deny lists that were written for Redis can
+ * name only that one. mailraft lacks some counterparts, so they are described here. */
+struct counterpart {
+    const char *subcommand, *name;
+    unsigned categories;
+};
+
+#define LIKE_SYNC (ACL_ADMIN | ACL_DANGEROUS | ACL_SLOW)
+#define LIKE_INFO (ACL_DANGEROUS | ACL_SLOW)
+
+static const struct counterpart *counterpart_of(const struct command *command)
 {
-    static const char *const PAIRS[][2] = {{"raft|backup", "sync"},       {"raft|fetch", "sync"},
-                                           {"raft|add", "replicaof"},     {"raft|remove", "replicaof"},
-                                           {"raft|replace", "replicaof"}, {"raft|cancel", "replicaof"},
-                                           {"raft|transfer", "failover"}};
-    for (size_t i = 0; i < sizeof PAIRS / sizeof *PAIRS && (command->flags & CMD_ADMIN) != 0; i++)
-        if (strcmp(command->name, PAIRS[i][0]) == 0)
-            return PAIRS[i][1];
+    static const struct counterpart COUNTERPARTS[] = {
+        {"raft|backup", "sync", LIKE_SYNC},       {"raft|fetch", "sync", LIKE_SYNC},
+        {"raft|add", "replicaof", LIKE_SYNC},     {"raft|remove", "replicaof", LIKE_SYNC},
+        {"raft|replace", "replicaof", LIKE_SYNC}, {"raft|cancel", "replicaof", LIKE_SYNC},
+        {"raft|transfer", "failover", LIKE_SYNC}, {"raft|members", "info", LIKE_INFO},
+        {"raft|survey", "info", LIKE_INFO},       {"raft|why", "info", LIKE_INFO}};
+    for (size_t i = 0; i < sizeof COUNTERPARTS / sizeof *COUNTERPARTS && (command->flags & CMD_ADMIN) != 0; i++)
+        if (strcmp(command->name, COUNTERPARTS[i].subcommand) == 0)
+            return &COUNTERPARTS[i];
     return NULL;
 }
 
-/* Returns true if a command has no counterpart. mailraft lacks some counterparts, so rules are compared by name. Each
- * counterpart has the same categories as its command. */
+/* Returns true if a command has no counterpart. */
 static bool allows_counterpart(const struct acl_selector *selector, const struct command *command)
 {
-    const char *name = counterpart_of(command);
-    for (size_t i = selector->commands.count; i > 0 && name != NULL; i--) {
+    const struct counterpart *counterpart = counterpart_of(command);
+    for (size_t i = selector->commands.count; i > 0 && counterpart != NULL; i--) {
         const struct acl_rule *rule = &selector->commands.list[i - 1];
-        if (strcmp(rule->text + 1, name) == 0 || (rule->bits & command_categories(command)) != 0)
+        if (strcmp(rule->text + 1, counterpart->name) == 0 || (rule->bits & counterpart->categories) != 0)
             return rule->text[0] == '+';
     }
-    return name == NULL || selector->has_all_commands;
+    return counterpart == NULL || selector->has_all_commands;
 }
 
 /* A category allows a command only together with its counterpart. An earlier rule may still allow it by name. */

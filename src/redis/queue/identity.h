@@ -29,7 +29,8 @@ struct login {
     TAILQ_ENTRY(login) in_account;
     enum login_state state;
     size_t references;
-    bool is_proven; /* the client has named a user, or has needed a password */
+    bool is_proven;           /* the client has named a user, or has needed a password */
+    bool has_config_password; /* the client has logged in as the default user, with requirepass */
 
     /* While it is unconfirmed: */
     TAILQ_ENTRY(login) in_unconfirmed;

@@ -25,15 +25,19 @@ bool login_needs_password(const struct sessions *sessions, const struct acl_user
     return !user->needs_no_password || (is_default(user) && secret_is_set(sessions->settings.password));
 }
 
+static bool is_config_password(const struct sessions *sessions, const struct acl_user *user, struct text password)
+{
+    struct secret *secret = sessions->settings.password;
+    return is_default(user) && secret_is_set(secret) && secret_matches(secret, password.bytes, password.size);
+}
+
 /* password: without bytes if the client has given none. */
 static bool accepts(const struct sessions *sessions, const struct acl_user *user, struct text password)
 {
-    struct secret *secret = sessions->settings.password;
     if (!user->is_on || !login_needs_password(sessions, user))
         return user->is_on;
     return password.bytes != NULL &&
-           (acl_user_has_password(user, password) ||
-            (is_default(user) && secret_is_set(secret) && secret_matches(secret, password.bytes, password.size)));
+           (acl_user_has_password(user, password) || is_config_password(sessions, user, password));
 }
 
 bool login_is_accepted(const struct sessions *sessions, struct text name, struct text password)
@@ -181,6 +185,7 @@ bool login_begin(struct session *session, struct text name, struct text password
     }
     struct login *login = replace_login(session, accounts_find(sessions, name));
     login->is_proven = !is_default(login->account->user) || login_needs_password(sessions, login->account->user);
+    login->has_config_password = is_config_password(sessions, login->account->user, password);
     session->must_log_in = false;
     session->early_requests = 0;
     if (session->inquiry == INQUIRY_ANSWERED) {
@@ -197,6 +202,13 @@ bool login_is_stranger(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
     return !sessions->accounts->is_known && !session->login->is_proven && !sessions->settings.unlocks_default_user;
+}
+
+bool login_rests_on_config(const struct session *session)
+{
+    const struct acl_user *user = session->login->account->user;
+    return is_default(user) && (session->login->has_config_password || !login_needs_password(session->sessions, user) ||
+                                session->sessions->settings.unlocks_default_user);
 }
 
 /* ---- Changes of the user ---- */

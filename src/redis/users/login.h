@@ -34,6 +34,9 @@ bool login_is_accepted(const struct sessions *sessions, struct text name, struct
 /* Returns false after putting an error. A client that was logged in then stays so. */
 bool login_begin(struct session *session, struct text name, struct text password);
 
+/* Returns whether the client is the default user, and has not needed a password that was set with ACL. */
+bool login_rests_on_config(const struct session *session);
+
 /* Answers a login that this node's users refuse, if no leader could say that they are the newest. */
 void login_put_off(struct session *session);
 void login_demand(struct session *session); /* refuses a command of a client that must log in first */

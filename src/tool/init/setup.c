@@ -8,6 +8,7 @@
 #include "admin/json_fields.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "config/secret_file.h"
 #include "mailraftd/config.h"
 
 #define SECRET       "secret"
@@ -165,6 +166,38 @@ bool setup_read(struct setup *setup, struct mailraft_error *err)
     return true;
 }
 
+static bool read_values(const struct setup *setup, raft_id id, const char *name, struct secret_file *values,
+                        struct mailraft_error *err)
+{
+    struct config_secret setting = {.text = ""};
+    path_in_node(setting.file, setup->folder, id, name);
+    return secret_file_read(name, &setting, 1, values, err);
+}
+
+/* Refuses a file whose values differ between the nodes, because nobody can tell which of them the cluster uses now.
+ * A directory without the file is skipped. */
+static bool check_agreement(const struct setup *setup, raft_id model_id, const char *name, struct mailraft_error *err)
+{
+    struct secret_file model, other;
+    char differing[MEMBERS_MAX * NAME_BYTES] = "", subfolder[NAME_BYTES];
+    if (!read_values(setup, model_id, name, &model, err))
+        return false;
+    for (const struct site *site = setup->layout.sites; site < setup->layout.sites + setup->layout.count; site++) {
+        bool is_read = read_values(setup, site->member.id, name, &other, err);
+        if (!is_read && err->os_errno != ENOENT)
+            return false;
+        if (is_read && memcmp(model.values, other.values, sizeof model.values) != 0)
+            snprintf(differing + strlen(differing), sizeof differing - strlen(differing), "%s%s",
+                     differing[0] != '\0' ? ", " : "", subfolder_of(site->member.id, subfolder));
+    }
+    return differing[0] == '\0' ||
+           error_raise(err, &CONFIG_ERROR,
+                       "the node directories in %s disagree, probably after an unfinished rotation: %s/%s differs "
+                       "from the one in %s. Copy the password and secret files that the cluster uses now into every "
+                       "node directory, and try again",
+                       setup->folder, subfolder_of(model_id, subfolder), name, differing);
+}
+
 bool setup_read_model(struct setup *setup, struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX];
@@ -172,7 +205,8 @@ bool setup_read_model(struct setup *setup, struct mailraft_error *err)
     raft_id id = setup->layout.sites[setup->layout.count - 1].member.id;
     setup->config = config_keys_parse_file(path_in_node(path, folder, id, SETUP_CONFIG), err);
     return setup->config != NULL && read_file(path_in_node(path, folder, id, SETUP_PASSWORD), &setup->password, err) &&
-           read_file(path_in_node(path, folder, id, SECRET), &setup->secret, err);
+           read_file(path_in_node(path, folder, id, SECRET), &setup->secret, err) &&
+           check_agreement(setup, id, SETUP_PASSWORD, err) && check_agreement(setup, id, SECRET, err);
 }
 
 /* ---- Writing ---- */

@@ -2,6 +2,7 @@
 
 A page is a file name in conf/manual, or an absolute path. Code blocks may be fenced or indented."""
 import re
+import shlex
 import textwrap
 from pathlib import Path
 from typing import NamedTuple
@@ -34,6 +35,11 @@ def block(page, text):
 def command(page, text):
     """Returns the first command in a code block that contains the text, with its continuation lines joined."""
     return next(line for line in block(page, text).replace("\\\n", " ").splitlines() if text in line)
+
+
+def example_command_rules():
+    """Returns the rules for commands that users.md gives its example user."""
+    return [word for word in shlex.split(command("users.md", "ACL SETUSER shop"))[3:] if word[0] in "+-"]
 
 
 def prose(page):
