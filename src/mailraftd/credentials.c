@@ -317,12 +317,20 @@ static bool guard_peers_again(const struct config *config, struct config *fresh,
     return true;
 }
 
+static bool check_name(const struct config *config, const struct config *fresh, struct mailraft_error *err)
+{
+    return strcmp(fresh->node.cluster_name, config->node.cluster_name) == 0 ||
+           strcmp(fresh->node.data_dir, config->node.data_dir) != 0 ||
+           error_raise(err, &CONFIG_ERROR, "%s: cluster.name: the data directory belongs to the cluster \"%s\"",
+                       config->path, config->node.cluster_name);
+}
+
 /* Reads the config's file again, and refuses it if the next start would. From now on, the files that it names are the
  * ones to watch. */
 static bool read_config(const struct config *config, struct mailraft_error *err)
 {
     struct config *fresh = memory_new(sizeof *fresh);
-    bool good = config_read(config->path, config->node.id, fresh, err) &&
+    bool good = config_read(config->path, config->node.id, fresh, err) && check_name(config, fresh, err) &&
                 config_check_rejoining(fresh, config->auto_rejoin_source, err) &&
                 guard_peers_again(config, fresh, err) && sizing_check_config(fresh, err);
     if (good)

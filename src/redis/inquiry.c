@@ -102,9 +102,10 @@ static bool allows_download(struct session *session, const struct command *comma
     if (command->run != run_raft_fetch || !number_read(words[3], &offset) || offset != 0 ||
         login_rests_on_config(session))
         return true;
-    reply_put_error(session_reply(session),
-                    "CLUSTERDOWN without a leader, only the default user may download the data. Log in with the "
-                    "config's password, or restart this node with unlock_default_user; not executed");
+    reply_put_error(
+        session_reply(session),
+        "CLUSTERDOWN without a leader, only the default user may download the data. Log in with the "
+        "config's password, or run BGSAVE and then restart this node with unlock_default_user; not executed");
     return false;
 }
 

@@ -292,6 +292,9 @@ def a_reload_rejects_what_a_start_would_reject():
     rejects("--auto-rejoin cannot be used", {"birth": "majority"})
     rejects("cache_databases", {}, max_memory_bytes=None, cache_databases="1=900000gb")
     configure(2, requirepass=OLD)
+    edit_cluster(1, name="another")
+    reload(1, "Kept the old credentials: .*cluster.name")
+    configure(2, requirepass=OLD)
     wait_for("the password", lambda: fails(member(1).ping))
 
 
