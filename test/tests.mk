@@ -5,7 +5,7 @@
         soak sim sim-mutants lint test-release test-all quick-programs cluster-programs \
         sim-programs test-alerts test-promises run-unit run-unit_sim run-scenarios test-new-user \
         test-workers test-laravel test-file-systems test-model cluster-setup run-cluster run-promises run-dist \
-        release-status freeze
+        release-status freeze real-redis
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -130,7 +130,7 @@ test-all:
 # Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
 check:
 	@bin/install-packages $(QUICK_PACKAGES)
-	@$(MAKE_ALL) $(JOBS) HASTY=1 programs $(addprefix $(B)/,unit unit_sim sim)
+	@$(MAKE_ALL) $(JOBS) HASTY=1 programs real-redis $(addprefix $(B)/,unit unit_sim sim)
 	@$(if $(CHANGED),$(MAKE_ALL) lint FILES='$(filter-out unknown,$(CHANGED))',echo 'No file has changed, so none is linted')
 	@$(foreach program,unit unit_sim,$(call check_with,quick,$(program)) && \
 	    $(call check_with,slow timed needs,$(program),--filter '@($(or $(CHECK_SUITES),none))/*') &&) true
@@ -138,7 +138,11 @@ check:
 	@echo 'Left out: scenarios, tests with processes, and the marked tests of other modules'
 	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim sim)
 
-test-threads: $(B)/unit
+# Without micromamba, this only says that the comparisons with Redis will be skipped.
+real-redis:
+	@test/cluster/clients/install .build/clients redis-7.4
+
+test-threads: $(B)/unit real-redis
 	@test/run "unit tests" $(B)/unit.log $(B)/unit
 
 test-unit: test-threads $(B)/unit_sim
@@ -148,6 +152,7 @@ test-sim: $(B)/scenarios $(B)/sim
 	@test/run "scenarios" $(B)/scenarios.log $(B)/scenarios
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $(FIRST_SEED)
 
+run-unit: real-redis
 run-unit run-unit_sim run-scenarios: run-%: $(B)/%
 	@test/run "$*" $(B)/$*.log $< $(CHOSEN)
 

@@ -159,7 +159,7 @@ static void put_line(lua_State *lua, const struct conversion *to, char type)
 static void put_double(lua_State *lua, const struct conversion *to)
 {
     char digits[NUMBER_DOUBLE_MAX];
-    (to->is_shortest ? number_write_shortest : number_write_double)(digits, lua_tonumber(lua, -1));
+    number_write_shortest(digits, lua_tonumber(lua, -1));
     lua_pushstring(lua, digits);
     put_line(lua, to, to->client_resp3 ? ',' : '$');
 }

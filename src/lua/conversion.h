@@ -12,7 +12,6 @@ struct conversion {
     size_t bytes_max;  /* of `out` */
     bool client_resp3; /* the client speaks RESP3 */
     bool script_resp3; /* the script has called redis.setresp(3) */
-    bool is_shortest;  /* doubles are written by number_write_shortest() */
 };
 
 /* Returns the bytes of a string. A number becomes a string first. Any other value has no bytes. */

@@ -61,10 +61,7 @@ static const char *collect_words(lua_State *lua, struct mailraft_buffer *words)
         if (lua_type(lua, i) == LUA_TNUMBER) { /* Lua itself would keep only 14 digits */
             char digits[NUMBER_DOUBLE_MAX];
             double number = lua_tonumber(lua, i);
-            if (interpreter_of(lua)->answer.is_shortest)
-                number_write_shortest(digits, number == 0 ? 0 : number);
-            else
-                number_write_double(digits, number);
+            number_write_shortest(digits, number == 0 ? 0 : number);
             lua_pushstring(lua, digits);
             lua_replace(lua, i);
         }
@@ -149,7 +146,7 @@ static int redis_log(lua_State *lua)
         return raise_error(lua, "ERR First argument must be a number (log level).");
     lua_Integer level = lua_tointeger(lua, 1);
     if (level < 0 || level > 3)
-        return raise_error(lua, "ERR Invalid debug level.");
+        return raise_error(lua, "ERR Invalid log level.");
     cage_admit_arguments(lua);
     struct interpreter *interpreter = interpreter_of(lua);
     struct mailraft_buffer *line = &interpreter->scratch;
@@ -184,7 +181,7 @@ static int redis_replicate_commands(lua_State *lua)
 static int redis_set_repl(lua_State *lua)
 {
     if (lua_gettop(lua) != 1)
-        return raise_error(lua, "ERR redis.set_repl() requires two arguments."); /* Redis's words */
+        return raise_error(lua, "ERR redis.set_repl() requires one argument."); /* Redis's words */
     lua_Integer flags = lua_tointeger(lua, 1);
     if (flags < 0 || flags > 3)
         return raise_error(lua, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
@@ -564,11 +561,9 @@ enum script_end interpreter_load_library(struct interpreter *interpreter, const 
 enum script_end interpreter_run(struct interpreter *interpreter, const struct script *script,
                                 const struct script_host *host, struct mailraft_buffer *out)
 {
-    interpreter->answer = (struct conversion){.out = out,
-                                              .bytes_max = script->answer_bytes_max,
-                                              .client_resp3 = script->resp3,
-                                              .is_shortest = script->is_like_7_4};
-    interpreter->random = (struct random_state){script->random, .seeds_rand48 = script->is_like_7_4};
+    interpreter->answer =
+        (struct conversion){.out = out, .bytes_max = script->answer_bytes_max, .client_resp3 = script->resp3};
+    interpreter->random = (struct random_state){.bits = script->random};
     json_reset(&interpreter->json);
     return carry_out(interpreter, script, host, script->function.size > 0 ? run_function : run);
 }

@@ -46,7 +46,6 @@ struct script {
     const struct text *arguments; /* first those for KEYS, then those for ARGV */
     size_t key_count, count;      /* count: of both together */
     bool resp3;                   /* the client speaks RESP3, otherwise RESP2 */
-    bool is_like_7_4;             /* numbers and math.randomseed follow Redis 7.4, and not version 1.3 */
     uint64_t random;              /* the seed of math.random */
     size_t answer_bytes_max;      /* the script fails if `out` would become larger */
 };

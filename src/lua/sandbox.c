@@ -231,8 +231,8 @@ static int seed_random(lua_State *lua)
 {
     struct random_state *state = lua_touserdata(lua, lua_upvalueindex(2));
     uint64_t seed = (uint64_t)luaL_checkinteger(lua, 1);
-    state->is_rand48 = state->seeds_rand48;
-    state->bits = state->is_rand48 ? (uint64_t)(uint32_t)seed << 16 | 0x330E : seed;
+    state->is_rand48 = true;
+    state->bits = (uint64_t)(uint32_t)seed << 16 | 0x330E;
     return 0;
 }
 

@@ -9,8 +9,7 @@
 
 struct random_state {
     uint64_t bits;
-    bool seeds_rand48; /* math.randomseed switches to Redis's generator, which is that of lrand48(3) ... */
-    bool is_rand48;    /* ... and has done so */
+    bool is_rand48; /* math.randomseed has switched to Redis's generator, which is that of lrand48(3) */
 };
 
 /* Opens the libraries. Then seals them, the globals, and the global table `redis`, which the caller has made.

@@ -108,7 +108,7 @@ bool credentials_of(const struct session *session, const struct command *command
                     size_t count, struct credentials *credentials)
 {
     const struct sessions *sessions = session->sessions;
-    size_t found = 0;
+    size_t found = 0; /* the position of HELLO's last AUTH */
     if (command->run == run_auth && count <= 3) {
         credentials->name = user_of_auth(words, count);
         credentials->would_succeed =
@@ -116,14 +116,14 @@ bool credentials_of(const struct session *session, const struct command *command
             (count == 3 || login_needs_password(sessions, sessions->accounts->default_account->user));
         return true;
     }
-    credentials->would_succeed = true;
-    for (size_t i = 2; command->run == run_hello && i + 2 < count; i += text_is(words[i], "auth") ? 3 : 2) {
-        if (!text_is(words[i], "auth"))
-            continue;
-        credentials->name = found++ == 0 ? words[i + 1] : text_from("");
-        credentials->would_succeed &= login_is_accepted(sessions, words[i + 1], words[i + 2]);
-    }
-    return found > 0;
+    for (size_t i = 2; command->run == run_hello && i + 2 < count; i += text_is(words[i], "auth") ? 3 : 2)
+        if (text_is(words[i], "auth"))
+            found = i;
+    if (found == 0)
+        return false;
+    credentials->name = words[found + 1];
+    credentials->would_succeed = login_is_accepted(sessions, words[found + 1], words[found + 2]);
+    return true;
 }
 
 /* ---- HELLO ---- */
@@ -150,26 +150,27 @@ static bool take_name(struct session *session, struct text name)
     return false;
 }
 
-/* Obeys the options one by one, so those before a wrong one have their effect, as in Redis. Returns false, with an
- * error in session_reply(), if one is wrong. hello_protocol() in transaction.c must foresee the result. */
-static bool take_options(struct session *session, const struct text *options, size_t count)
+/* Checks all options, and then logs in. Returns false, with an error in session_reply(), if an option is wrong. *name:
+ * is set if there is one. hello_protocol() in transaction.c must foresee the result. */
+static bool take_options(struct session *session, const struct text *options, size_t count, const struct text **name)
 {
+    const struct text *login = NULL;
     for (size_t i = 0; i < count; i++) {
         size_t behind = count - 1 - i;
         if (text_is(options[i], "auth") && behind >= 2) {
-            if (!login_begin(session, options[i + 1], options[i + 2]))
-                return false;
+            login = &options[i + 1];
             i += 2;
         } else if (text_is(options[i], "setname") && behind >= 1) {
-            if (!take_name(session, options[++i]))
-                return false;
+            *name = &options[++i];
+            if (client_text_fault(**name) != NULL)
+                return client_set_name(session, **name); /* fails, and puts the error */
         } else {
             reply_put_error(session_reply(session), "ERR Syntax error in HELLO option '%.*s'", (int)options[i].size,
                             (const char *)options[i].bytes);
             return false;
         }
     }
-    return true;
+    return login == NULL || login_begin(session, login[0], login[1]);
 }
 
 static void put_number(struct mailraft_buffer *reply, const char *name, int64_t value)
@@ -181,18 +182,22 @@ static void put_number(struct mailraft_buffer *reply, const char *name, int64_t 
 void run_hello(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    if (count > 1 && (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2)))
+    const struct text *name = NULL;
+    if (count > 1 && (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2, &name)))
         return;
     if (session->must_log_in && session->is_login_put_off) {
         login_demand(session);
         return;
     }
     if (session->must_log_in && !sentinel_is_public(session, session->command, arguments, count)) {
-        reply_put_error(reply, "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
-                               "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
-                               "protocol version at the same time");
+        reply_put_error(reply,
+                        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
+                        "<proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
+                        "protocol version at the same time");
         return;
     }
+    if (name != NULL && !take_name(session, *name))
+        return;
     if (count > 1)
         session->protocol = arguments[1].bytes[0] - '0';
     const char *zone = session->sessions->settings.placement.zone;

@@ -24,7 +24,7 @@
 
 /* The formats of Raft (raft/members/configuration.h) that have a version of their own. */
 #define IDENTITY_FORMAT_LOWEST  3
-#define IDENTITY_FORMAT_HIGHEST 8
+#define IDENTITY_FORMAT_HIGHEST 9
 
 struct identity {
     raft_id node_id;

@@ -333,6 +333,8 @@ bool store_read_timeout(struct store_call *call, struct text seconds, int64_t *t
     if (!number_read_float(seconds, &number))
         return store_refuse(call, "timeout is not a float or out of range");
     number *= 1000;
+    if (number > INT64_MAX && call->feature_level >= FEATURE_CHECKS_7_4)
+        return store_refuse(call, "timeout is out of range");
     if (number <= -1 || number > INT64_MAX)
         return store_refuse(call, "timeout is negative");
     *timeout_ms = (int64_t)number;

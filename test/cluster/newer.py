@@ -229,9 +229,9 @@ CATEGORIES = ("all read write keyspace string list set sortedset hash stream bit
 PATTERNS = ["a", "a*", "b", "?b", "[bc]"]
 ODD_RULES = ["allkeys", "resetkeys", "allchannels", "resetchannels", "allcommands", "nocommands", "clearselectors", "what",
              "+none", "-@none", "%X~a", "%~a", "#12", "<absent", "(on)", "+config|none", "+select|1", "-select|1", ""]
-# These commands are not tried. The first three keep the arity or the categories of Redis 7.0, WAITAOF has those of WAIT,
-# and SORT has its own rule for patterns (users.md).
-UNTRIED = {"command|getkeys", "command|getkeysandflags", "wait", "waitaof", "sort", "sort_ro"}
+# These commands are not tried. WAIT and WAITAOF have other categories (corner-cases.md), and SORT has its own rule for
+# patterns (users.md).
+UNTRIED = {"wait", "waitaof", "sort", "sort_ro"}
 IN_SCRIPT = "return redis.pcall(unpack(ARGV))"
 
 

@@ -82,6 +82,8 @@ class Quick(Runner):
         passed, marked = self.count("Passing"), sum(count_tests(program, "slow timed needs") for program in JOBS)
         if passed != self.total and not self.failures:
             self.fail("make test", f"Only {passed} of {self.total} tests have run", "make test")
+        if not FILTER:
+            say("Left out: the comparisons with Redis 7.4, which need micromamba. make test-unit runs them.")
         say(f"{passed} tests passed, {self.failures} failed, in {took_s:.0f} s. " +
             (f"All output is in {self.logs}" if self.failures else f"make test-all also runs {marked} marked tests."))
         return not self.failures

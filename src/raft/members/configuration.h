@@ -43,7 +43,8 @@
 #define FORMAT_SERVED   6 /* every member knows this one. A leader raises the format to it before it serves */
 #define FORMAT_LOCKOUT  7 /* changes nothing in Raft, but makes 1.2 reject a data directory that may have level 10 */
 #define FORMAT_LEVEL_11 8 /* likewise for 1.3 and level 11. Learners set no limits (repair/overflow.h) */
-#define FORMAT_HIGHEST  FORMAT_LEVEL_11
+#define FORMAT_LEVEL_12 9 /* likewise for 1.4 and level 12 */
+#define FORMAT_HIGHEST  FORMAT_LEVEL_12
 
 enum suffrage {
     VOTER = 0,

@@ -315,7 +315,7 @@ static void put_keys(struct session *session, const struct text *arguments, size
     if (command == NULL)
         return;
     size_t key_count = 0;
-    bool lacks_sources = command->op == STORE_PFMERGE && count == 2; /* Redis 7.0 finds no key then */
+    bool lacks_sources = command->op == STORE_PFMERGE && count == 2; /* Redis finds no key then */
     if (lacks_sources || !key_specs_visit(command, arguments, count, count_key, &key_count)) {
         reply_put_error(session_reply(session), "ERR Invalid arguments specified for command");
         return;

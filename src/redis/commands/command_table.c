@@ -10,15 +10,17 @@
 #define KEYS_AND_VALUES 1, -1, 2
 #define SUBCOMMAND_KEY  2, 2, 1 /* behind the container's name and the subcommand's */
 
-#define ANY_TIME     (CMD_LOADING | CMD_STALE) /* Redis allows the command while it has no current data */
-#define EVAL_FLAGS   (CMD_NOSCRIPT | CMD_STALE | CMD_SKIP_MONITOR | CMD_NO_MANDATORY_KEYS | CMD_MOVABLEKEYS)
-#define LATENCY_TIPS "nondeterministic_output request_policy:all_nodes response_policy:special"
+#define ANY_TIME       (CMD_LOADING | CMD_STALE) /* Redis allows the command while it has no current data */
+#define EVAL_FLAGS     (CMD_NOSCRIPT | CMD_STALE | CMD_SKIP_MONITOR | CMD_NO_MANDATORY_KEYS | CMD_MOVABLEKEYS)
+#define ALL_NODES_TIPS "request_policy:all_nodes response_policy:all_succeeded"
+#define LATENCY_TIPS   "nondeterministic_output request_policy:all_nodes response_policy:special"
 
 /* A row has its facts in the first line, and how the command is carried out in the second, if one line is too short. */
 /* clang-format off */
 static const struct command ACL_SUBCOMMANDS[] = {
     {"acl|cat", -2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_cat},
-    {"acl|deluser", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_HAS_EFFECT, NO_KEYS, 0, .run = run_acl_change},
+    {"acl|deluser", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_HAS_EFFECT, NO_KEYS, 0,
+     .tips = ALL_NODES_TIPS, .run = run_acl_change},
     {"acl|dryrun", -4, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER, NO_KEYS, 0, .run = run_acl_dryrun},
     {"acl|genpass", -2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_genpass},
     {"acl|getuser", 3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER, NO_KEYS, 0, .run = run_acl_getuser},
@@ -26,8 +28,9 @@ static const struct command ACL_SUBCOMMANDS[] = {
     {"acl|list", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER, NO_KEYS, 0, .run = run_acl_list},
     {"acl|log", -2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER | CMD_HAS_EFFECT, NO_KEYS, 0,
      .run = run_acl_log},
-    {"acl|save", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_save},
-    {"acl|setuser", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_HAS_EFFECT, NO_KEYS, 0, .run = run_acl_change},
+    {"acl|save", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .tips = ALL_NODES_TIPS, .run = run_acl_save},
+    {"acl|setuser", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_HAS_EFFECT, NO_KEYS, 0,
+     .tips = ALL_NODES_TIPS, .run = run_acl_change},
     {"acl|users", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER, NO_KEYS, 0, .run = run_acl_list},
     {"acl|whoami", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_whoami},
     {0},
@@ -51,9 +54,9 @@ static const struct command CLIENT_SUBCOMMANDS[] = {
     {"client|reply", 3, CMD_NOSCRIPT | ANY_TIME | CMD_ALWAYS_OPEN | CMD_HAS_EFFECT, NO_KEYS, ACL_CONNECTION,
      .run = run_client_reply},
     {"client|setinfo", 4, CMD_NOSCRIPT | ANY_TIME | CMD_ALWAYS_OPEN | CMD_HAS_EFFECT, NO_KEYS, ACL_CONNECTION,
-     .run = run_client_setinfo},
+     .tips = ALL_NODES_TIPS, .run = run_client_setinfo},
     {"client|setname", 3, CMD_NOSCRIPT | ANY_TIME | CMD_ALWAYS_OPEN | CMD_HAS_EFFECT, NO_KEYS, ACL_CONNECTION,
-     .run = run_client_setname},
+     .tips = ALL_NODES_TIPS, .run = run_client_setname},
     {"client|tracking", -3, CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER | CMD_HAS_EFFECT, NO_KEYS, ACL_CONNECTION,
      .run = run_client_tracking},
     {"client|trackinginfo", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_trackinginfo},
@@ -71,10 +74,10 @@ static const struct command CLUSTER_SUBCOMMANDS[] = {
     {"cluster|nodes", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_nodes},
     {"cluster|replicas", 3, CMD_ADMIN | CMD_STALE, NO_KEYS, 0,
      .tips = "nondeterministic_output", .run = run_cluster_replicas},
-    {"cluster|shards", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_shards},
+    {"cluster|shards", 2, ANY_TIME, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_shards},
     {"cluster|slaves", 3, CMD_ADMIN | CMD_STALE, NO_KEYS, 0,
      .tips = "nondeterministic_output", .run = run_cluster_replicas},
-    {"cluster|slots", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_slots},
+    {"cluster|slots", 2, ANY_TIME, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_slots},
     {0},
 };
 
@@ -82,8 +85,8 @@ static const struct command COMMAND_SUBCOMMANDS[] = {
     {"command|count", 2, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_count},
     {"command|docs", -2, ANY_TIME | CMD_ALWAYS_OPEN, NO_KEYS, ACL_CONNECTION,
      .tips = "nondeterministic_output_order", .run = run_command_docs},
-    {"command|getkeys", -4, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_getkeys},
-    {"command|getkeysandflags", -4, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_getkeysandflags},
+    {"command|getkeys", -3, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_getkeys},
+    {"command|getkeysandflags", -3, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_getkeysandflags},
     {"command|help", 2, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_help},
     {"command|info", -2, ANY_TIME, NO_KEYS, ACL_CONNECTION,
      .tips = "nondeterministic_output_order", .run = run_command_info},
@@ -96,10 +99,11 @@ static const struct command CONFIG_SUBCOMMANDS[] = {
     {"config|get", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_config_get},
     {"config|help", 2, ANY_TIME, NO_KEYS, 0, .run = run_help},
     {"config|resetstat", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER | CMD_HAS_EFFECT, NO_KEYS, 0,
-     .run = run_config_resetstat},
-    {"config|rewrite", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_config_rewrite},
+     .tips = ALL_NODES_TIPS, .run = run_config_resetstat},
+    {"config|rewrite", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0,
+     .tips = ALL_NODES_TIPS, .run = run_config_rewrite},
     {"config|set", -4, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER | CMD_HAS_EFFECT, NO_KEYS, 0,
-     .tips = "request_policy:all_nodes response_policy:all_succeeded", .run = run_config_set},
+     .tips = ALL_NODES_TIPS, .run = run_config_set},
     {0},
 };
 
@@ -116,7 +120,7 @@ static const struct command LATENCY_SUBCOMMANDS[] = {
     {"latency|latest", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0,
      .tips = LATENCY_TIPS, .run = run_latency_latest},
     {"latency|reset", -2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ASKS_LEADER | CMD_HAS_EFFECT, NO_KEYS, 0,
-     .tips = "request_policy:all_nodes response_policy:all_succeeded", .run = run_latency_reset},
+     .tips = "request_policy:all_nodes response_policy:agg_sum", .run = run_latency_reset},
     {0},
 };
 
@@ -186,7 +190,7 @@ static const struct command SLOWLOG_SUBCOMMANDS[] = {
     {"slowlog|len", 2, CMD_ADMIN | ANY_TIME, NO_KEYS, 0,
      .tips = "request_policy:all_nodes response_policy:agg_sum nondeterministic_output", .run = run_slowlog_len},
     {"slowlog|reset", 2, CMD_ADMIN | ANY_TIME | CMD_ASKS_LEADER | CMD_HAS_EFFECT, NO_KEYS, 0,
-     .tips = "request_policy:all_nodes response_policy:all_succeeded", .run = run_slowlog_reset},
+     .tips = ALL_NODES_TIPS, .run = run_slowlog_reset},
     {0},
 };
 

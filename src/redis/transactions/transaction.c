@@ -320,15 +320,18 @@ static void take_result(struct session *session, void *context, const uint8_t *b
 /* Returns the protocol that a HELLO would choose, or 0 if it would choose none. */
 static int hello_protocol(const struct session *session, const struct text *words, size_t count)
 {
-    size_t at = 2;
+    size_t at = 2, login = 0; /* only the last AUTH counts */
     while (at < count)
-        if (at + 2 < count && text_is(words[at], "auth") &&
-            login_is_accepted(session->sessions, words[at + 1], words[at + 2]))
+        if (at + 2 < count && text_is(words[at], "auth")) {
+            login = at;
             at += 3;
-        else if (at + 1 < count && text_is(words[at], "setname") && client_text_fault(words[at + 1]) == NULL)
+        } else if (at + 1 < count && text_is(words[at], "setname") && client_text_fault(words[at + 1]) == NULL) {
             at += 2;
-        else
+        } else {
             return 0;
+        }
+    if (login != 0 && !login_is_accepted(session->sessions, words[login + 1], words[login + 2]))
+        return 0;
     return count < 2 ? 0 : text_is(words[1], "2") ? 2 : text_is(words[1], "3") ? 3 : 0;
 }
 

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "resp/number.h"
 #include "store/call.h"
+#include "store/feature.h"
 
 #define BITS_MAX   ((int64_t)KEYSPACE_VALUE_MAX * 8)
 #define ITEM_BYTES 1024 /* this many bytes count as one item for store_may_work() */
@@ -100,6 +101,22 @@ static bool read_unit(struct store_call *call, size_t i, size_t *unit)
     return store_is_option(call->arguments[i], "BIT") || store_refuse(call, "syntax error");
 }
 
+/* Checks the range that begins at an argument, before the key is looked up. BITCOUNT needs both ends, and BITPOS checks
+ * its unit before its end. */
+static bool check_range(struct store_call *call, size_t at)
+{
+    int64_t index;
+    size_t unit;
+    bool is_count = call->op == STORE_BITCOUNT;
+    if (call->feature_level < FEATURE_CHECKS_7_4 || call->count == at)
+        return true;
+    if (call->count > at + 3 || (is_count && call->count == at + 1))
+        return store_refuse(call, "syntax error");
+    return store_read_integer(call, call->arguments[at], &index) && (is_count || read_unit(call, at + 2, &unit)) &&
+           (call->count == at + 1 || store_read_integer(call, call->arguments[at + 1], &index)) &&
+           read_unit(call, at + 2, &unit);
+}
+
 static size_t from_beginning(int64_t index, size_t count)
 {
     index += index < 0 ? (int64_t)count : 0;
@@ -167,9 +184,9 @@ void store_bitcount(struct store_call *call)
     struct key *key;
     int64_t first = 0, last = -1;
     size_t unit = 8;
-    if (!store_find(call, call->arguments[0], TYPE_STRING, &key))
+    if (!check_range(call, 1) || !store_find(call, call->arguments[0], TYPE_STRING, &key))
         return;
-    if (key != NULL && (call->count == 2 || call->count > 4)) { /* for an absent key, Redis does not check the range */
+    if (key != NULL && (call->count == 2 || call->count > 4)) {
         store_put_syntax_error(call);
         return;
     }
@@ -204,7 +221,7 @@ void store_bitpos(struct store_call *call)
     size_t unit = 8;
     if (!store_read_integer(call, call->arguments[1], &bit) ||
         !store_read_between(call, call->arguments[1], 0, 1, "The bit argument must be 1 or 0.", &bit) ||
-        !store_find(call, call->arguments[0], TYPE_STRING, &key))
+        !check_range(call, 2) || !store_find(call, call->arguments[0], TYPE_STRING, &key))
         return;
     if (key == NULL)
         reply_put_integer(call->out, bit == 1 ? -1 : 0);

@@ -480,6 +480,18 @@ static bool read_reading_option(struct xreading *reading, size_t *at)
     return call->op != STORE_XREAD;
 }
 
+static bool refuse_unbalanced(struct store_call *call)
+{
+    bool is_new = call->feature_level >= FEATURE_CHECKS_7_4, has_group = is_new && call->op != STORE_XREAD;
+    reply_put_error(call->out,
+                    "ERR Unbalanced %s list of streams: for each stream key an ID or '%c' must be specified.",
+                    has_group ? "'xreadgroup'"
+                    : is_new  ? "'xread'"
+                              : "XREAD",
+                    has_group ? '>' : '$');
+    return false;
+}
+
 static bool read_reading(struct xreading *reading)
 {
     struct store_call *call = reading->call;
@@ -490,8 +502,7 @@ static bool read_reading(struct xreading *reading)
     if (++at >= call->count)
         return store_refuse(call, "syntax error");
     if ((call->count - at) % 2 != 0)
-        return store_refuse(call,
-                            "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+        return refuse_unbalanced(call);
     reading->first_key = at;
     reading->key_count = (call->count - at) / 2;
     if (reading->key_count > SOURCES_MAX)
@@ -502,16 +513,24 @@ static bool read_reading(struct xreading *reading)
            store_refuse(call, "Missing GROUP option for XREADGROUP");
 }
 
+static bool refuse_in_group(struct store_call *call, char id)
+{
+    reply_put_error(call->out,
+                    "ERR The %c ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+                    "consumer by specifying a proper ID, or use the > ID to get new messages. The %c ID would just "
+                    "return an empty result set.",
+                    id, id);
+    return false;
+}
+
 static bool read_position(const struct xreading *reading, struct xsource *source, struct text id)
 {
     if (store_is_option(id, "$")) {
         source->after = source->stream->last_id;
-        return reading->names == NULL ||
-               store_refuse(reading->call,
-                            "The $ ID is meaningless in the context of XREADGROUP: you want to read the "
-                            "history of this consumer by specifying a proper ID, or use the > ID to get new "
-                            "messages. The $ ID would just return an empty result set.");
+        return reading->names == NULL || refuse_in_group(reading->call, '$');
     }
+    if (store_is_option(id, "+") && reading->names != NULL && reading->call->feature_level >= FEATURE_CHECKS_7_4)
+        return refuse_in_group(reading->call, '+');
     if (store_is_option(id, "+") && reading->names == NULL && reading->call->feature_level >= FEATURE_ANSWERS) {
         size_t count = collection_count(source->stream->data);
         source->after = count > 0 ? xstream_id_at(source->stream, count - 1) - 1 : source->stream->last_id;
@@ -699,18 +718,26 @@ static void put_source(struct store_call *call, const struct xsource *source)
         xreply_put_entries(source->stream, source->taken, false);
 }
 
+/* A blocked consumer makes no attempt of its own when it is offered an entry. */
+static void note_vain_attempt(const struct xreading *reading, const struct xsource *source)
+{
+    if (reading->names != NULL && reading->ready == NULL && !has_answer(source))
+        xconsumer_note_attempt(reading->call, source->stream->key, reading->names[0], reading->names[1]);
+}
+
 static void finish_reading(const struct xreading *reading)
 {
     struct store_call *call = reading->call;
+    bool keeps_order = call->feature_level >= FEATURE_CHECKS_7_4; /* of the events for new consumers */
     size_t count = 0;
     for (size_t i = 0; i < reading->key_count; i++) {
         xstream_keep(&reading->sources[i].own, NULL);
         count += has_answer(&reading->sources[i]);
+        if (keeps_order)
+            note_vain_attempt(reading, &reading->sources[i]);
     }
-    /* A blocked consumer makes no attempt of its own when it is offered an entry. */
-    for (size_t i = 0; reading->names != NULL && reading->ready == NULL && i < reading->key_count; i++)
-        if (!has_answer(&reading->sources[i]))
-            xconsumer_note_attempt(call, reading->sources[i].stream->key, reading->names[0], reading->names[1]);
+    for (size_t i = 0; !keeps_order && i < reading->key_count; i++)
+        note_vain_attempt(reading, &reading->sources[i]);
     if (count == 0)
         wait_for_entries(reading);
     else if (call->resp3)

@@ -5,7 +5,7 @@
 TestSuite(collection, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* No key expires during this test: the times are long past, or in the year 2286. */
-Test(collection, drawn_commands_on_keys_of_all_types_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(collection, drawn_commands_on_keys_of_all_types_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=@w|@w|@w|@r|@r|@g|@g|@s|@t",

@@ -1,8 +1,11 @@
 #include "unit/lib/beside_redis.h"
 
 #include <stdio.h>
+#include <linux/sockios.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "sockets.h"
@@ -18,15 +21,23 @@ static char *without_goodbye(char *answer)
     return answer;
 }
 
-/* Replaces the version in each answer to HELLO. Ours is not longer. */
+/* Replaces the patch number in each answer to HELLO. */
 static void claim_our_version(char *answer)
 {
-    static const char HEAD[] = "$7\r\nversion\r\n", OURS[] = "$5\r\n7.4.0";
-    for (char *at = answer; (at = strstr(at, HEAD)) != NULL;) {
-        at += strlen(HEAD);
-        const char *end = strchr(strchr(at, '\n'), '\r');
-        memmove(at + strlen(OURS), end, strlen(end) + 1);
-        memcpy(at, OURS, sizeof OURS - 1);
+    static const char HEAD[] = "version\r\n$5\r\n7.4.";
+    for (char *at = answer; (at = strstr(at, HEAD)) != NULL;)
+        *(at += strlen(HEAD)) = '0';
+}
+
+/* Waits after each line until Redis has read it, because Redis drops a WRONGPASS while an earlier reply is unsent. */
+static void send_singly(int fd, const char *lines)
+{
+    for (size_t size; *lines != '\0'; lines += size) {
+        size = strcspn(lines, "\n");
+        size += lines[size] != '\0';
+        plain_write(fd, lines, size);
+        for (int unread; ioctl(fd, SIOCOUTQ, &unread) == 0 && unread > 0;)
+            sched_yield();
     }
 }
 
@@ -34,7 +45,10 @@ char *redis_answers(const struct real_redis *redis, const char *lines)
 {
     char *answer = malloc(ANSWER_MAX);
     int fd = real_redis_connect(redis);
-    plain_write(fd, lines, strlen(lines));
+    if (strstr(lines, "AUTH") != NULL)
+        send_singly(fd, lines);
+    else
+        plain_write(fd, lines, strlen(lines));
     plain_write(fd, GOODBYE, strlen(GOODBYE));
     size_t got = plain_read(fd, answer, ANSWER_MAX - 1);
     cr_assert_lt(got, (size_t)ANSWER_MAX - 1);

@@ -8,7 +8,6 @@
 #include "data/snapshot_codec.h"
 #include "redis/commands/commands.h"
 #include "sockets.h"
-#include "store/feature.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/real_redis.h"
 
@@ -115,7 +114,7 @@ static void assert_alike(const char *line, char sign, struct mailraft_buffer *ou
     buffer_fini(theirs);
 }
 
-/* Removes the known lags from an answer of XINFO. Those of Redis 7.0 can be wrong, and even negative. */
+/* Removes the known lags from an answer of XINFO. Those of Redis can be wrong, and even negative. */
 static void hide_lags(struct mailraft_buffer *answer)
 {
     static const char LABEL[] = "$3\r\nlag\r\n:";
@@ -175,8 +174,6 @@ void drawn_compare(const char *const *grammar, int count)
     tell(commands, "CONFIG SET notify-keyspace-events Eg$lshzt");
     tell(events, "PSUBSCRIBE *");
     bare.news = &news;
-    if (bare.feature_level >= FEATURE_REDIS_7_4) /* test/cluster/replies.py compares the newer results */
-        bare.feature_level = FEATURE_REDIS_7_4 - 1;
     for (int i = 1; i <= count; i++) {
         buffer_clear(&line);
         draw(grammar, grammar[0][0], &line);

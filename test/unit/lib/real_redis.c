@@ -11,20 +11,21 @@
 
 #include "sockets.h"
 
+#define PROGRAM ".build/clients/redis-7.4/bin/redis-server"
+
 static void become_redis(const struct real_redis *redis, int output)
 {
     dup2(output, STDOUT_FILENO);
     dup2(output, STDERR_FILENO);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    execlp("redis-check-rdb", "redis-server", "--port", "0", "--unixsocket", redis->path, "--dir", redis->folder,
-           "--save", "", "--appendonly", "no", "--enable-debug-command", "yes", NULL);
+    execl(PROGRAM, "redis-server", "--port", "0", "--unixsocket", redis->path, "--dir", redis->folder, "--save", "",
+          "--appendonly", "no", "--enable-debug-command", "yes", NULL);
     _exit(127);
 }
 
-/* Redis 7.0 writes "ready", and Redis 8 "Ready". */
 static bool is_ready(const char *text)
 {
-    return strcasestr(text, "ready to accept connections") != NULL;
+    return strstr(text, "Ready to accept connections") != NULL;
 }
 
 /* Reads what Redis prints until it takes connections, or ends. */
@@ -46,6 +47,8 @@ void real_redis_start(struct real_redis *redis)
 {
     int ends[2];
     char text[16384];
+    if (access(PROGRAM, X_OK) != 0)
+        cr_skip_test("skipped: this compares with Redis 7.4, which needs micromamba");
     strcpy(redis->folder, "/tmp/mailraft-redis-XXXXXX");
     cr_assert_not_null(mkdtemp(redis->folder));
     snprintf(redis->path, sizeof redis->path, "%s/socket", redis->folder);
@@ -56,12 +59,7 @@ void real_redis_start(struct real_redis *redis)
         become_redis(redis, ends[1]);
     close(ends[1]);
     read_start(ends[0], text, sizeof text);
-    if (strstr(text, "Redis version=7.0.") != NULL) {
-        cr_assert(is_ready(text), "it did not start: %s", text);
-        return;
-    }
-    real_redis_stop(redis);
-    cr_skip_test("skipped: this compares with Redis 7.0, and redis-tools is missing or has another version");
+    cr_assert(is_ready(text), "it did not start: %s", text);
 }
 
 int real_redis_connect(const struct real_redis *redis)

@@ -118,7 +118,10 @@ static void compare(const struct real_redis *redis, const char *body)
     snprintf(lines, sizeof lines, "HELLO %d\r\nPING\r\n*3\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n0\r\n", 2 + script.resp3,
              strlen(body), body);
     char *answers = redis_answers(redis, lines);
-    const char *theirs = strstr(answers, "+PONG\r\n") + strlen("+PONG\r\n"), *ours = run(body);
+    char *theirs = strstr(answers, "+PONG\r\n") + strlen("+PONG\r\n");
+    for (char *at = theirs; theirs[0] == '-' && (at = strchr(at, '\n')) != NULL && at[1] != '\0';)
+        *at = ' '; /* Redis leaves a line break in an error, which clients may misread */
+    const char *ours = run(body);
     size_t line = 0;
     for (size_t i = 0; ours[i] != '\0' && ours[i] == theirs[i]; i++)
         line = ours[i] == '\n' ? i + 1 : line;
@@ -174,7 +177,7 @@ static const char *const AS_IN_REDIS[] = {
     /* clang-format on */
 };
 
-Test(interpreter, replies_and_errors_are_those_of_redis, NEEDS("Redis 7.0"))
+Test(interpreter, replies_and_errors_are_those_of_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -216,7 +219,7 @@ static const char DRAW_PATTERNS[] =
     "end "
     "return lines";
 
-Test(interpreter, drawn_patterns_match_as_in_redis, NEEDS("Redis 7.0"))
+Test(interpreter, drawn_patterns_match_as_in_redis, NEEDS("Redis 7.4"))
 {
     compare_drawn(DRAW_PATTERNS, CHECK_MANY(30));
 }
@@ -248,7 +251,7 @@ static const char DRAW_PACKING[] =
     "end "
     "return lines";
 
-Test(interpreter, drawn_values_are_packed_and_unpacked_as_in_redis, NEEDS("Redis 7.0"))
+Test(interpreter, drawn_values_are_packed_and_unpacked_as_in_redis, NEEDS("Redis 7.4"))
 {
     compare_drawn(DRAW_PACKING, CHECK_MANY(15));
 }
@@ -317,7 +320,7 @@ Test(interpreter, os_clock_shows_the_processor_time)
 }
 
 /* Each script gets a new Redis, because its settings last there. Here they must not. */
-Test(interpreter, the_settings_of_cjson_work_as_in_redis_but_for_one_script, NEEDS("Redis 7.0"))
+Test(interpreter, the_settings_of_cjson_work_as_in_redis_but_for_one_script, NEEDS("Redis 7.4"))
 {
     static const char *const BODIES[] = {
         "return {cjson.encode_sparse_array(true, nil, 3), cjson.encode({[4] = 1}), cjson.encode({[3] = 1})}",

@@ -47,7 +47,7 @@ static void make_configs(void)
     node_settings.disk_stall_us = 1000000;
     node_settings.machine_stall_us = 10000000;
     node_settings.feature_highest = FEATURE_HIGHEST;
-    node_settings.feature_allowed = FEATURE_REDIS_7_4 - 1; /* numbers are compared with those of Redis 7.0 */
+    node_settings.feature_allowed = FEATURE_HIGHEST;
     node_settings.segment_bytes = 1024 * 1024;
     node_settings.log_cache_bytes = 1024 * 1024;
     node_settings.entry_bytes_max = 64 * 1024;
@@ -181,7 +181,7 @@ static void converse(int fd, const char *lines, char answers[4096])
     close(fd);
 }
 
-Test(service, databases_are_those_of_redis, NEEDS("Redis 7.0"))
+Test(service, databases_are_those_of_redis, NEEDS("Redis 7.4"))
 {
     static const char *const conversations[] = {
         "SET a 0\r\nSELECT 1\r\nGET a\r\nMSET a 1 b 1\r\nSELECT 15\r\nDBSIZE\r\nSET c 15\r\nKEYS *\r\nRANDOMKEY\r\n",
@@ -208,11 +208,7 @@ Test(service, databases_are_those_of_redis, NEEDS("Redis 7.0"))
     for (size_t i = 0; i < sizeof conversations / sizeof *conversations; i++) {
         converse(client(), conversations[i], ours);
         converse(real_redis_connect(&redis), conversations[i], theirs);
-        bool is_info = text_begins(text_from(conversations[i]), "INFO"); /* its size differs with the newer field */
-        for (char *field; (field = strstr(ours, ",subexpiry=0")) != NULL;)
-            memmove(field, field + strlen(",subexpiry=0"), strlen(field + strlen(",subexpiry=0")) + 1);
-        cr_assert_str_eq(is_info ? strchr(ours, '#') : ours, is_info ? strchr(theirs, '#') : theirs, "%s",
-                         conversations[i]);
+        cr_assert_str_eq(ours, theirs, "%s", conversations[i]);
     }
     real_redis_stop(&redis);
 }
@@ -228,7 +224,7 @@ static void compare_conversation(const struct real_redis *redis, const char *lin
 
 #define SHA_OF_RETURN_1 "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
-Test(service, the_commands_for_scripts_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(service, the_commands_for_scripts_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const conversations[] = {
         "EVAL\r\nEVAL a\r\nEVAL_RO a\r\nEVALSHA a\r\nEVALSHA_RO a\r\nEVAL a x\r\nEVAL a -1\r\nEVAL a 2 b\r\n",
@@ -279,7 +275,7 @@ static void draw_row(int row, unsigned *seed, FILE *out)
             fputc(*choice, out);
 }
 
-Test(service, drawn_scripts_and_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(service, drawn_scripts_and_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);

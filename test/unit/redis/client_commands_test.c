@@ -228,7 +228,7 @@ Test(client_commands, no_evict_and_no_touch_are_on_or_off)
 
 /* ---- Beside Redis ---- */
 
-Test(client_commands, client_commands_are_answered_as_in_redis, NEEDS("Redis 7.0"))
+Test(client_commands, client_commands_are_answered_as_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -247,7 +247,7 @@ Test(client_commands, client_commands_are_answered_as_in_redis, NEEDS("Redis 7.0
     real_redis_stop(&redis);
 }
 
-Test(client_commands, client_info_has_the_fields_of_redis, NEEDS("Redis 7.0"))
+Test(client_commands, client_info_has_the_fields_of_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     char ours[1024], theirs[1024], wanted[1200];
@@ -257,10 +257,7 @@ Test(client_commands, client_info_has_the_fields_of_redis, NEEDS("Redis 7.0"))
     free(answer);
     real_redis_stop(&redis);
     field_names(desk_answers("CLIENT INFO\r\n"), ours, sizeof ours);
-    /* Ours has some fields of later versions, too. */
-    char *behind_multi = strstr(theirs, "multi ") + strlen("multi ");
-    snprintf(wanted, sizeof wanted, "%.*swatch %slib-name lib-ver tot-net-in tot-net-out tot-cmds ",
-             (int)(behind_multi - theirs), theirs, behind_multi);
+    snprintf(wanted, sizeof wanted, "%stot-net-in tot-net-out tot-cmds ", theirs); /* those are from Redis 8 */
     cr_assert_str_eq(ours, wanted);
 }
 
@@ -275,7 +272,7 @@ Test(client_commands, maxage_closes_only_the_clients_that_are_old_enough)
     cr_assert(client_is_closing(old) && !client_is_closing(young));
 }
 
-Test(client_commands, unblock_refuses_what_redis_refuses, NEEDS("Redis 7.0"))
+Test(client_commands, unblock_refuses_what_redis_refuses, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);

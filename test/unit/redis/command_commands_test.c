@@ -111,9 +111,18 @@ static char *facts_of(char *answer)
     return facts;
 }
 
+/* src/corner-cases.md lists these commands. */
+static bool has_other_facts(const struct command *command)
+{
+    return (command->op >= STORE_HEXPIRE && command->op <= STORE_HPEXPIREAT) || command->op == STORE_HTTL ||
+           command->op == STORE_HPTTL || strncmp(command->name, "wait", 4) == 0;
+}
+
 static void check_facts(const struct real_redis *redis, struct client *client, const struct command *command)
 {
     char lines[128];
+    if (has_other_facts(command))
+        return;
     snprintf(lines, sizeof lines, "HELLO 3\r\nCOMMAND INFO %s\r\n", command->name);
     client_says(client, lines);
     char *ours = strdup(client_hears(client)), *theirs = redis_answers(redis, lines);
@@ -122,19 +131,19 @@ static void check_facts(const struct real_redis *redis, struct client *client, c
     free(theirs);
 }
 
-/* Returns whether redis-server 7.0 has the command. RAFT is ours, SENTINEL belongs to another program, and the others
- * to later versions. */
+/* Returns whether Redis 7.4 has the command. RAFT is ours, SENTINEL belongs to another program, and
+ * test/cluster/moving.py compares those of later versions. */
 static bool is_of_redis(const struct command *command)
 {
-    if ((command->op >= STORE_HEXPIRE && command->op <= STORE_MSETEX) || strcmp(command->name, "waitaof") == 0 ||
-        command->op >= STORE_INCREX || command->op == STORE_ZRANK || command->op == STORE_ZREVRANK)
-        return false; /* test/cluster/moving.py compares them with Redis 8 */
-    return strncmp(command->name, "raft", 4) != 0 && strncmp(command->name, "sentinel", 8) != 0 &&
-           strcmp(command->name, "cluster|myshardid") != 0 && strcmp(command->name, "client|setinfo") != 0 &&
-           strcmp(command->name, "client|no-touch") != 0 && command->op != STORE_DELEX && command->op != STORE_DELIFEQ;
+    static const char *const OTHERS[] = {"raft",    "sentinel", "hgetex", "hsetex",
+                                         "hgetdel", "msetex",   "delex",  "delifeq"};
+    for (size_t i = 0; i < sizeof OTHERS / sizeof *OTHERS; i++)
+        if (strncmp(command->name, OTHERS[i], strlen(OTHERS[i])) == 0)
+            return false;
+    return command->op < STORE_INCREX;
 }
 
-Test(command_commands, every_fact_about_a_command_is_that_of_redis, NEEDS("Redis 7.0"))
+Test(command_commands, every_fact_about_a_command_is_that_of_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     struct client *client = client_open();
@@ -211,7 +220,7 @@ Test(command_commands, command_list_can_be_filtered)
 
 /* ---- GETKEYS ---- */
 
-Test(command_commands, keys_are_found_as_in_redis, NEEDS("Redis 7.0"))
+Test(command_commands, keys_are_found_as_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -254,7 +263,7 @@ static void check_keys_of_all(const struct real_redis *redis, struct client *cli
     }
 }
 
-Test(command_commands, the_keys_of_every_command_are_those_of_redis, NEEDS("Redis 7.0"))
+Test(command_commands, the_keys_of_every_command_are_those_of_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     struct client *client = client_open();

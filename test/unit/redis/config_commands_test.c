@@ -122,7 +122,7 @@ Test(config_commands, config_set_changes_all_settings_or_none)
     cr_assert_eq(desk_sessions()->settings.client_timeout_us, DESK_TIMEOUT_US);
 }
 
-Test(config_commands, mistakes_are_answered_as_in_redis, NEEDS("Redis 7.0"))
+Test(config_commands, mistakes_are_answered_as_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);

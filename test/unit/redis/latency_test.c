@@ -36,7 +36,7 @@ static void assert_same_shape(const struct real_redis *redis, const char *lines)
     free(theirs);
 }
 
-Test(latency, shapes_and_errors_are_those_of_redis, NEEDS("Redis 7.0"))
+Test(latency, shapes_and_errors_are_those_of_redis, NEEDS("Redis 7.4"))
 {
     static struct client_stats stats;
     struct real_redis redis;
@@ -54,7 +54,7 @@ Test(latency, shapes_and_errors_are_those_of_redis, NEEDS("Redis 7.0"))
                           TEN(" a b c d") "\r\nSLOWLOG GET -1\r\n"
                                           "LATENCY HISTOGRAM AUTH get x\r\nHELLO 3\r\nLATENCY HISTOGRAM client\r\n");
     assert_same_as_redis(&redis, "CONFIG SET slowlog-max-len 2\r\nSLOWLOG LEN\r\nSLOWLOG LEN\r\n"
-                                 "CONFIG SET slowlog-max-len 0\r\nSLOWLOG LEN\r\n"
+                                 "CONFIG SET slowlog-max-len 0\r\nSLOWLOG RESET\r\nSLOWLOG LEN\r\n"
                                  "CONFIG SET slowlog-max-len 9 slowlog-log-slower-than -1\r\nSLOWLOG LEN\r\n");
     real_redis_stop(&redis);
 }

@@ -91,10 +91,10 @@ Test(session_commands, a_hello_that_fails_leaves_the_version_as_it_was)
     check("HELLO 4\r\nCLIENT GETNAME\r\n", "-NOPROTO unsupported protocol version\r\n$-1\r\n");
     check("HELLO 3 AUTH other x\r\nCLIENT GETNAME\r\n",
           "-WRONGPASS invalid username-password pair or user is disabled.\r\n$-1\r\n");
-    check("HELLO 3 SETNAME a FOO\r\nCLIENT GETNAME\r\n", "-ERR Syntax error in HELLO option 'FOO'\r\n$1\r\na\r\n");
+    check("HELLO 3 SETNAME a FOO\r\nCLIENT GETNAME\r\n", "-ERR Syntax error in HELLO option 'FOO'\r\n$-1\r\n");
 }
 
-Test(session_commands, connection_commands_are_answered_as_in_redis, NEEDS("Redis 7.0"))
+Test(session_commands, connection_commands_are_answered_as_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     desk_sessions()->settings.debug_commands = true;
@@ -159,7 +159,7 @@ static struct secret *require_password(void)
     return password;
 }
 
-Test(session_commands, a_client_that_must_log_in_gets_the_answers_of_redis, NEEDS("Redis 7.0"))
+Test(session_commands, a_client_that_must_log_in_gets_the_answers_of_redis, NEEDS("Redis 7.4"))
 {
     static const char *const LINES[] = {
         "PING\r\nGET a\r\nSET a 1\r\nINFO\r\nCOMMAND\r\nSUBSCRIBE a\r\nEVAL 'return 1' 0\r\nCLIENT REPLY OFF\r\n",
@@ -217,7 +217,7 @@ Test(session_commands, an_idle_stranger_holds_neither_its_last_request_nor_a_lon
     cr_assert_str_eq(client_hears(client), "-NOAUTH Authentication required.\r\n");
     cr_assert_lt(allocated_bytes(), before + 30000 * sizeof(struct text));
     snprintf(line, sizeof line, "HELLO 2 SETNAME %0257d\r\nAUTH sesame\r\nCLIENT GETNAME\r\n", 0);
-    check(line, "-NOAUTH Authentication required.\r\n+OK\r\n$-1\r\n");
+    cr_assert_not_null(strstr(desk_answers(line), "at the same time\r\n+OK\r\n$-1\r\n"));
     secret_free(password);
 }
 

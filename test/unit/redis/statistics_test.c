@@ -32,7 +32,7 @@ static const char *counts_in(const char *answer, const char *name)
     return text;
 }
 
-Test(statistics, calls_and_errors_are_counted_as_in_redis, NEEDS("Redis 7.0"))
+Test(statistics, calls_and_errors_are_counted_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const NAMES[] = {"ping", "get", "select", "client|setname", "multi", "discard", "exec", "echo"};
     const char *lines = "PING\r\nPING a b\r\nGET\r\nNOSUCH\r\nSELECT 99\r\nCLIENT SETNAME\r\nCLIENT SETNAME a\r\n"

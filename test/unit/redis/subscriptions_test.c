@@ -158,7 +158,7 @@ Test(subscriptions, a_name_must_fit_into_a_registration)
     cr_assert_str_eq(desk_answers(line), "-ERR too many subscriptions, or the name is too long\r\n");
 }
 
-Test(subscriptions, subscribers_are_answered_as_in_redis, NEEDS("Redis 7.0"))
+Test(subscriptions, subscribers_are_answered_as_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     real_redis_start(&redis);
@@ -181,7 +181,7 @@ Test(subscriptions, subscribers_are_answered_as_in_redis, NEEDS("Redis 7.0"))
     real_redis_stop(&redis);
 }
 
-Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis, NEEDS("Redis 7.0"))
+Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const VALUES[] = {"KEA", "xEg", "Q", "mnK$", "dtexzhsl$g", "AnmE", "''"};
     struct real_redis redis;

@@ -500,7 +500,7 @@ Test(tracking, off_and_reset_end_it)
     cr_assert_eq(tracking_count(desk_sessions()).clients, 1);
 }
 
-Test(tracking, the_options_are_read_and_reported_as_in_redis, NEEDS("Redis 7.0"))
+Test(tracking, the_options_are_read_and_reported_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const LINES[] = {
         "CLIENT TRACKING\r\nCLIENT TRACKING maybe\r\nCLIENT TRACKING ON what\r\nCLIENT TRACKING OFF PREFIX\r\n",

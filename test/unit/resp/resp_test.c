@@ -445,7 +445,7 @@ static void assert_error_of_redis(const struct real_redis *redis, const char *st
     free(transcript);
 }
 
-Test(resp_read, malformed_requests_are_refused_in_the_words_of_redis, NEEDS("Redis 7.0"))
+Test(resp_read, malformed_requests_are_refused_in_the_words_of_redis, NEEDS("Redis 7.4"))
 {
     static const char *const STREAMS[] = {"*\r\n",
                                           "*x\r\n",
@@ -507,7 +507,7 @@ static void put_expected_arguments(struct mailraft_buffer *expected, const char 
     resp_reader_free(reader);
 }
 
-Test(resp_read, inline_commands_are_split_as_redis_splits_them, NEEDS("Redis 7.0"))
+Test(resp_read, inline_commands_are_split_as_redis_splits_them, NEEDS("Redis 7.4"))
 {
     static const char BYTES[] = "ab\"\"''\\\\xn4f  \t\v\r";
     struct real_redis redis;

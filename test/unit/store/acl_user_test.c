@@ -154,7 +154,7 @@ static struct acl_user *change_both(const struct real_redis *redis, struct acl_u
     return is_valid ? result : user;
 }
 
-Test(acl_user, drawn_rules_are_accepted_and_allow_what_they_do_in_redis, NEEDS("Redis 7.0"))
+Test(acl_user, drawn_rules_are_accepted_and_allow_what_they_do_in_redis, NEEDS("Redis 7.4"))
 {
     struct real_redis redis;
     struct acl_user *user = acl_user_new(text_from("bob"));

@@ -7,7 +7,7 @@ TestSuite(bits, .init = bare_open, .fini = bare_close, .timeout = 300);
 #define OOM "-OOM command not allowed when used memory > 'maxmemory'."
 
 /* Bit 524,288 is the first one of the second piece. */
-Test(bits, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(bits, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=setbit @k @o @b|getbit @k @o|bitcount @k @r|bitcount @k @r|bitpos @k @b @r|bitpos @k @b @r|"

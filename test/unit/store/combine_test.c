@@ -7,7 +7,7 @@
 TestSuite(combine, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* No score or weight is negative, because a product could be -0, which the store keeps as 0. */
-Test(combine, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(combine, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=sadd @s @e @e @e|sadd @s @M|zadd @z @f @e @f @e|zadd @z @M @M|del @k|set t 1|~s@p @S|"

@@ -8,7 +8,7 @@
 TestSuite(geo, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* Stored distances are only counted, because their last digits differ from those of Redis. */
-Test(geo, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(geo, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=geoadd @k @a @a @P @e|geoadd @k @p @e @p @e @p @e|geopos @k @e @e|geohash @k @e @e|geodist @k @e @e @U|"

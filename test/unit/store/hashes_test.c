@@ -5,7 +5,7 @@
 TestSuite(hashes, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* The keys a and b stay small, so their order is compared, too. */
-Test(hashes, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(hashes, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=@w|@w|@r|@r|@l",

@@ -7,7 +7,7 @@
 TestSuite(hyperloglog, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* Values are compared without bytes 8 to 15, in which Redis caches the count. */
-Test(hyperloglog, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(hyperloglog, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=pfadd @k|pfadd @k @e|pfadd @k @m|pfadd a @h|pfadd d @h @h @h|pfcount @k|pfcount @k @k|pfmerge @k|"

@@ -4,7 +4,7 @@
 
 TestSuite(lcs, .init = bare_open, .fini = bare_close, .timeout = 300);
 
-Test(lcs, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(lcs, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=set a @v|set b @v|lcs a b|lcs b a idx @o|lcs @k @k @o @o|lpush l x;lcs @k @k @o",

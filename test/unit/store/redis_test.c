@@ -526,7 +526,6 @@ static void redis_tell(const char *command, const char *argument)
 static void open_both(void)
 {
     bare_open();
-    bare.feature_level = FEATURE_REDIS_7_4 - 1;
     real_redis_start(&redis.server);
     redis.fd = real_redis_connect(&redis.server);
 }
@@ -565,12 +564,12 @@ static void compare_many(uint64_t first_seed, const char *protocol)
     }
 }
 
-Test(redis, the_store_answers_thousands_of_commands_as_redis_does, NEEDS("Redis 7.0"))
+Test(redis, the_store_answers_thousands_of_commands_as_redis_does, NEEDS("Redis 7.4"))
 {
     compare_many(1, "2");
 }
 
-Test(redis, the_store_answers_in_resp3_as_redis_does, NEEDS("Redis 7.0"))
+Test(redis, the_store_answers_in_resp3_as_redis_does, NEEDS("Redis 7.4"))
 {
     compare_many(2, "3");
 }
@@ -601,7 +600,7 @@ static void compare_words(const char *line, struct text bytes)
     compare(&command);
 }
 
-Test(redis, thousands_of_patterns_find_the_same_keys_as_in_redis, NEEDS("Redis 7.0"))
+Test(redis, thousands_of_patterns_find_the_same_keys_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char in_keys[] = "aabbc-]^\\[*\x80\xff", in_patterns[] = "aabc----]]]^^\\\\[[[[***?\x80\xff";
     uint8_t bytes[16];
@@ -612,7 +611,7 @@ Test(redis, thousands_of_patterns_find_the_same_keys_as_in_redis, NEEDS("Redis 7
         compare_words("KEYS %", (struct text){bytes, draw_bytes(in_patterns, sizeof in_patterns, 10, bytes)});
 }
 
-Test(redis, scans_find_the_same_keys_as_in_redis, NEEDS("Redis 7.0"))
+Test(redis, scans_find_the_same_keys_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const scans[] = {
         "SCAN 0",
@@ -631,7 +630,7 @@ Test(redis, scans_find_the_same_keys_as_in_redis, NEEDS("Redis 7.0"))
 }
 
 /* A pattern of more than 1000 times "*a" matches nothing. */
-Test(redis, the_stars_of_a_pattern_are_limited_as_in_redis, NEEDS("Redis 7.0"))
+Test(redis, the_stars_of_a_pattern_are_limited_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const size_t stars[] = {1, 999, 1000, 1001, 1100};
     uint8_t bytes[2400];
@@ -651,7 +650,7 @@ Test(redis, the_stars_of_a_pattern_are_limited_as_in_redis, NEEDS("Redis 7.0"))
 }
 
 /* Many sums need more than the 64 bits of precision that Redis has on x86-64, so its rounding shows. */
-Test(redis, thousands_of_floats_are_added_as_in_redis, NEEDS("Redis 7.0"))
+Test(redis, thousands_of_floats_are_added_as_in_redis, NEEDS("Redis 7.4"))
 {
     uint8_t bytes[BYTES_MAX];
     seed = 5;
@@ -665,7 +664,7 @@ Test(redis, thousands_of_floats_are_added_as_in_redis, NEEDS("Redis 7.0"))
 }
 
 /* These have times that are almost too late, and combinations that are unlikely to be drawn. */
-Test(redis, the_store_answers_odd_commands_as_redis_does, NEEDS("Redis 7.0"))
+Test(redis, the_store_answers_odd_commands_as_redis_does, NEEDS("Redis 7.4"))
 {
     static const char *const lines[] = {
         "SET a 1 EX 10000 PX 1000",

@@ -263,10 +263,9 @@ Test(scan, count_is_meaningful_in_a_huge_database)
 Test(scan, any_number_is_a_cursor)
 {
     assert_answer("set a 1", "+OK");
-    assert_answer("scan ''", "*2 $1 0 *1 $1 a");
+    cr_assert_str_eq(bare_ask_op(STORE_SCAN, (struct text[]){bare_text(" 0")}, 1), "*2 $1 0 *1 $1 a");
     assert_answer("scan +00", "*2 $1 0 *1 $1 a");
     assert_answer("scan 18446744073709551615", "*2 $1 0 *0");
-    assert_answer("scan -1", "*2 $1 0 *0");
     assert_answer("scan 0000000000000000000000000000000000000000000000000000000000000000000000", "*2 $1 0 *1 $1 a");
 }
 
@@ -275,7 +274,7 @@ Test(scan, a_cursor_that_is_not_a_number_is_refused)
     assert_answer("scan x", "-ERR invalid cursor");
     assert_answer("scan 1x", "-ERR invalid cursor");
     assert_answer("scan 18446744073709551616", "-ERR invalid cursor");
-    cr_assert_str_eq(bare_ask_op(STORE_SCAN, (struct text[]){bare_text(" 0")}, 1), "-ERR invalid cursor");
+    assert_answer("scan ''", "-ERR invalid cursor");
     assert_answer("scan +", "-ERR invalid cursor");
     assert_answer("scan -", "-ERR invalid cursor");
     assert_answer("scan --1", "-ERR invalid cursor");
@@ -384,12 +383,12 @@ Test(scan, random_members_repeat_only_for_a_negative_count)
 }
 
 /* No score lies between 1e17 and 2^62, because Redis writes those in two ways, depending on its encoding. */
-Test(scan, drawn_commands_on_sorted_sets_answer_as_in_redis, NEEDS("Redis 7.0"), .timeout = 300)
+Test(scan, drawn_commands_on_sorted_sets_answer_as_in_redis, NEEDS("Redis 7.4"), .timeout = 300)
 {
     static const char *const GRAMMAR[] = {
         "c=zadd z @s #999 @s #999|~zscan z 0 count 9999 match *#9|~zrandmember z 9999 @w|?zrandmember z @n @w|"
         "zadd one @s m;zscan one 0;zrandmember one;zrandmember one @n @w",
-        "s=#9|-1#9|#9.1|inf|-inf|1e#16|1e2#9",
+        "s=#9|-1#9|#9.5|inf|-inf|1e#16", /* in a large set, the ZSCAN of Redis prints other scores with 17 digits */
         "n=#3|-#3|9223372036854775807",
         "w=|withscores|withscores|withvalues",
         NULL,

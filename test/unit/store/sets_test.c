@@ -8,7 +8,7 @@
 TestSuite(sets, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* The key i holds a few integers, so its order is compared, too. SPOP takes random members only from a copy. */
-Test(sets, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(sets, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=@w|@w|@r|@i|@l",

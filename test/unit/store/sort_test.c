@@ -5,7 +5,7 @@
 TestSuite(sort, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* With ALPHA, the weights u* differ for all elements, because Redis leaves the order of ties open. */
-Test(sort, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(sort, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=@w|@s @k @o @o @o|@s @k @o by @p @o|@s @k @o alpha @o|@s @k by @p @o store t;lrange t 0 -1|"

@@ -424,7 +424,7 @@ Test(store, apply_fails_if_the_feature_level_is_higher_than_this_program_knows)
 {
     buffer_clear(&command);
     feature_level = FEATURE_HIGHEST + 1;
-    assert_unknown("feature level 12, and this program knows only the levels up to 11",
+    assert_unknown("feature level 13, and this program knows only the levels up to 12",
                    "Install a newer version of mailraft");
     store_free(store);
     store = store_new(LIMIT, FEATURE_DATABASES - 1);

@@ -8,16 +8,15 @@
 
 TestSuite(streams, .init = bare_open, .fini = bare_close, .timeout = 300);
 
-/* No answer depends on Redis's clock: an entry is either idle since 1970, or for less than a day. Redis 7.0 makes
- * no consumer for an attempt in vain. So the level is lower, but the entries keep their short form. */
-Test(streams, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+/* No answer depends on Redis's clock: an entry is either idle since 1970, or for less than a day. */
+Test(streams, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=@A|@A|@A;@A;@A;@A|@E|@E|@R|@R|@G|@G|@P|@P|@I",
         "A=xadd @k #3-* @f|xadd a 3-* @f|xadd b @i @f|xadd @k @t @j @f|xadd b @t @t #3-* @f @e",
         "E=xlen @k|xrange @k @b @b @o|xrevrange @k @b @b @o|xdel @k @i @j|xtrim b @t @t|xtrim @k @t|"
-        "xsetid b @j @h @h|xread @o @r streams @k @J|xread @o streams @k @k @i @J|@X",
-        "X=del b|del b|del @k|set s 1|type @k|xread streams a b 0|xread count 1 streams|xread block @n streams a x|"
+        "xsetid b @j @h @h|xread @o @r streams @k @j|xread @o streams @k @k @i @j|@X",
+        "X=del b|del b|del @k|set s 1|type @k|xread streams a b 0|xread count 1 streams|xread block @N streams a x|"
         "xreadgroup count 1 noack streams a >|xreadgroup group g u streams a b >|xsetid @k 3-#9|xtrim @k maxlen ~ 0",
         "R=xreadgroup group @g @u @o @r streams @k @p|xreadgroup group @g @u count #3 streams @k @k @p @p;@I",
         "G=xgroup create @k @g @j @m @m|xgroup create @k @g 0 mkstream|xgroup setid @k @g @b @m @m|@D|"
@@ -34,13 +33,13 @@ Test(streams, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
         "e=#9|#9|#9|''|^254|^255",
         "i=#3-#3|3-#9|3-#40|#3",
         "j=@i|@i|@i|@i|@i|0|$|@z",
-        "J=@i|@i|@i|@i|@i|0|$|@Z", /* Redis 7.0 has no + in XREAD */
         "z=+|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z",
         "Z=x|''|-|>|1-|-1|1--1|01-+2|1-2-*|@M|4-@M|@M-@M|@M0",
         "M=18446744073709551615",
         "b=-|+|@j|(@j",
         "p=>|>|>|0|@j",
         "n=0|-1|#3|#3|#40|#40|x|9223372036854775807",
+        "N=0|-1|#40|x", /* Redis also rejects a timeout that would overflow its clock */
         "o=|||count @n|count #3|count #3|count",
         "t=||nomkstream|maxlen @n|maxlen = #90|minid @j|limit @n|maxlen ~ 9999 limit @n|minid",
         "h=||entriesadded @n|maxdeletedid @j|entriesadded",
@@ -51,7 +50,6 @@ Test(streams, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
         "y=|justid",
         NULL,
     };
-    bare.feature_level = FEATURE_ACTIVITY - 1;
     drawn_compare(GRAMMAR, CHECK_MANY(10000));
 }
 

@@ -129,7 +129,7 @@ Test(xentry, counts_with_its_shape_towards_the_size_of_a_dump)
     assert_answer("dump s", "");
 }
 
-Test(xentry, drawn_commands_on_long_streams_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(xentry, drawn_commands_on_long_streams_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=@A;@A;@A;@A|@A;@A;@A;@A|@A;@R|@R|@R|@X",
@@ -144,6 +144,5 @@ Test(xentry, drawn_commands_on_long_streams_answer_as_in_redis, NEEDS("Redis 7.0
         "e=#9|#9|''|^240|^255",
         NULL,
     };
-    bare.feature_level = FEATURE_ACTIVITY - 1; /* Redis 7.0 makes no consumer for an attempt in vain */
     drawn_compare(GRAMMAR, CHECK_MANY(5000));
 }

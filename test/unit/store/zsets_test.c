@@ -5,7 +5,7 @@
 TestSuite(zsets, .init = bare_open, .fini = bare_close, .timeout = 300);
 
 /* All members of the key l have the same score, because ranges of names are not defined otherwise. */
-Test(zsets, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.0"))
+Test(zsets, drawn_commands_answer_as_in_redis, NEEDS("Redis 7.4"))
 {
     static const char *const GRAMMAR[] = {
         "c=zadd @k @a @a @f @e|zadd @k @a @f @e @f @e|zadd @k @M|zadd a @M @M @M @M|zincrby @k @f @e|zrem @k @e @e|"
