@@ -141,12 +141,11 @@ groups:
             mailraft status.
 
       # All nodes hold the same data under the same limit, so one alert stands for the cluster. Keys that may be
-      # evicted do not count, because a cache is full by design. A node's real memory may set a lower limit. Nodes of
-      # earlier versions may lack the metrics for these two.
+      # evicted do not count, because a cache is full by design. A node's real memory may set a lower limit.
       - alert: MailraftMemoryFills
         expr: >
           max by (job) (
-            (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes or mailraft_memory_used_bytes)
+            (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes)
             / (mailraft_memory_growth_limit_bytes < mailraft_memory_max_bytes or mailraft_memory_max_bytes)) > 0.8
         for: 5m
         labels: {severity: warning}
@@ -158,7 +157,7 @@ groups:
       - alert: MailraftMemoryFull
         expr: >
           max by (job) (
-            (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes or mailraft_memory_used_bytes)
+            (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes)
             / (mailraft_memory_growth_limit_bytes < mailraft_memory_max_bytes or mailraft_memory_max_bytes)) > 0.95
         for: 1m
         labels: {severity: critical}
@@ -195,14 +194,11 @@ groups:
           summary: >-
             The disk of {{ $labels.instance }} is slow to sync, which can delay writes. Check its load and its limits.
 
-      # The log grows and shrinks between snapshots, so the trend counts only once its six hours are full. Versions up
-      # to 1.0 report no surplus.
+      # The log grows and shrinks between snapshots, so the trend counts only once its six hours are full.
       - alert: MailraftDiskFills
         expr: >
-          (mailraft_disk_surplus_bytes or mailraft_disk_available_bytes - mailraft_memory_used_bytes)
-            < 0.25 * mailraft_memory_used_bytes + 32 * 2^20
-          or (predict_linear(mailraft_disk_surplus_bytes[6h], 24 * 3600)
-            or predict_linear(mailraft_disk_available_bytes[6h], 24 * 3600)) < 0
+          mailraft_disk_surplus_bytes < 0.25 * mailraft_memory_used_bytes + 32 * 2^20
+          or predict_linear(mailraft_disk_surplus_bytes[6h], 24 * 3600) < 0
             and mailraft_disk_available_bytes offset 6h
         for: 30m
         labels: {severity: warning}
@@ -217,7 +213,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full. Enlarge it, or free space outside the data directory."
 
-      # mailraftd --backup writes this metric for the node exporter. A new cluster has 26 hours for its first backup.
+      # mailraft backup writes this metric for the node exporter. A new cluster has 26 hours for its first backup.
       - alert: MailraftBackupOld
         expr: >
           time() - mailraft_backup_timestamp_seconds > 26 * 3600

@@ -13,7 +13,7 @@ struct json_object;
 /* Adds these fields to a survey:
  *   leader     the id of the member that leads; missing if none does
  *   summary    "tone" (good, warn or bad), a "headline", and the "lines" below it
- *   failure_tolerance  how many more voters may fail; null without a leader, or if that is older than version 1.0
+ *   failure_tolerance  how many more voters may fail; null without a leader
  * Each member gets:
  *   role       leader, deposed (it claimed to lead an earlier term), follower, candidate, learner or silent
  *   lag_us     how old its copy is (raft/report/lag.h), by the leader or else by its own account; may be missing

@@ -247,6 +247,7 @@ static void put_figures(const void *context, const struct status *status, struct
     }
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
     add_flag(figures, "contradicted", status->is_contradicted);
+    add_number(figures, "level_holder", (uint64_t)status->level_holder_id);
     if (status->vitals.duplicate.id != 0)
         add_duplicate(add_object(figures, "duplicate"), &status->vitals.duplicate);
     add_flag(figures, "disk_hangs", status->vitals.disk_hangs);

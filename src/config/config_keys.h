@@ -79,9 +79,9 @@ struct config_key {
     const struct config_key *inner; /* the table of an KEY_OBJECT */
     const char *const *choices;     /* the words of a KEY_CHOICE, and NULL */
     const char *variable;           /* of the environment; --print-config names it in place of a KEY_SECRET */
-    const char *new_default; /* of a saved setting, from FEATURE_SAFE_JOBS on; NULL: it keeps its initial value */
-    size_t given_offset;     /* of a bool that is set if the file has the key; 0: there is none */
-    uint32_t level;          /* the feature level that the setting needs; 0: any */
+    const char *new_default;        /* of a saved setting; NULL: its default is its initial value */
+    size_t given_offset;            /* of a bool that is set if the file has the key; 0: there is none */
+    uint32_t level;                 /* the feature level that the setting needs; 0: any */
     enum key_scope scope;
     enum restart_rule restart;
     bool is_lenient; /* a wrong value in redis.conf only gets a warning, because releases ignored it */

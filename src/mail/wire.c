@@ -156,7 +156,6 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.format_allowed = said.format_allowed;
     hello_packet.feature_level = said.feature_level;
     hello_packet.memory_bytes_max = said.memory_bytes_max;
-    hello_packet.guarded_bytes_max = said.guarded_bytes_max;
     hello_packet.takes_large_entries = said.takes_large_entries;
     hello_packet.lease_us = said.lease_us;
     hello_packet.stance = said.stance;
@@ -440,7 +439,6 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .format_allowed = said->format_allowed,
         .feature_level = said->feature_level,
         .memory_bytes_max = said->memory_bytes_max,
-        .guarded_bytes_max = said->guarded_bytes_max,
         .takes_large_entries = said->takes_large_entries,
         .lease_us = said->lease_us,
         .stance = said->stance,

@@ -7,20 +7,6 @@ static bool has(peer_set set, int position)
     return (set >> position & 1U) != 0;
 }
 
-static bool takes_part(const struct peer *peer)
-{
-    return message_type_is_known(REQUEST_DISK_CHECK, peer->hello.version_highest);
-}
-
-bool disk_check_has_old_member(const struct server *server)
-{
-    for (int i = 0; i < server->peer_count; i++)
-        if (i != server->self && server->peers[i].place >= 0 && server->peers[i].incarnation != 0 &&
-            !takes_part(&server->peers[i]))
-            return true;
-    return false;
-}
-
 void disk_check_ask(struct server *server, raft_term term, uint64_t round, int64_t limit_us)
 {
     struct message request = {.type_of_message = REQUEST_DISK_CHECK,
@@ -29,7 +15,7 @@ void disk_check_ask(struct server *server, raft_term term, uint64_t round, int64
                               .round = round,
                               .time_us = limit_us};
     for (int i = 0; i < server->peer_count; i++)
-        if (i != server->self && quorum_is_voter(server, i) && takes_part(&server->peers[i]))
+        if (i != server->self && quorum_is_voter(server, i))
             server_send(server, server->peers[i].id, &request);
 }
 
@@ -49,9 +35,8 @@ static void respond(struct server *server, peer_set askers)
                                .last_log_term = end.term,
                                .has_synced = has(check->synced, server->self),
                                .is_electable = check->is_electable,
-                               .has_winner = check->has_winner,
-                               .has_old_member = check->has_old_member};
-    if (!response.has_synced && !response.has_winner && !response.has_old_member)
+                               .has_winner = check->has_winner};
+    if (!response.has_synced && !response.has_winner)
         return;
     for (int i = 0; i < server->peer_count; i++)
         if (has(askers, i) && server->peers[i].id != 0)
@@ -142,11 +127,8 @@ static void begin(struct server *server)
 {
     const struct message *request = server->message;
     struct test_sync *test = &server->test_sync;
-    server->disk_check = (struct disk_check){.term = request->prev_term,
-                                             .round = request->round,
-                                             .began_us = server->now_us,
-                                             .limit_us = request->time_us,
-                                             .has_old_member = disk_check_has_old_member(server)};
+    server->disk_check = (struct disk_check){
+        .term = request->prev_term, .round = request->round, .began_us = server->now_us, .limit_us = request->time_us};
     disk_check_ask(server, request->prev_term, request->round, request->time_us);
     if (test->is_running || server->now_us < test->rest_until_us || !may_pass(server))
         return;

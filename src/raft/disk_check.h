@@ -10,7 +10,6 @@
  *                is_electable    it may stand, and the voters that have reported a sync to it are a majority with it.
  *                                So it wins if it gets the leader's whole log
  *                has_winner      it would win with the logs as they are, or another voter has reported that
- *                has_old_member  it knows a member whose version takes no part in checks
  *
  * Slow:      a voter runs no test while its own entries are overdue, and for half of disk_stall_us after a slow sync.
  *            Disks that stalled together tend to recover at nearly the same time, and tests would delay real writes.
@@ -31,7 +30,7 @@ struct disk_check {
     peer_set askers;                     /* the nodes that get our responses */
     peer_set synced;                     /* the voters whose test syncs have met the limit, which may include us */
     struct entry_id log_ends[PEERS_MAX]; /* of those voters, by position */
-    bool is_electable, has_winner, has_old_member;
+    bool is_electable, has_winner;
 };
 
 /* This node's test syncs. One of them may outlast several checks. */
@@ -50,8 +49,5 @@ void disk_check_synced(struct server *server);        /* the present letter is a
 
 /* Notes that a sync has ended, for which this node has waited this long. */
 void disk_check_note_sync(struct server *server, int64_t waited_us);
-
-/* Returns whether a member ran a version without checks when it last connected to this node. */
-bool disk_check_has_old_member(const struct server *server);
 
 #endif

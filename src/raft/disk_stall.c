@@ -2,7 +2,6 @@
 
 #include <sys/param.h>
 
-#include "raft/entries.h"
 #include "raft/server.h"
 
 #define SPEED_FACTOR  4            /* a disk does better than ours if it is this many times as fast */
@@ -49,17 +48,12 @@ static bool seeks_successor(const struct server *server)
     return is_stalled(server) && !must_stay(server) && asks_first(server) && server->handover.successor_id == 0;
 }
 
-static bool has_old_member(const struct server *server)
-{
-    return server->disk_stall.has_old_member || disk_check_has_old_member(server);
-}
-
 /* Returns when the leader steps down without knowing whether the others can do better, or CLOCK_NEVER. */
 static int64_t limit_us(const struct server *server)
 {
-    if (server->unsaved_since_us == CLOCK_NEVER || must_stay(server) || (asks_first(server) && !has_old_member(server)))
+    if (server->unsaved_since_us == CLOCK_NEVER || must_stay(server) || asks_first(server))
         return CLOCK_NEVER;
-    return server->unsaved_since_us + server->settings.disk_stall_us + (asks_first(server) ? DISK_STALL_EXTRA_US : 0);
+    return server->unsaved_since_us + server->settings.disk_stall_us;
 }
 
 /* ---- Giving way ---- */
@@ -126,7 +120,6 @@ void disk_stall_checked(struct server *server)
     struct disk_stall *stall = &server->disk_stall;
     if (response->prev_term != server->current_term || response->round != stall->round || !seeks_successor(server))
         return;
-    stall->has_old_member = response->has_old_member;
     stall->has_winner |= response->has_winner;
     stall->successors |= (peer_set)response->is_electable << server_find(server, response->server_id);
     if (stall->decide_us != 0 || (!response->is_electable && !response->has_winner))
@@ -143,52 +136,6 @@ static void end_check(struct server *server)
     stall->decide_us = 0;
     if (seeks_successor(server))
         give_way(server, stall->has_winner);
-}
-
-/* ---- Probes, for members that run 1.3 ---- */
-
-/* Returns whether a probe would harm a script (trials.h). Between the parts of a trial, any other entry voids them. An
- * exclusive trial waits until the log is committed. If every sync counts as a stall, each probe would cause the next
- * one, and that trial would never begin. So it gets no probe while that of an earlier stall is still being synced. */
-static bool disturbs_trial(const struct server *server)
-{
-    const struct disk_stall *stall = &server->disk_stall;
-    bool syncs_probe =
-        stall->probe_index > server->raft_log.durable_index && stall->probe_us < server->unsaved_since_us;
-    return server->trials.log.part_index != 0 || (server->trials.exclusive && syncs_probe);
-}
-
-static void probe(struct server *server)
-{
-    struct disk_stall *stall = &server->disk_stall;
-    if (stall->is_probing || server->now_us < stall->retry_us || !server_disk_hangs(server) || disturbs_trial(server))
-        return;
-    entries_append_time(server, ENTRY_TIME);
-    stall->probe_index = raft_log_last_index(&server->raft_log);
-    stall->probe_us = server->now_us;
-    stall->is_probing = true;
-}
-
-void disk_stall_answered(struct server *server)
-{
-    struct disk_stall *stall = &server->disk_stall;
-    if (!stall->is_probing || server->role != LEADER)
-        return;
-    peer_set holders = 0;
-    for (int i = 0; i < server->peer_count; i++)
-        if (i != server->self && quorum_counts(server, i) &&
-            server->peers[i].progress.match_index >= stall->probe_index)
-            holders |= (peer_set)1 << i;
-    if (!quorum_has(server, holders))
-        return;
-    stall->is_probing = false;
-    stall->retry_us = server->now_us + server->settings.disk_stall_us / 2;
-    if (server->now_us - stall->probe_us > server->settings.disk_stall_us || !server_disk_hangs(server) ||
-        !seeks_successor(server))
-        return;
-    stall->waited_us = waited_us(server);
-    stall->successors = holders;
-    give_way(server, true);
 }
 
 /* ---- Deadlines ---- */
@@ -219,8 +166,6 @@ bool disk_stall_check(struct server *server)
         return false;
     if (seeks_successor(server))
         begin_check(server);
-    if (seeks_successor(server) && has_old_member(server))
-        probe(server);
     warn(server);
     return true;
 }

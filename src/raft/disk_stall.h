@@ -10,10 +10,6 @@
  *            timeout, whichever is more. There is no check while large entries are slow to reach the followers.
  * Transfer:  after the first positive response, the leader waits briefly for others. The best electable voter that
  *            keeps up then takes over. If there is none, but some voter would win, the leader steps down.
- * Old:       a member that runs 1.3 takes no part in checks. The leader then also appends a TIME entry as a *probe*,
- *            and gives way if a majority without the leader acknowledges it within disk_stall_us. After a late
- *            acknowledgement, the next probe waits for half of disk_stall_us. A missing one proves nothing, so the
- *            leader steps down when a single sync has taken DISK_STALL_EXTRA_US more.
  * Exempt:    a sole voter stays, and so does a leader that drains, because it could not save its successor's term
  *            (departure.h). A leader steps down without asking if its disk is full, if it is stopping, or if the
  *            cluster has not been bootstrapped yet.
@@ -25,8 +21,6 @@
 
 #include "raft/quorum.h"
 
-#define DISK_STALL_EXTRA_US 10000000
-
 /* All zeros at the beginning of a term. */
 struct disk_stall {
     int64_t slow_sync_us; /* how long the last sync took, if it was part of a stall; otherwise 0 */
@@ -36,12 +30,7 @@ struct disk_stall {
     int64_t asked_us;    /* when that check began */
     int64_t decide_us;   /* when to act on its responses; 0: none has been positive */
     peer_set successors; /* the voters that are electable */
-    bool has_winner, has_old_member;
-
-    raft_index probe_index; /* of the newest probe; 0: there was none */
-    int64_t probe_us;       /* when that probe was appended */
-    bool is_probing;        /* no majority of the other voters has acknowledged it yet */
-    int64_t retry_us;       /* the earliest time for the next probe */
+    bool has_winner;
 };
 
 /* Notes that a sync of entries has ended, for which this node has waited this long. */
@@ -52,9 +41,6 @@ bool disk_stall_check(struct server *server);
 
 /* Takes the present RESPONSE_DISK_CHECK. */
 void disk_stall_checked(struct server *server);
-
-/* Decides about a probe, after a follower's acknowledgement has been counted. The leader may step down here. */
-void disk_stall_answered(struct server *server);
 
 /* Returns when disk_stall_check() is due next, or CLOCK_NEVER. Further checks need only the heartbeats' deadlines. */
 int64_t disk_stall_next_us(const struct server *server);

@@ -47,6 +47,7 @@ int64_t housekeeping_before_wait(struct server *server)
     evidence_review(server);
     succession_watch(server);
     namesakes_go_on(server);
+    level_floor_go_on(server);
     catchup_go_on(server);
     overflow_go_on(server);
     int64_t probe_us = links_go_on(server);

@@ -70,7 +70,6 @@ static void handle_answer(struct server *server)
     joining_answered(server);
     departure_answered(server);
     succession_answered(server);
-    disk_stall_answered(server);
 }
 
 static void handle_snapshot_answer(struct server *server)

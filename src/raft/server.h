@@ -54,6 +54,7 @@
 #include "raft/machine/trials.h"
 #include "raft/members/configuration.h"
 #include "raft/members/membership.h"
+#include "raft/members/level_floor.h"
 #include "raft/members/namesakes.h"
 #include "raft/peers.h"
 #include "raft/succession.h"
@@ -252,6 +253,7 @@ struct server {
     struct cluster_uuid cluster_uuid; /* as on disk, where it is written when entry 1 is committed; zeros: not yet */
     struct membership membership;
     struct namesakes namesakes;
+    struct level_floor level_floor;
     bool is_contradicted; /* the folder has the mark of raft/repair/rollback.h */
 
     /* ---- requests/: what clients ask ---- */

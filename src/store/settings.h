@@ -32,7 +32,7 @@ enum setting_origin { ORIGIN_DEFAULT, ORIGIN_CONFIG, ORIGIN_COMMAND };
 enum setting_action {
     SETTING_SET = 's',       /* CONFIG SET. All other actions belong to a declaration */
     SETTING_DECLARE = 'd',   /* the config has this value */
-    SETTING_HOLD = 'h',      /* likewise, but this process has declared it before, so it replaces only the default */
+    SETTING_HOLD = 'h',      /* likewise, but it replaces only the default. Only 1.4 sends this */
     SETTING_OVERWRITE = 'w', /* the config's value applies even if it is unchanged */
     SETTING_OMIT = 'o',      /* the config does not have the setting */
     SETTING_REVOKE = 'r',    /* likewise, and its removal also ends a value of CONFIG SET */

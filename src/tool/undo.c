@@ -99,8 +99,7 @@ static bool ask_cluster(struct undo *undo)
         return false;
     if (!text_contains(info.text, "raft_cluster_uuid:"))
         return error_raise(&tool->err, &SERVER_ERROR,
-                           "%s does not report a cluster id. Either it has not joined a cluster yet, or it is not "
-                           "mailraft 0.3 or later",
+                           "%s does not report a cluster id, so it has not joined a cluster yet",
                            tool->contact->remote.name);
     snprintf(line, sizeof line, "raft_cluster_uuid:%s", id_format(rewind_cluster(undo->history)->bytes, uuid));
     if (!text_contains(info.text, line))

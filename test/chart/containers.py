@@ -408,7 +408,7 @@ def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
         do(start_member(number, f'-d --name raft{number} -p 638{number}:6379'), WORK)
     expect('SET color blue', 'OK', 'sesame', port=6381)
     await_output('docker exec raft2 mailraft status', 'raft3')
-    await_output('docker exec raft1 mailraftd --id 1 --backup - /etc/mailraft/mailraft.json >FILE', 'good')
+    await_output('docker exec raft1 mailraft backup - >FILE', 'good')
     do(f'docker rm -f raft1 raft2 raft3; rm -r {folder_of("raft1")}/*; install FILE {folder_of("raft1")}', WORK)
     assert 'Node 1 is now the only member' in do(f'{start_member(1)} --restore /var/lib/mailraft/FILE', WORK)
     do(start_member(1, '-d --name raft1 -p 6379:6379'), WORK)

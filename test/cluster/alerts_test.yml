@@ -131,10 +131,13 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="a"}', values: 85x6 96 96}
+      - {series: 'mailraft_memory_evictable_bytes{job="mailraft",instance="a"}', values: 0x8}
       - {series: 'mailraft_memory_max_bytes{job="mailraft",instance="a"}', values: 100x8}
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="b"}', values: 84x6 96 96}
+      - {series: 'mailraft_memory_evictable_bytes{job="mailraft",instance="b"}', values: 0x8}
       - {series: 'mailraft_memory_max_bytes{job="mailraft",instance="b"}', values: 100x8}
       - {series: 'mailraft_memory_used_bytes{job="good",instance="a"}', values: 79x8}
+      - {series: 'mailraft_memory_evictable_bytes{job="good",instance="a"}', values: 0x8}
       - {series: 'mailraft_memory_max_bytes{job="good",instance="a"}', values: 100x8}
     alert_rule_test:
       - alertname: MailraftMemoryFills
@@ -157,9 +160,11 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'mailraft_memory_used_bytes{job="short",instance="a"}', values: 60x6}
+      - {series: 'mailraft_memory_evictable_bytes{job="short",instance="a"}', values: 0x8}
       - {series: 'mailraft_memory_max_bytes{job="short",instance="a"}', values: 100x6}
       - {series: 'mailraft_memory_growth_limit_bytes{job="short",instance="a"}', values: 64x6}
       - {series: 'mailraft_memory_used_bytes{job="roomy",instance="a"}', values: 85x6}
+      - {series: 'mailraft_memory_evictable_bytes{job="roomy",instance="a"}', values: 0x8}
       - {series: 'mailraft_memory_max_bytes{job="roomy",instance="a"}', values: 100x6}
       - {series: 'mailraft_memory_growth_limit_bytes{job="roomy",instance="a"}', values: 900x6}
     alert_rule_test:
@@ -339,9 +344,8 @@ tests:
     input_series:
       - {series: 'mailraft_disk_surplus_bytes{job="mailraft",instance="a"}', values: 2.8e8x60}
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="a"}', values: 1e9x60}
-      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="old"}', values: 1.28e9x60}
-      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="old"}', values: 1e9x60}
       - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="b"}', values: 9e9-1e7x400}
+      - {series: 'mailraft_disk_surplus_bytes{job="mailraft",instance="b"}', values: 8e9-1e7x400}
       - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="good"}', values: 2e9-1e7x60}
       - {series: 'mailraft_disk_surplus_bytes{job="mailraft",instance="good"}', values: 2.9e8x60}
       - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="good"}', values: 1e9x60}
@@ -353,10 +357,6 @@ tests:
             exp_annotations:
               summary: >-
                 The disk of a will soon be full. Enlarge it, or free space outside the data directory.
-          - exp_labels: {job: mailraft, instance: old, severity: warning}
-            exp_annotations:
-              summary: >-
-                The disk of old will soon be full. Enlarge it, or free space outside the data directory.
       - alertname: MailraftDiskFills  # a trend counts only after six hours
         eval_time: 395m
         exp_alerts:

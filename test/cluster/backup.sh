@@ -2,7 +2,7 @@
 # backup.sh - the steps of backup_test.c.
 
 FILLED=' keys=31 ' # in the report on a cluster that the test has filled
-backup() { mailraftd --backup "$@"; }
+backup() { mailraft backup "$@"; }
 is_empty() { [[ -z $(ls "$1") ]]; }
 
 the_lines_of_the_manual_work_with_tls_and_a_password() {
@@ -28,45 +28,46 @@ the_lines_of_the_manual_work_with_tls_and_a_password() {
     read -r name time <nightly/mailraft.prom
     [[ $name == mailraft_backup_timestamp_seconds && $((EPOCHSECONDS - time)) -lt 240 ]]
 
-    fails 1 'Use --password-file' "${try[@]}" --tls-ca ca.crt
+    rm mailraft.json
+    fails 1 'needs a password' "${try[@]}" --tls-ca ca.crt
     echo wrong | fails 1 WRONGPASS "${try[@]}" --tls-ca ca.crt --password-file -
-    fails 1 'certificate of .* was rejected' "${try[@]}" --tls-ca client.crt --password-file password
-    fails 1 TLS "${try[@]}" --password-file password
+    fails 4 'certificate of .* was rejected' "${try[@]}" --tls-ca client.crt --password-file password
+    fails 4 TLS "${try[@]}" --password-file password
     is_empty none
 }
 
 write_password() { echo right >password; }
 
 try_files_of_passwords() {
-    backup b.snap node1.json
+    backup b.snap --config node1.json
     sed 's/"password"/"copy"/' node1.json >copy.json
     for text in 'right\nnew\n' 'new\r\nright' '\xef\xbb\xbfright\r\n' 'right \n'; do
         printf %b "$text" >copy
-        backup b.snap copy.json
+        backup b.snap --config copy.json
         backup b.snap --node "127.0.0.1:${PORT[1]}" --password-file copy
     done
     printf 'old\nolder\n' >copy
-    fails 1 WRONGPASS backup b.snap --password-file copy node1.json
+    fails 1 WRONGPASS backup b.snap --password-file copy --config node1.json
     : >copy
-    fails 2 'must contain one line' backup b.snap --password-file copy node1.json
+    fails 2 'must contain one line' backup b.snap --password-file copy --config node1.json
 }
 
 show_a_certificate() {
     shown=(--tls-cert client.crt --tls-key client.key)
-    backup a.snap "${shown[@]}" node1.json | grep 'a.snap: good backup'
-    fails 1 'hostname mismatch' backup b.snap "${shown[@]}" --node "localhost:${PORT[1]}" node1.json
-    fails 1 127.0.0.1 backup b.snap --node "127.0.0.1:${PORT[1]}" --tls-ca ca.crt
+    backup a.snap "${shown[@]}" --config node1.json | grep 'a.snap: good backup'
+    fails 4 'hostname mismatch' backup b.snap "${shown[@]}" --node "localhost:${PORT[1]}" --config node1.json
+    fails 4 127.0.0.1 backup b.snap --node "127.0.0.1:${PORT[1]}" --tls-ca ca.crt
     [[ $(echo ./*.snap*) == ./a.snap ]]
 }
 
 await_port() { PAUSE_S=0.01 await redis-cli -p "${PORT[$1]}" ECHO up; } # await_port ID
-fetch_all() { backup - "node$1.json" | mailraftd --verify - | grep "$FILLED"; }             # fetch_all ID
+fetch_all() { backup - --node "127.0.0.1:${PORT[$1]}" | mailraftd --verify - | grep "$FILLED"; } # fetch_all ID
 
-fetch_stale() { # fetch_stale ID
+fetch_stale() { # fetch_stale ID: by the deprecated option, which asks only that node
     mkdir kept
-    fails 1 --allow-stale backup kept "node$1.json"
+    fails 1 --allow-stale mailraftd --backup kept "node$1.json"
     is_empty kept
-    backup kept --allow-stale "node$1.json" | grep ': stale backup'
+    mailraftd --backup kept --allow-stale "node$1.json" | grep ': stale backup'
     mailraftd --verify kept/* | grep "$FILLED"
     [[ ! -e kept/mailraft.prom ]]
 }
@@ -96,7 +97,7 @@ fetch_stale_by_the_tool() {
 
 # The reader of the pipe holds the transfer up after its first byte.
 disturb_a_transfer() {
-    backup - node1.json | {
+    backup - --config node1.json | {
         dd bs=1 count=1
         cli -e FLUSHALL >&2
         cli -e SAVE >&2
@@ -109,25 +110,26 @@ disturb_a_transfer() {
 that_is_one_too_many_is_refused_and_the_others_go_on() {
     for n in 1 2 3 4; do
         mkfifo go$n
-        backup - node1.json | { dd bs=1 count=1 && touch began$n && cat go$n -; } | mailraftd --verify - >result$n &
+        backup - --config node1.json | { dd bs=1 count=1 && touch began$n && cat go$n -; } |
+            mailraftd --verify - >result$n &
         await test -e began$n
     done
-    backup b.snap node1.json 2>said || status=$?
+    backup b.snap --config node1.json 2>said || status=$?
     for n in 1 2 3 4; do : >go$n; done
     wait
     [[ $status == 1 && $(<said) == *'try again later'* && $(cat result? | grep -c "$FILLED") == 4 ]]
-    for n in 1 2 3 4 5; do backup - node1.json | head -c 1 >/dev/null || true; done
-    backup b.snap node1.json
+    for n in 1 2 3 4 5; do backup - --config node1.json | head -c 1 >/dev/null || true; done
+    backup b.snap --config node1.json
 }
 
 that_fails_leaves_the_last_one_and_the_metric_alone() {
-    try=(mailraftd --backup kept/b.snap --metrics-file kept/b.prom node1.json)
+    try=(mailraft backup kept/b.snap --replace --metrics-file kept/b.prom --config node1.json)
     mkdir kept
     echo old >kept/b.snap
-    fails 4 'File too large' prlimit --fsize=1536000 "${try[@]}"
+    fails 1 'File too large' prlimit --fsize=1536000 "${try[@]}"
     kill -STOP "${PID[1]}"
-    fails 1 'did not reply within 1 seconds' "${try[@]}" --timeout 1
-    "${try[@]}" &
+    fails 4 'did not reply' "${try[@]}" --timeout 1
+    mailraftd --backup kept/b.snap node1.json & # unlike the tool, it opens the file before the node replies
     await compgen -G 'kept/*.part'
     kill $!
     wait $! || (($? == 143))
@@ -194,11 +196,11 @@ refuse_bad_files() {
 }
 
 wrong_arguments_are_named() {
-    fails 2 'needs a config file or --node' backup b
+    fails 2 'needs a config file or --node' mailraftd --backup b
     fails 2 '--allow-stale needs --backup' mailraftd --allow-stale node1.json
-    fails 2 'cannot be used with' backup b --check node1.json
-    fails 2 HOST:PORT backup b --node 6379
-    fails 2 'no client address' backup b node1.json
+    fails 2 'cannot be used with' mailraftd --backup b --check node1.json
+    fails 2 HOST:PORT mailraftd --backup b --node 6379
+    fails 2 'no client address' mailraftd --backup b node1.json
 }
 
 the_history_lists_the_changes_of_a_key_and_holds_each_moment() {
@@ -249,8 +251,8 @@ get_an_rdb_file() { # get_an_rdb_file ID
 save_the_users() {
     printf '%s\n' 'ACL SETUSER saver on >swordfish +raft|backup +raft|fetch' 'ACL SETUSER default off' | cli
     echo swordfish >password
-    fails 1 'Use --password-file' backup b.snap node1.json
-    backup b.snap --user saver --password-file password node1.json
+    fails 1 'needs a password' backup b.snap --config node1.json
+    backup b.snap --user saver --password-file password --config node1.json
     grep -c saver b.snap
     if grep -r swordfish b.snap data1; then false; fi
 }

@@ -114,7 +114,7 @@ Test(backup, is_restored_from_a_pipe_and_from_inside_the_data_folder)
 {
     static const char *const WAYS[] = {"input", "pipe", "inside"};
     struct cluster *origin = fill(serving_start(1, STEADY), 1);
-    cluster_shell(origin, SCRIPT, "backup b.snap node1.json");
+    cluster_shell(origin, SCRIPT, "backup b.snap --config node1.json");
     for (size_t i = 0; i < sizeof WAYS / sizeof *WAYS; i++) {
         struct cluster *copy = serving_new(1, STEADY);
         cluster_shell(copy, SCRIPT, "restore_from_%s %s/b.snap", WAYS[i], origin->folder);
@@ -168,7 +168,7 @@ static void write_newer_backup(const struct cluster *cluster)
 Test(backup, verify_and_restore_refuse_the_same_files)
 {
     struct cluster *cluster = serving_start(1, STEADY);
-    cluster_shell(cluster, SCRIPT, "backup b.snap node1.json");
+    cluster_shell(cluster, SCRIPT, "backup b.snap --config node1.json");
     cluster_stop(cluster, 1);
     write_newer_backup(cluster);
     cluster_shell(cluster, SCRIPT, "refuse_bad_files");

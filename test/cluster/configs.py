@@ -272,15 +272,6 @@ def each_start_logs_the_saved_values_that_the_config_lacks():
         'is in force name=cache-databases setting=cache_databases value="1=2097152"']
 
 
-def the_start_that_raises_the_level_logs_no_old_default_as_saved():
-    for flags, errors in (("--feature-level-max", "10"), "undo"), ((), "keep"):
-        node = start(*flags)
-        wait_for("the level", lambda errors=errors: client().config_get("script-errors") == {"script-errors": errors})
-        assert client().incr("starts")
-        stop(node)
-        assert "A saved value" not in log()
-
-
 def users_do_not_keep_the_config_from_applying():
     flags = "--redeliver-pops", "jobs"
     node = start_alone(*flags)

@@ -82,7 +82,7 @@ def a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed():
     assert policy_of(client()) == "allkeys-lru"
     client().execute_command("CONFIG SET maxmemory-policy volatile-ttl maxmemory 1mb")
     node = restart("--maxmemory-policy", "allkeys-lru")
-    wait_for("the warning", lambda: "CONFIG SET stays in force" in Path("out").read_text())
+    wait_for("the warning", lambda: "A saved value overrides the config name=maxmemory-policy" in Path("out").read_text())
     assert client().config_get("maxmemory*") == {"maxmemory": str(LIMIT), "maxmemory-policy": "volatile-ttl"}
     node = restart("--maxmemory-policy", "allkeys-lfu")
     assert client().config_get("maxmemory*") == {"maxmemory": str(LIMIT), "maxmemory-policy": "allkeys-lfu"}

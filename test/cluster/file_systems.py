@@ -41,7 +41,7 @@ def file_system():
     subprocess.run(f"truncate -s 1G image && {MKFS} image", shell=True, check=True)
     mount()
     configure(1, data_dir="disk/data", max_memory_bytes="256mb", segment_bytes="32mb", max_entry_bytes="10mb",
-              log_keep_bytes=0, election_timeout_ms=None)
+              log_keep_bytes=0, election_timeout_ms=None, feature_level_max=11)
     start()
     yield
     kill(1)

@@ -6,11 +6,10 @@ from pathlib import Path
 
 import examples
 from lib.daemon import MAILRAFTD, SOURCE, client, main, run, start, stop
-from lib.nodes import member, run_nodes
+from lib.nodes import HIGHEST_LEVEL, member, run_nodes
 from lib.tool import tool
-from processes import end, kill, spawn, wait_for
+from processes import end, kill, launch, spawn, wait_for
 
-HIGHEST_LEVEL = 11
 
 
 def unpacked(kind, least):
@@ -89,6 +88,25 @@ def saved_settings_keep_their_origin():
         node = start("--maxmemory", "100mb", "--cache-databases", "")
         assert client().config_get("cache-databases") == {"cache-databases": ""}
         stop(node)
+
+
+def settings_from_a_held_level_stay():
+    for _ in unpacked("held", 1):
+        node = start("--maxmemory", "100mb")
+        await_highest_level(client())
+        wanted = {"script-errors": "undo", "maxmemory-policy": "allkeys-lru", "redeliver-pops": "@default"}
+        assert client().lrange("list", 0, -1) == ["held"] and client().config_get(*wanted) == wanted
+        stop(node)
+
+
+def an_old_operation_for_settings_is_replayed_at_a_later_level():
+    for _ in unpacked("unborn", 1):
+        for id in 1, 2:
+            launch(id, MAILRAFTD, f"{id}.json")
+        user, wanted = member(2, password="sesame"), {"redeliver-pops": "jobs", "notify-keyspace-events": "lK"}
+        await_highest_level(user)
+        assert user.config_get(*wanted) == wanted
+        kill(1, 2)
 
 
 def the_directories_of_init_run_and_grow():

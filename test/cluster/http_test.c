@@ -410,7 +410,7 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules, NEED
           "    curl -qfsS --noproxy '*' --cacert $1/ca.crt https://127.0.0.1:%d/$page >$1/$page\n"
           "done; python3 -m json.tool $1/status",
           cluster->nodes[0].admin_port);
-    shell(cluster, "$MAILRAFTD --backup $1 $1/node1.json");
+    shell(cluster, "$MAILRAFT_TOOL backup $1 --config $1/node1.json");
     shell(cluster, TOOLS "promtool check metrics <$1/metrics");
     /* A lone node has no link that could be stuck or lossy. */
     shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml | grep -v _link_)\n"

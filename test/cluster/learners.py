@@ -112,12 +112,12 @@ def a_smaller_node_gets_a_vote_only_after_maxmemory_is_lowered():
 
 
 def status_names_a_learner_that_holds_back_the_feature_level():
-    start_with_learner(feature_level_max=10)
+    start_with_learner(feature_level_max=11)
     assert "feature level" not in str(status()["details"])
     kill(1, 2)
     configure(2, **SETTINGS)
     run_nodes(1)
-    wait_for("the remark", lambda: "Learner 2 is down, and holds the cluster at feature level 10." in str(status()["details"]))
+    wait_for("the remark", lambda: "Learner 2 is down, and holds the cluster at feature level 11." in str(status()["details"]))
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib.daemon import SOURCE, client, error_of, main, port_of, refused, start, stop
-from lib.nodes import configure, error_of as failure_of, follower, leader, member, metric, run_nodes
+from lib.nodes import HIGHEST_LEVEL, configure, error_of as failure_of, follower, leader, member, metric, run_nodes
 from lib.tool import config, init, run_nodes as run_nodes_of_init, tool
 from processes import WAIT_S, kill, nodes, wait_for
 
@@ -17,12 +17,8 @@ ROLLBACKS = "mailraft_script_rollbacks_total"
 WARNING = "Rolled back the writes of a script that raised an error"
 
 
-def level_of(id):
-    return member(id).info("raft")["raft_feature_level"]
-
-
-def await_level(level):
-    wait_for(f"level {level}", lambda: all(level_of(id) == level for id in nodes))
+def await_highest_level():
+    wait_for("the level", lambda: all(member(id).info("raft")["raft_feature_level"] == HIGHEST_LEVEL for id in nodes))
 
 
 def policy_of(user):
@@ -45,7 +41,7 @@ def warnings_of(id):
 def a_rollback_is_counted_once_per_request_and_logged_without_data():
     configure(3, script_errors="undo")
     run_nodes(1, 2, 3)
-    await_level(11)
+    await_highest_level()
     id, other = follower(), leader()
     user = member(id)
     wait_for("the setting", lambda: policy_of(user) == "undo")
@@ -81,7 +77,7 @@ def a_rollback_is_counted_once_per_request_and_logged_without_data():
 def keep_holds_on_every_node_also_for_noperm_and_after_restarts():
     configure(3, election_timeout_ms=None)
     run_nodes(1, 2, 3)
-    await_level(11)
+    await_highest_level()
     assert "undo, keep" in error_of(member(1), "CONFIG", "SET", "script-errors", "yes")
     assert "failed" in error_of(member(1), "CONFIG", "SET", "script-errors", "undo", "cache-databases", "1=1gb")
     assert policy_of(member(2)) == "keep" and member(2).config_set("script-errors", "undo")
@@ -122,26 +118,18 @@ def a_full_standalone_node_takes_the_setting_from_redis_conf_and_config_set():
     assert "decode 1" in error_of(client(), "EVAL", POP_AND_RAISE, 1, "jobs") and client().llen("jobs") == 1
 
 
-def level_9_rejects_keep():
-    refused(2, "needs a feature_level_max of at least 10", "--script-errors", "keep", "--feature-level-max", "9")
-    start("--script-errors", "undo", "--feature-level-max", "9")
-    assert "needs feature level 10" in error_of(client(), "CONFIG", "SET", "script-errors", "keep")
-    assert client().config_set("script-errors", "undo") and policy_of(client()) == "undo" and not keeps_pop(client())
-
-
-def a_new_cluster_serves_at_level_9_while_a_member_is_absent():
-    refused(2, "needs at least 9. Take a backup, stop all nodes", "--feature-level-max", "8")
-    configure(3, script_errors="keep", election_timeout_ms=None)
+def a_new_cluster_serves_at_level_11_while_a_member_is_absent():
+    for check in (), ("--check",):
+        refused(2, "needs at least 11. Remove this setting", *check, "--feature-level-max", "10")
+    configure(3, election_timeout_ms=None)
     for path in map(Path, ("1.json", "2.json", "3.json")):
         settings = json.loads(path.read_text())
         settings["cluster"]["birth"] = "majority"
         path.write_text(json.dumps(settings))
     run_nodes(1, 2)
-    assert member(2).lpush("jobs", "first") == 1 and member(2).info("raft")["raft_feature_level"] == 9
-    assert not keeps_pop(member(2))
+    assert keeps_pop(member(2)) and member(2).info("raft")["raft_feature_level"] == 11
     run_nodes(3)
-    wait_for("the setting", lambda: policy_of(member(3)) == "keep")
-    assert keeps_pop(member(3))
+    await_highest_level()
 
 
 def a_malformed_job_blocks_a_laravel_queue_only_if_script_errors_is_undo():
@@ -167,7 +155,7 @@ def a_malformed_job_blocks_a_laravel_queue_only_if_script_errors_is_undo():
 
 # ---- Cursors ----
 
-def scans_change_nodes_at_each_step_through_a_failover_and_the_rise_of_the_level():
+def scans_change_nodes_at_each_step_through_a_failover():
     def step_all(steps):
         """Returns the new cursors."""
         seen = []
@@ -179,23 +167,14 @@ def scans_change_nodes_at_each_step_through_a_failover_and_the_rise_of_the_level
                 seen.append(cursor)
         return seen
 
-    configure(3, election_timeout_ms=None, feature_level_max=9)
+    configure(3, election_timeout_ms=None)
     run_nodes(1, 2, 3)
-    await_level(9)
     names = [f"name{number}" for number in range(1000)]
     pairs = dict.fromkeys(names, 1)
     assert member(1).mset(pairs) and member(1).hset("hash", mapping=pairs) and member(1).sadd("set", *names)
     assert member(1).zadd("zset", pairs)
     cursors = dict.fromkeys([("SCAN",), ("HSCAN", "hash"), ("SSCAN", "set"), ("ZSCAN", "zset")], 0)
     found, turns = {scan: [] for scan in cursors}, itertools.count()
-    assert all(cursor % 100 == 0 and cursor > 1 << 31 for cursor in step_all(20))
-
-    configure(3, election_timeout_ms=None)
-    for id in 1, 2, 3:
-        kill(id)
-        run_nodes(id)
-        step_all(5)
-    await_level(11)
     short = step_all(20)
     kill(leader())
     short += step_all(100)

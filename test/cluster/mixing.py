@@ -5,7 +5,7 @@ import redis
 from lib.daemon import main, port_of
 from lib.memory import MIB
 from lib.nodes import configure, follower, leader, member, run_nodes
-from processes import WAIT_S, nodes, wait_for
+from processes import WAIT_S
 
 ROUND = [("EVAL", "return redis.call('INCR', 'n')", 0), ("MULTI",), ("INCR", "n"), ("EXEC",), ("GET", "n")]
 
@@ -48,7 +48,6 @@ def endless_scripts_of_others_cost_no_read_and_no_transaction():
 
     configure(3, script_timeout_ms=1000, machine_stall_ms=3500, election_timeout_ms={"min": 3000, "max": 3400})
     run_nodes(1, 2, 3)
-    wait_for("level 9", lambda: all(member(id).info("raft")["raft_feature_level"] >= 9 for id in nodes))
     for id in leader(), follower():
         assert any(drops_a_script(id) for _ in range(5))
 

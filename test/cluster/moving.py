@@ -80,7 +80,7 @@ def libraries_travel_in_every_way():
     assert codes(node) == both and node("FCALL", "a_f", 0) == b"1"
     move("--compare", origin.url, node.url)
 
-    subprocess.run([os.environ["MAILRAFTD"], "--backup", backup, "--node", "127.0.0.1:" + NODE], check=True)
+    subprocess.run([os.environ["MAILRAFT_TOOL"], "backup", backup, "--node", "127.0.0.1:" + NODE], check=True)
     move(backup, file)
     for option, path in (("--rdb", "/all.rdb"), ("--functions-rdb", "/functions.rdb")):
         subprocess.run(["redis-cli", "-p", NODE, option, FOLDER + path], check=True, capture_output=True)
@@ -302,7 +302,7 @@ def a_backup_is_a_source_and_a_damaged_file_is_none():
     backup, file = FOLDER + "/backup.snap", FOLDER + "/data.rdb"
     fill(node, [1, 300])
     data = picture(node)
-    subprocess.run([os.environ["MAILRAFTD"], "--backup", backup, "--node", "127.0.0.1:" + NODE], check=True)
+    subprocess.run([os.environ["MAILRAFT_TOOL"], "backup", backup, "--node", "127.0.0.1:" + NODE], check=True)
     move(backup, file)
     assert "exists" in move(backup, file, status=1)
     node("FLUSHALL")

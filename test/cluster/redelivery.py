@@ -111,7 +111,7 @@ def a_redis_conf_sets_it_but_does_not_undo_config_set():
     client().config_set("redeliver-pops", "a" * 1000)
     stop(node)
     node = start("redis.conf")
-    wait_for("the warning", lambda: "The redeliver-pops of CONFIG SET stays in force" in Path("out").read_text())
+    wait_for("the warning", lambda: "A saved value overrides the config name=redeliver-pops" in Path("out").read_text())
     await_patterns("a" * 1000)
     stop(node)
     start("redis.conf", "--redeliver-pops", "")

@@ -100,7 +100,7 @@ def hosts_are_quoted_and_names_are_escaped():
 def every_program_takes_its_password_from_a_pipe():
     node, url = start_alone("--requirepass", "sesame"), "redis://127.0.0.1"
     for pipe in ("-", "/dev/stdin"):
-        for words in ([MAILRAFTD, "--backup", "backup", "--node", "127.0.0.1:6379", "--password-file", pipe],
+        for words in ([MAILRAFT, "backup", "backup", "--node", "127.0.0.1:6379", "--password-file", pipe],
                       [MOVER, "--replace", "--source-password-file", pipe, url, "copy.rdb"],
                       [MOVER, "--target-password-file", pipe, "copy.rdb", url]):
             subprocess.run(words, input=b"sesame\n", check=True, timeout=WAIT_S)

@@ -331,7 +331,7 @@ Test(strangers, get_nothing_from_a_node_that_is_restored_from_a_backup)
     cluster_path(cluster, "backup.snap", backup);
     snprintf(address, sizeof address, "127.0.0.1:%d", cluster_node(cluster, 1)->client_port);
     setenv("REDISCLI_AUTH", PASSWORD, 1);
-    process_run((const char *[]){getenv("MAILRAFTD"), "--backup", backup, "--node", address, NULL});
+    process_run((const char *[]){getenv("MAILRAFT_TOOL"), "backup", backup, "--node", address, NULL});
     cluster_path(cluster, "node2.json", config);
     process_run((const char *[]){getenv("MAILRAFTD"), "--restore", backup, config, NULL});
     start_probed(cluster, HASTY);

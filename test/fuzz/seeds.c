@@ -197,7 +197,7 @@ static void put_hello_of(raft_id sender, enum channel channel, uint64_t connecti
     struct mailbox_settings settings;
     struct hello hello = {.version_lowest = VERSION_LOWEST,
                           .version_highest = VERSION_HIGHEST,
-                          .format_allowed = HELLO_FORMAT_LOWEST,
+                          .format_allowed = FORMAT_LIBRARY,
                           .sender = sender,
                           .receiver = 1,
                           .channel = channel,

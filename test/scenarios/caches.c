@@ -6,7 +6,6 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/cable.h"
-#include "store/feature.h"
 
 #define PUSH   ">2\r\n$10\r\ninvalidate\r\n"
 #define OF_KEY PUSH "*1\r\n$3\r\nkey\r\n"
@@ -52,7 +51,7 @@ static void say(const char *lines)
 }
 
 /* Starts a cluster, and lets the cacher read "key". */
-static void begin(int64_t client_timeout_us, uint32_t feature_level)
+static void begin(int64_t client_timeout_us)
 {
     static const struct cable_calls CALLS = {hear, lose};
     sim = sim_new(1);
@@ -62,7 +61,6 @@ static void begin(int64_t client_timeout_us, uint32_t feature_level)
         struct node_settings settings;
         sim_configure(&settings, id, 3);
         settings.snapshot_log_bytes = 20000;
-        settings.feature_allowed = feature_level;
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
@@ -97,7 +95,7 @@ static bool passes_unless_answer(struct sim *unused, const struct machine *from,
 
 Test(caches, neither_time_nor_a_failover_costs_the_cache_anything)
 {
-    begin(SECOND, FEATURE_HIGHEST);
+    begin(SECOND);
     cr_assert_not(hears(PUSH, 3 * SILENCE_US));
     sim_kill(sim, sim_leader(sim));
     cr_assert_not(hears(PUSH, 3 * SILENCE_US));
@@ -110,7 +108,7 @@ Test(caches, neither_time_nor_a_failover_costs_the_cache_anything)
 
 Test(caches, an_invalidation_follows_the_answer_that_it_concerns)
 {
-    begin(5 * SECOND, FEATURE_HIGHEST);
+    begin(5 * SECOND);
     sim->lets_pass = passes_unless_answer;
     say("GET key\r\n");
     sim_run_us(sim, 5 * MS);
@@ -124,7 +122,7 @@ Test(caches, an_invalidation_follows_the_answer_that_it_concerns)
 
 Test(caches, an_invalidation_does_not_wait_for_a_blocked_command)
 {
-    begin(SECOND, FEATURE_HIGHEST);
+    begin(SECOND);
     say("BLPOP list 0\r\n");
     sim_run_us(sim, 5 * MS);
     cr_assert_str_eq(caller_ask(writer, "SET key new"), "OK");
@@ -134,7 +132,7 @@ Test(caches, an_invalidation_does_not_wait_for_a_blocked_command)
 
 Test(caches, a_command_that_is_woken_is_answered_before_the_invalidation_for_its_write)
 {
-    begin(SECOND, FEATURE_HIGHEST);
+    begin(SECOND);
     say("LLEN to\r\nBLMOVE from to LEFT LEFT 0\r\n");
     sim_run_us(sim, 10 * MS);
     cr_assert_str_eq(caller_ask(writer, "LPUSH from x"), "1");
@@ -154,7 +152,7 @@ static int64_t time_writes(void)
 
 Test(caches, a_write_at_a_follower_does_not_wait_until_the_leader_announces_the_commit)
 {
-    begin(SECOND, FEATURE_HIGHEST);
+    begin(SECOND);
     int64_t tracked_us = time_writes();
     say("CLIENT TRACKING OFF\r\n");
     cr_assert(hears("+OK\r\n", SECOND));
@@ -164,7 +162,7 @@ Test(caches, a_write_at_a_follower_does_not_wait_until_the_leader_announces_the_
 
 Test(caches, a_key_that_leaves_a_full_table_is_invalidated)
 {
-    begin(SECOND, FEATURE_HIGHEST);
+    begin(SECOND);
     for (int i = 0; i < 20; i++) {
         char line[600];
         snprintf(line, sizeof line, "GET %0500d\r\n", i);
@@ -176,7 +174,7 @@ Test(caches, a_key_that_leaves_a_full_table_is_invalidated)
 
 Test(caches, a_snapshot_invalidates_all_keys)
 {
-    begin(600 * SECOND, FEATURE_HIGHEST);
+    begin(600 * SECOND);
     const struct server *leader = sim_server(sim, sim_leader(sim));
     sim->lets_pass = passes_unless_entries;
     cr_assert_str_eq(caller_ask(writer, "SET key new"), "OK");
@@ -193,7 +191,7 @@ Test(caches, a_snapshot_invalidates_all_keys)
 
 Test(caches, a_node_without_a_leader_invalidates_all_keys_although_a_request_waits)
 {
-    begin(600 * SECOND, FEATURE_HIGHEST);
+    begin(600 * SECOND);
     sim_isolate(sim, follower);
     say("GET other\r\n");
     cr_assert(hears(OF_ALL, OUTAGE_US + 10 * MS), "a node without a leader is silent");
@@ -210,7 +208,7 @@ static bool has_ended(struct sim *unused, void *machine)
 Test(caches, a_transaction_that_is_undone_invalidates_nothing_and_leaves_no_news_behind)
 {
     work_max = 2;
-    begin(SECOND, FEATURE_HIGHEST);
+    begin(SECOND);
     cr_assert_str_eq(caller_ask(writer, "RPUSH list a b c d e f"), "6");
     cr_assert_str_eq(caller_ask(writer, "MULTI"), "OK");
     cr_assert_str_eq(caller_ask(writer, "SET key new"), "QUEUED");
@@ -227,9 +225,9 @@ Test(caches, a_transaction_that_is_undone_invalidates_nothing_and_leaves_no_news
 }
 
 /* The leader still answers reads, so the cache fills again and again. */
-static void keep_entries_away(uint32_t feature_level)
+Test(caches, a_node_that_gets_no_entries_invalidates_all_keys)
 {
-    begin(SECOND, feature_level);
+    begin(SECOND);
     sim->lets_pass = passes_unless_entries;
     for (int i = 0; i < 3; i++) {
         cr_assert_str_eq(caller_ask(writer, "SET key %d", i), "OK");
@@ -238,9 +236,4 @@ static void keep_entries_away(uint32_t feature_level)
         cr_assert(hears("$1\r\n", 100 * MS));
     }
     finish();
-}
-
-Test(caches, a_node_that_gets_no_entries_invalidates_all_keys)
-{
-    keep_entries_away(FEATURE_HIGHEST);
 }

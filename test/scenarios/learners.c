@@ -18,6 +18,7 @@ static void start_learner(size_t memory_bytes, bool is_hidden)
     struct node_settings settings;
     sim_configure(&settings, LEARNER, 4);
     settings.memory_bytes_max = memory_bytes;
+    settings.format_served = sim_machine(sim, 1)->settings.format_served;
     settings.members.list[LEARNER - 1].placement.is_hidden = is_hidden;
     sim_add_node(sim, &settings);
     sim_run_us(sim, 3 * SECOND);
@@ -40,7 +41,7 @@ static void begin_with(uint32_t format_allowed)
         sim_configure(&settings, id, 3);
         settings.memory_bytes_max = VOTER_BYTES;
         settings.takes_large_entries = true;
-        settings.format_allowed = format_allowed;
+        settings.format_served = settings.format_allowed = format_allowed;
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
@@ -99,11 +100,10 @@ Test(learners, lower_no_limit_of_the_cluster)
     cr_assert_eq(leader()->room.least, MAILRAFT_ROOM_ENOUGH);
 }
 
-/* A leader of version 1.3 would lower the limit, and evict whatever a newer leader had allowed beyond it. */
-Test(learners, set_limits_while_an_older_version_may_lead)
+Test(learners, set_limits_at_the_format_of_the_library)
 {
     end();
-    begin_with(FORMAT_LOCKOUT);
+    begin_with(FORMAT_LIBRARY);
     add_learner(VOTER_BYTES - 1000);
     cr_assert_eq(overflow_capacity(leader()), VOTER_BYTES - 1000);
 }
@@ -111,7 +111,7 @@ Test(learners, set_limits_while_an_older_version_may_lead)
 Test(learners, are_rejected_like_voters_while_they_set_limits)
 {
     end();
-    begin_with(FORMAT_LOCKOUT);
+    begin_with(FORMAT_LIBRARY);
     start_learner(SMALL_BYTES, false);
     cr_assert_not_null(strstr(caller_ask(user, "RAFT ADD 4 LEARNER"), "would lower the cluster's memory limit"));
 }

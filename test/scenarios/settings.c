@@ -63,13 +63,7 @@ static void assert_model(struct sim *sim, raft_id id)
     assert_reply(sim, id, "CONFIG GET", "maxmemory-policy", reply);
 }
 
-static void allow_level(struct node_settings *settings, uint32_t level)
-{
-    settings->feature_allowed = level;
-    settings->format_allowed = FORMAT_SERVED + level - FEATURE_SERVED;
-}
-
-static struct sim *begin(uint64_t seed, uint32_t level)
+static struct sim *begin(uint64_t seed)
 {
     struct sim *sim = sim_new(seed);
     model = (struct model){.value = OMITTED};
@@ -79,7 +73,6 @@ static struct sim *begin(uint64_t seed, uint32_t level)
     for (raft_id id = 1; id <= NODES; id++) {
         struct node_settings settings;
         sim_configure(&settings, id, NODES);
-        allow_level(&settings, id == 1 ? level : FEATURE_HIGHEST);
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
@@ -87,28 +80,20 @@ static struct sim *begin(uint64_t seed, uint32_t level)
     return sim;
 }
 
-/* Two thirds of the runs begin below the level of the rule. Its rise must not declare any running node's value anew. */
 Test(settings, follow_the_restart_rule_with_differing_configs)
 {
     for (uint64_t seed = 0; seed < 18; seed++) {
-        uint32_t level = FEATURE_SERVED + (uint32_t)seed % 3;
-        struct sim *sim = begin(seed, level);
+        struct sim *sim = begin(seed);
         for (int step = 0; step < 24; step++) {
-            raft_id id = step == 8 ? 1 : (raft_id)sim_draw(sim, 1, NODES + 1);
+            raft_id id = (raft_id)sim_draw(sim, 1, NODES + 1);
             int value = (int)sim_draw(sim, 1, 4);
-            if (step == 8 && level < FEATURE_SETTINGS) {
-                level = FEATURE_HIGHEST;
-                allow_level(&sim_machine(sim, id)->settings, level);
-                model.is_from_config = model.value == model.declared;
-            }
-            if (step != 8 && sim_chance(sim, 0.15)) {
+            if (sim_chance(sim, 0.15)) {
                 assert_reply(sim, id, "CONFIG SET maxmemory-policy", POLICY_NAMES[VALUES[value - 1]], "OK");
                 model.value = value;
                 model.is_from_config = false;
             } else {
                 restart(sim, id, sim_chance(sim, step < 8 ? 0.3 : 0.7) ? OMITTED : value);
-                if (level >= FEATURE_SETTINGS)
-                    forget_if_omitted();
+                forget_if_omitted();
             }
             assert_model(sim, (raft_id)sim_draw(sim, 1, NODES + 1));
         }
@@ -118,7 +103,7 @@ Test(settings, follow_the_restart_rule_with_differing_configs)
 
 Test(settings, a_removed_member_holds_its_setting_until_another_member_restarts)
 {
-    struct sim *sim = begin(1, FEATURE_HIGHEST);
+    struct sim *sim = begin(1);
     restart(sim, 3, 2);
     restart(sim, 1, OMITTED);
     assert_reply(sim, 1, "RAFT REMOVE", "3", "OK");

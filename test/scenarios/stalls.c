@@ -8,14 +8,13 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
-#include "store/feature.h"
 
 #define VOTERS_MAX 7
 #define STALL_US   ((int64_t)SECOND) /* disk_stall_us */
-#define LIMIT_US   (STALL_US + DISK_STALL_EXTRA_US)
-#define RESUME_US  (3 * STALL_US) /* two transfers and an election, but far less than the limit */
+#define LIMIT_US   (11 * STALL_US)   /* how long the scenarios watch a stall */
+#define RESUME_US  (3 * STALL_US)    /* two transfers and an election, but far less than the limit */
 
-enum trait { PLAIN, LEASES, PRIORITIES, REMOVAL, TRAIT_COUNT, OLD_VOTERS };
+enum trait { PLAIN, LEASES, PRIORITIES, REMOVAL, TRAIT_COUNT };
 
 /* A set of nodes has one bit for each. Bit 0 is the first leader, and the others follow in the order of their ids. */
 static struct {
@@ -64,8 +63,6 @@ static struct sim *open_scene(uint64_t seed, int count, enum trait trait)
         sim_configure(&settings, id, count);
         settings.segment_bytes = UINT64_C(392) * 1024;
         settings.lease_us = trait == LEASES ? (uint32_t)(2 * settings.heartbeat_us) : 0;
-        if (trait == OLD_VOTERS) /* the simulated network derives the protocol version from this level */
-            settings.feature_highest = settings.feature_allowed = FEATURE_ATOMICITY;
         if (trait == PRIORITIES)
             placement_set_priority(&settings.members.list[id - 1].placement, 100 - 10 * id);
         sim_add_node(sim, &settings);
@@ -446,38 +443,6 @@ Test(stalls, reject_a_held_write_as_not_executed_when_its_time_is_over)
     cr_assert(sim_log_has(sim, node_at(2), "CLUSTERDOWN earlier writes were not saved within 33000 ms; not executed"));
     hang(1, false);
     cr_assert_str_eq(ask(node_at(2), "INCR count"), "1");
-    caller_close(writer);
-    sim_free(sim);
-}
-
-/* ---- Voters that take no part in checks ---- */
-
-Test(stalls, of_the_leader_lead_to_a_transfer_among_old_voters)
-{
-    struct sim *sim = open_scene(1, 3, OLD_VOTERS);
-    struct caller *writer = caller_open(sim, node_at(1));
-    hang(1, true);
-    write_for(writer, 2 * STALL_US);
-    cr_assert(sim_log_has(sim, scene.leader, "Handing over to"));
-    cr_assert_eq(sim->led_term, scene.term + 1);
-    caller_close(writer);
-    sim_free(sim);
-}
-
-/* The leader cannot tell this from a stall of the follower that it does not reach. */
-Test(stalls, end_the_term_at_the_limit_so_that_old_voters_behind_a_cut_link_take_over)
-{
-    struct sim *sim = open_scene(1, 3, OLD_VOTERS);
-    struct caller *writer = caller_open(sim, node_at(1));
-    sim_cut(sim, scene.leader, node_at(2));
-    sim_cut(sim, node_at(2), scene.leader);
-    hang(1, true);
-    caller_say(writer, "INCR count");
-    read_for(2, LIMIT_US - INT64_C(100) * MS);
-    sim_run_us(sim, STALL_US);
-    cr_assert(sim_log_has(sim, scene.leader, "cause=\"the disk has not answered for 11000 ms\""));
-    cr_assert(caller_has_answer(writer));
-    cr_assert_str_eq(caller_take(writer), "1");
     caller_close(writer);
     sim_free(sim);
 }

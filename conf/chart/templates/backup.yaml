@@ -34,10 +34,7 @@ spec:
                   cd /backup
                   rm -rf unverified
                   mkdir unverified
-                  for id in {{ seq (int .Values.replicas) }}; do
-                      mailraftd --id $id --backup unverified "$@" /etc/mailraft/mailraft.json && break
-                      [ $id != {{ .Values.replicas }} ]
-                  done
+                  mailraft backup --config /etc/mailraft/mailraft.json --id 1 "$@" unverified
                   mailraftd --verify unverified/*.snap
                   mv unverified/*.snap .
                   sync .

@@ -61,8 +61,8 @@
 {{- fail "settings.tls needs tls.secretName." }}
 {{- end }}
 {{- $settings := include "mailraft.settings" . | fromJson }}
-{{- if and (eq ($settings.script_errors | default "undo") "keep") (lt (int ($settings.feature_level_max | default 10)) 10) }}
-{{- fail "settings.script_errors=keep needs a settings.feature_level_max of at least 10." }}
+{{- if lt (int ($settings.feature_level_max | default 11)) 11 }}
+{{- fail "settings.feature_level_max must be at least 11. Remove it while the pods still run 1.4, and upgrade when INFO raft shows raft_feature_level:11." }}
 {{- end }}
 {{- if and .Values.backup.restore (not .Values.backup.claimName) }}
 {{- fail "backup.restore needs backup.claimName." }}

@@ -138,10 +138,9 @@ static void add_disk_check(struct description *description, const struct message
         add(description, " time_us=%" PRId64, message->time_us);
     else
         add(description,
-            " last_log_index=%" PRIu64 " last_log_term=%" PRIu64
-            " has_synced=%d is_electable=%d has_winner=%d has_old_member=%d",
+            " last_log_index=%" PRIu64 " last_log_term=%" PRIu64 " has_synced=%d is_electable=%d has_winner=%d",
             message->last_log_index, message->last_log_term, message->has_synced, message->is_electable,
-            message->has_winner, message->has_old_member);
+            message->has_winner);
 }
 
 const char *message_describe(const struct message *message, char *text, size_t size)

@@ -40,10 +40,11 @@
 #define FORMAT_HEALING  2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
 #define FORMAT_MARKS    3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
 #define FORMAT_SIZES    5 /* members report their memory (repair/growth.h), and may agree on large entries */
-#define FORMAT_SERVED   6 /* every member knows this one. A leader raises the format to it before it serves */
+#define FORMAT_LIBRARY  6 /* the library serves from this one on, and needs no later one */
 #define FORMAT_LOCKOUT  7 /* changes nothing in Raft, but makes 1.2 reject a data directory that may have level 10 */
 #define FORMAT_LEVEL_11 8 /* likewise for 1.3 and level 11. Learners set no limits (repair/overflow.h) */
 #define FORMAT_LEVEL_12 9 /* likewise for 1.4 and level 12 */
+#define FORMAT_SERVED   FORMAT_LEVEL_11 /* mailraftd serves from this one on (level_floor.h) */
 #define FORMAT_HIGHEST  FORMAT_LEVEL_12
 
 enum suffrage {

@@ -10,8 +10,7 @@
  *            snapshot, because the log in between may lead through a larger state.
  * Voters:    a heartbeat without a size means that the leader keeps the state within this node's limits, so the node
  *            must store entries again. It is then a voter, perhaps without knowing it, or learners cannot stop.
- * Limits:    below FORMAT_LEVEL_11, and so in the library, learners cannot stop, and set limits as voters do. Otherwise
- *            a leader of 1.3 would lower the limit again, and evict keys.
+ * Limits:    below FORMAT_LEVEL_11, and so in the library, learners cannot stop, and set limits as voters do.
  * Threads:   the server's thread only. */
 #ifndef RAFT_OVERFLOW_H
 #define RAFT_OVERFLOW_H

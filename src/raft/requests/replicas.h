@@ -1,7 +1,6 @@
 /* replicas.h - a leader counts the other voters that have an entry on disk, for a client's WAIT.
  *
- * Question:  names the entry. Its bytes are empty, or a u64: the least count that is worth an answer. Older leaders
- *            ignore the bytes.
+ * Question:  names the entry. Its bytes are empty, or a u64: the least count that is worth an answer.
  * Answer:    comes as soon as that count is reached, after REPLICAS_HOLD_US, or when the lead ends. So the leader need
  *            not know a client's timeout, or whether it is still there. A client that needs more asks again. */
 #ifndef RAFT_REPLICAS_H

@@ -1,9 +1,9 @@
 /* evictor.h - the errand for maxmemory, its policy and the budgets (store/eviction/eviction.h).
  *
- * Below FEATURE_SETTINGS, the evictor first declares the settings of this node's config. It evicts while it leads: it
- * asks the store for victims and for the news of uses, and logs them if there are any. It does so at once if a
- * pool exceeds its limit, and otherwise a few times a second. A list whose outcome is unknown is dropped. On any
- * other node, it tells the leader which keys the clients have read here (store/eviction/uses.h).
+ * The evictor evicts while its node leads: it asks the store for victims and for the news of uses, and logs them if
+ * there are any. It does so at once if a pool exceeds its limit, and otherwise a few times a second. A list whose
+ * outcome is unknown is dropped. On any other node, it tells the leader which keys the clients have read here
+ * (store/eviction/uses.h).
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_EVICTOR_H
@@ -24,7 +24,6 @@ void evictor_note_budgets(struct sessions *sessions, const uint64_t budgets[DATA
 uint64_t evictor_capacity_max(const struct sessions *sessions);
 
 bool evictor_is_alone(const struct sessions *sessions); /* this is a standalone node, or the only voter */
-bool evictor_is_declaring(struct sessions *sessions);   /* the store has yet to get the settings of the config */
 
 /* Returns the settings to show to a client. A declaration that is under way counts already.
  * leaders: as the leader has just named them; NULL: it has not, so this node's own count. */

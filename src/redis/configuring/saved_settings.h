@@ -24,7 +24,6 @@ struct stored_part {
     struct text arguments[1 + 3 * SAVED_COUNT_MAX];
     size_t count;
     uint64_t node[NODE_MEMBERS + MEMBERS_MAX];
-    uint64_t script_errors[2], bytes[3], policy[2], budgets[DATABASE_COUNT]; /* only for legacy_settings.h */
 };
 
 void saved_settings_init(struct sessions *sessions);
@@ -35,7 +34,7 @@ void saved_settings_put_set(struct sessions *sessions, const struct text *words,
                             struct stored_part *part);
 
 /* Fills in the query for all saved settings. */
-void saved_settings_put_get(const struct sessions *sessions, struct stored_part *part);
+void saved_settings_put_get(struct stored_part *part);
 
 /* Reads the reply to that query. After an error, or for an empty reply, the node's own copy stands in for the settings
  * of memory, and the others have their defaults. */
@@ -47,21 +46,5 @@ const char *saved_settings_text(struct sessions *sessions, const struct saved_se
 
 /* Warns of probable mistakes in a value that the store has taken from CONFIG SET. */
 void saved_settings_note(struct sessions *sessions, const struct config_key *key, struct text value);
-
-/* Stamps a request whose operation also serves CONFIG. Once there is an ACL user, the store rejects such a request as
- * stale unless it has a stamp (store/users/stored_users.h). */
-void saved_settings_stamp(struct store_request *request);
-
-/* Returns false if the cluster's feature level is known to be lower. */
-static inline bool saved_settings_may_have(const struct sessions *sessions, uint32_t level)
-{
-    return !sessions->status.open || sessions->status.feature_level >= level;
-}
-
-/* Returns whether the store has got this process's values for the settings of a level. */
-static inline bool saved_settings_are_declared(const struct sessions *sessions, uint32_t level)
-{
-    return (sessions->declared_levels >> level & 1) != 0;
-}
 
 #endif

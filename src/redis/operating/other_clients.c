@@ -113,9 +113,8 @@ static bool put_absences(struct session *session, const struct roll_call *call)
 {
     struct mailraft_buffer names = {.bytes = NULL};
     for (const struct roll_reply *each = call->replies; each < call->replies + call->count; each++)
-        if (each->absence == ABSENCE_UNREACHABLE || each->absence == ABSENCE_OLD)
-            buffer_print(&names, "%snode %d %s", names.size > 0 ? " and " : "", each->id,
-                         each->absence == ABSENCE_OLD ? "runs 1.3 or earlier" : "did not respond");
+        if (each->absence == ABSENCE_UNREACHABLE)
+            buffer_print(&names, "%snode %d did not respond", names.size > 0 ? " and " : "", each->id);
     bool has_any = names.size > 0;
     if (has_any)
         reply_put_error(session_reply(session),

@@ -43,8 +43,6 @@ static struct letter *new_request(const struct roll_call *call, raft_id id)
     const struct text_list *words = call->words;
     letter->number = call->round;
     letter->link.peer = id;
-    if (words->count == 2)
-        return letter;
     reply_put_array(&letter->large, words->count);
     for (size_t i = 0; i < words->count; i++)
         reply_put_bulk(&letter->large, words->list[i].bytes, words->list[i].size);

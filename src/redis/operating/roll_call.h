@@ -28,7 +28,7 @@ struct roll_call {
     uint64_t round; /* the replies repeat it */
 };
 
-/* Prepares a command for no member yet. Two words stand for a plain CLIENT LIST, which 1.3 also supports. */
+/* Prepares a command for no member yet. */
 struct roll_call *roll_call_new(struct sessions *sessions, const struct text *words, size_t count);
 void roll_call_add(struct roll_call *call, raft_id id);
 

@@ -152,7 +152,7 @@ static void put_request(struct mailraft_buffer *out, const struct exchange *exch
         memory_free(words);
 }
 
-/* A leader of 1.0 measures no run_us, and nobody measures it for a command that needs no store. */
+/* Nobody measures run_us for a command that needs no store. */
 static enum slow_cause cause_of(const struct latency *latency, const struct command *command, const struct laps *laps)
 {
     if (latency->slow_us == 0) /* the user wants the latest commands, however fast */

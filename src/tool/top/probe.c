@@ -45,9 +45,7 @@ static void ask(struct probe *probe, struct json_object *replies, const char *ke
     struct remote *remote = &probe->remote;
     remote_say(remote, "%s", command);
     if (text_begins(remote_peek(remote, 1), "-")) {
-        struct answer error = remote_take_whole(remote);
-        probe->is_old |= strcmp(command, "CLIENT LIST LOCAL") == 0 && answer_is_error(error, "ERR syntax");
-        note_unseen(probe, command, answer_string(error));
+        note_unseen(probe, command, answer_string(remote_take_whole(remote)));
         return;
     }
     json_object_object_add(replies, key, take_json(remote, 0));
@@ -144,10 +142,7 @@ static struct json_object *read_counters(struct probe *probe)
     ask(probe, counters, "info", "INFO raft stats commandstats");
     add_number(counters, "at_us", (uint64_t)clock_now_us());
     ask(probe, counters, "histograms", "LATENCY HISTOGRAM");
-    if (!probe->is_old)
-        ask(probe, counters, "list", "CLIENT LIST LOCAL");
-    if (probe->is_old)
-        ask(probe, counters, "list", "CLIENT LIST");
+    ask(probe, counters, "list", "CLIENT LIST LOCAL");
     bool has_counters = !probe->remote.failed;
     ask(probe, counters, "slow", "SLOWLOG GET " SLOW_COUNT);
     ask(probe, counters, "memory", "INFO memory");

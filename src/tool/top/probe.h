@@ -27,7 +27,6 @@ struct probe {
 
     struct remote remote;
     struct mailraft_error err;
-    bool is_old;                  /* the node runs 1.3, whose CLIENT LIST is always local */
     struct json_object *counters; /* at the end of the last period; NULL: the node did not respond */
 };
 

@@ -9,6 +9,7 @@ import redis
 from lib.daemon import MAILRAFTD, MOVER, SOURCE, client, port_of, start_redis
 from processes import WAIT_S, error_text, launch, nodes, wait_for
 
+HIGHEST_LEVEL = 12
 LIMIT = 2 << 20
 VALUE = "v" * 1000
 SOURCE_URL = f"redis://127.0.0.1:{port_of(6379)}"

@@ -223,18 +223,16 @@ Test(release, v1_4_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_a
     serving_await_feature_level(cluster, FEATURE_HIGHEST);
     let_each_lead(cluster);
     cluster_wait(cluster, "the highest format", node_3_has_highest_format, NULL);
-    if (old->level < FEATURE_HIGHEST)
-        assert_no_way_back(cluster);
+    assert_no_way_back(cluster);
     finish(cluster, load, 1);
 }
 
-/* Gives node 2 a config that keeps the cluster at the level of the old release, or takes that setting out again.
- * While there is no higher level, a downgrade must work without the setting. */
+/* Gives node 2 a config that keeps the cluster at the level of the old release, or takes that setting out again. */
 static void hold_level(struct cluster *cluster, bool holds)
 {
     char settings[sizeof SETTINGS + 32];
     snprintf(settings, sizeof settings, SETTINGS ",\"feature_level_max\":%d", old->level);
-    cluster_write_config_of(cluster, 2, holds && old->level < FEATURE_HIGHEST ? settings : SETTINGS);
+    cluster_write_config_of(cluster, 2, holds ? settings : SETTINGS);
 }
 
 Test(release, v1_4_comes_back_node_by_node_while_the_cluster_has_its_level)
@@ -249,6 +247,44 @@ Test(release, v1_4_comes_back_node_by_node_while_the_cluster_has_its_level)
         replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
+}
+
+static bool node_1_names_the_holder(struct cluster *cluster, void *context)
+{
+    (void)context;
+    return strstr(serving_ask_node(cluster, 1, "RAFT SURVEY"), "Node 1 serves no clients, because node 2 holds") !=
+           NULL;
+}
+
+Test(release, v1_4_below_its_own_level_keeps_an_upgraded_node_from_serving_until_the_hold_ends)
+{
+    struct cluster *cluster = serving_new(NODES, SETTINGS);
+    find_program(&V1_4);
+    cluster->program = V1_4.program;
+    cluster_write_config_of(cluster, 2, SETTINGS ",\"feature_level_max\":10");
+    for (int id = 1; id <= NODES; id++)
+        cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    serving_make_leader(cluster, 3);
+    assert_answer_of(cluster, 1, "OK", "SET key held");
+
+    cluster_stop(cluster, 1);
+    cluster->program = NEW;
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, "Serving no clients: node 2 holds the cluster below feature level 11. Remove");
+    cluster_wait(cluster, "the trouble", node_1_names_the_holder, NULL);
+    cluster_stop(cluster, 3);
+    cluster_start_node(cluster, 3, NULL);
+    cr_assert_eq(cluster_settle(cluster), 2);
+    assert_answer_of(cluster, 2, "\"held\"", "GET key");
+    cr_assert_eq(serving_feature_level(cluster, 2), 10);
+
+    cluster_stop(cluster, 2);
+    cluster_write_config_of(cluster, 2, SETTINGS);
+    cluster_start_node(cluster, 2, NULL);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    assert_answer_of(cluster, 1, "\"held\"", "GET key");
+    cluster_free(cluster);
 }
 
 /* A node sends only a few files at once, so each backup must free its place. */

@@ -28,13 +28,19 @@ def fill(user):
     assert user.rpush("list", "saved") and user.save() and user.rpush("list", "logged")
 
 
-def waiting():
-    """Each node has a subscriber and a blocked client."""
-    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}"} for id in (1, 2, 3)]
-    for id in 1, 2, 3:
+def configure(count, **settings):
+    ids = range(1, count + 1)
+    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}"} for id in ids]
+    for id in ids:
         Path(f"{id}.json").write_text(json.dumps({
             "id": id, "data_dir": f"data{id}", "election_timeout_ms": {"min": 500, "max": 900},
-            "segment_bytes": 65536, "cluster": {"name": "frozen", "members": members}}))
+            "segment_bytes": 65536, "cluster": {"name": "frozen", "members": members}} | settings))
+
+
+def waiting():
+    """Each node has a subscriber and a blocked client."""
+    configure(3)
+    for id in 1, 2, 3:
         launch(id, MAILRAFTD, f"{id}.json")
     await_level(member(1))
     connections = [redis.Connection("127.0.0.1", 7000 + id) for id in (1, 2, 3) * 2]
@@ -80,6 +86,27 @@ def settings():
     end(node)
 
 
+def held():
+    """A node at the level before the release's own has saved settings."""
+    node = spawn(MAILRAFTD, "--feature-level-max", str(LEVEL - 1), "--maxmemory", "100mb", log="log")
+    wait_for("the node", lambda: client().rpush("list", "held"))
+    client().execute_command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "script-errors", "undo")
+    end(node)
+
+
+def unborn():
+    """A CONFIG SET waits for the first election. Its node knows no level yet, so it uses the oldest operation."""
+    configure(2, requirepass="sesame", trusted_network=True, client_timeout_ms=20000)
+    launch(1, MAILRAFTD, "1.json")
+    wait_for("the outage", lambda: "No leader answers" in Path("log1").read_text())
+    connection = redis.Connection("127.0.0.1", 7001, password="sesame")
+    connection.send_command("CONFIG", "SET", "redeliver-pops", "jobs", "notify-keyspace-events", "Kl")
+    launch(2, MAILRAFTD, "2.json")
+    assert connection.read_response() == b"OK"
+    await_level(member(2, password="sesame"))
+    kill(1, 2)
+
+
 def init():
     subprocess.run([MAILRAFT, "init", "127.0.0.1", "--dir", "."], check=True, stdout=subprocess.DEVNULL)
     fill_with_user(spawn(MAILRAFTD, "node1/mailraft.json", log="log"),
@@ -100,6 +127,7 @@ def library():
 
 def all_of_a_release():
     kinds = [waiting, *([standalone, init] if Path(MAILRAFT).exists() else []), *([settings] if LEVEL >= 10 else []),
+             *([held, unborn] if LEVEL >= 11 else []),
              *([library] if (RELEASE / "library/examples/kv.c").exists() else [])]
     for kind in kinds:
         os.mkdir(kind.__name__)

@@ -100,7 +100,8 @@ Test(attention, the_figures_of_each_member_are_judged)
 {
     cr_assert_str_eq(
         summary_of(LEADING VIEWS("ok", "ok") ",memory_bytes:91,memory_bytes_max:100",
-                   FOLLOWING ",failures:{log:'it lags'},reload_failed:true", FOLLOWING ",free_bytes:1572864"),
+                   FOLLOWING ",failures:{log:'it lags'},reload_failed:true",
+                   FOLLOWING ",free_bytes:1572864,surplus_bytes:0"),
         "warn|Several things need attention|The dataset uses more than 90% of its memory limit. At the limit, writes "
         "are rejected.|Node 2: it lags.|Node 2 could not reload its config, certificates or passwords; see its "
         "log.|Node 3 is low on disk space: only 1.5 MiB is free.|Node 1 is the leader (term 5). 3 of 3 voters are "
@@ -118,8 +119,6 @@ Test(attention, a_disk_is_judged_by_its_surplus)
 {
     cr_assert(is_well("free_bytes:1,surplus_bytes:290000000"));
     cr_assert_not(is_well("free_bytes:1400000000,surplus_bytes:280000000"));
-    cr_assert(is_well("free_bytes:1290000000"));
-    cr_assert_not(is_well("free_bytes:1280000000"));
 }
 
 Test(attention, a_full_cache_is_well_while_it_takes_writes)

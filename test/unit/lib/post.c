@@ -51,7 +51,7 @@ void post_open(void)
     }
     for (int id = 1; id <= 3; id++) {
         struct mailbox_settings *settings = &nodes[id].settings;
-        settings->format_allowed = HELLO_FORMAT_LOWEST;
+        settings->format_allowed = 6;
         settings->id = id;
         settings->members = members;
         settings->listen = members.list[id - 1].peer;

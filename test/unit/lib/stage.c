@@ -121,6 +121,17 @@ void stage_deliver(struct sim *sim, enum message_type type, raft_id from, raft_t
     sim_deliver(sim, 1, &message);
 }
 
+void stage_report_winner(struct sim *sim, raft_id peer)
+{
+    const struct server *server = stage_server(sim);
+    struct message response = stage_message(RESPONSE_DISK_CHECK, peer, server->current_term);
+    response.prev_term = server->current_term;
+    response.round = server->disk_stall.round;
+    response.has_winner = true;
+    if (server->role == LEADER && response.round != 0)
+        sim_deliver(sim, 1, &response);
+}
+
 void stage_deliver_of_stranger(struct sim *sim, const struct message *message)
 {
     struct link link = {.peer = message->server_id, .channel = CHANNEL_URGENT, .incarnation = 5, .connection = 1};

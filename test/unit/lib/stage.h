@@ -48,6 +48,9 @@ struct message stage_vote(struct sim *sim, enum message_type type, raft_id from,
 struct message stage_acknowledgement(struct sim *sim, raft_id peer, enum channel channel, raft_index match_index);
 struct message stage_rejection(struct sim *sim, raft_id peer, enum channel channel, raft_index rejected_index,
                                raft_term conflict_term, raft_index conflict_index);
+/* Answers the leader's disk check, if it has begun one: the peer would win an election without the leader. */
+void stage_report_winner(struct sim *sim, raft_id peer);
+
 /* Delivers a peer's acknowledgement of all entries up to match_index. */
 void stage_acknowledge(struct sim *sim, raft_id peer, raft_term term, raft_index match_index);
 

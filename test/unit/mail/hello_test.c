@@ -19,7 +19,7 @@ static void make_hello(void)
         .data_id = {"0123456789abcde"},
         .rejoin_empty = true,
         .memory_bytes_max = 4711,
-        .format_allowed = HELLO_FORMAT_LOWEST,
+        .format_allowed = 6,
     };
     speaker_init(&self, &settings);
     settings.id = 2;
@@ -106,32 +106,21 @@ Test(hello, the_highest_version_that_both_know_is_used)
     hello.version_highest = VERSION_HIGHEST + 5;
     cr_assert(hello_check(&hello, &self, &version, &err));
     cr_assert_eq(version, (uint32_t)VERSION_HIGHEST);
-    hello.version_lowest = 1;
-    hello.version_highest = 5;
-    cr_assert(hello_check(&hello, &self, &version, &err));
-    cr_assert_eq(version, 5u);
-    cr_assert_eq(hello_introduction(&hello).version_highest, 5u);
+    cr_assert_eq(hello_introduction(&hello).version_highest, VERSION_HIGHEST + 5u);
 }
 
-Test(hello, a_member_that_holds_a_level_below_the_floor_is_refused)
-{
-    hello.format_allowed = HELLO_FORMAT_LOWEST - 1;
-    assert_refused(
-        "member 2 has a feature_level_max below 9, or a format_max below 6; stop all nodes, and remove that setting");
-}
-
-#define AT_ONCE "; 1.0 and earlier need an upgrade of all nodes at once"
+#define AT_ONCE "; upgrade 1.3 and earlier to 1.4 first, or upgrade all nodes at once"
 
 Test(hello, an_unknown_version_is_refused_whatever_else_the_hello_says)
 {
     hello.channel = 99;
     hello.version_lowest = VERSION_HIGHEST + 1;
     hello.version_highest = VERSION_HIGHEST + 2;
-    assert_refused("it speaks protocol versions 7 to 8, this node speaks 5 to 6");
+    assert_refused("it speaks protocol versions 7 to 8, this node speaks 6 to 6");
     hello.version_lowest = hello.version_highest = VERSION_LOWEST - 1;
-    assert_refused("it speaks protocol versions 4 to 4, this node speaks 5 to 6" AT_ONCE);
+    assert_refused("it speaks protocol versions 5 to 5, this node speaks 6 to 6" AT_ONCE);
     hello.version_lowest = 1;
-    assert_refused("it speaks protocol versions 1 to 4, this node speaks 5 to 6" AT_ONCE);
+    assert_refused("it speaks protocol versions 1 to 5, this node speaks 6 to 6" AT_ONCE);
 }
 
 Test(hello, another_cluster_is_refused)

@@ -67,7 +67,6 @@ static struct message full_message(enum message_type type)
         .has_synced = true,
         .is_electable = true,
         .has_winner = true,
-        .has_old_member = true,
         .with_figures = true,
         .is_chosen = true,
         .proven_channels = 6,
@@ -202,7 +201,6 @@ static void assert_same(const struct message *left, const struct message *right)
     cr_assert_eq(left->has_synced, right->has_synced);
     cr_assert_eq(left->is_electable, right->is_electable);
     cr_assert_eq(left->has_winner, right->has_winner);
-    cr_assert_eq(left->has_old_member, right->has_old_member);
     cr_assert_eq(left->with_figures, right->with_figures);
 }
 

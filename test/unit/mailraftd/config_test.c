@@ -377,8 +377,8 @@ Test(config, a_script_timeout_holds_for_every_script_and_the_limit_of_redis_only
 
 Test(config, the_level_of_a_release_holds_the_format_of_that_release)
 {
-    cr_assert_eq(read_good(WITH(",'feature_level_max':9"), 0)->node.format_allowed, 6);
-    cr_assert_eq(read_good(WITH(",'feature_level_max':10"), 0)->node.format_allowed, 7);
+    cr_assert_eq(read_good(WITH(",'feature_level_max':11"), 0)->node.format_allowed, 8);
+    cr_assert_eq(read_good(WITH(",'feature_level_max':12"), 0)->node.format_allowed, 9);
 }
 
 Test(config, a_request_may_fill_half_an_entry_and_buffers_hold_four_requests)

@@ -171,7 +171,8 @@ static int count_lines_on_versions(const char *path)
     size_t capacity = 0;
     int count = 0;
     while (getline(&line, &capacity, page) > 0) {
-        if (regexec(&words, line, 0, NULL, 0) != 0 || strstr(line, "`Raising the feature level") != NULL)
+        if (regexec(&words, line, 0, NULL, 0) != 0 || strstr(line, "`Raising the feature level") != NULL ||
+            strstr(line, "`Serving no clients") != NULL)
             continue;
         cr_assert(strcmp(path, "conf/manual/upgrading.md") == 0 || strcmp(path, "conf/manual/versions.md") == 0 ||
                       strcmp(path, "conf/manual/kubernetes.md") == 0,

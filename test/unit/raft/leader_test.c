@@ -125,19 +125,19 @@ Test(leader, steps_down_when_its_disk_hangs)
     stage_leader(sim);
     sim_disk_hang(sim, 1, true);
     stage_propose_line(sim, 1, "add 1");
-    for (int i = 0; i < 219; i++) { /* the followers acknowledge nothing, so it stays for ten more seconds */
+    for (int i = 0; i < 300; i++) { /* it stays while no follower reports that it could do better */
         sim_run_us(sim, 50 * US);
         answer_all(sim);
         stage_propose_line(sim, 1, "add 1"); /* more entries do not extend the disk's time */
     }
     cr_assert_eq(stage_server(sim)->role, LEADER);
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 19 && stage_server(sim)->role == LEADER; i++) {
+        answer_all(sim);
+        stage_report_winner(sim, 2);
         sim_run_us(sim, 50 * US);
-        if (stage_server(sim)->role == LEADER)
-            answer_all(sim);
     }
     cr_assert_eq(stage_server(sim)->role, FOLLOWER);
-    cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 11000 ms\""));
+    cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 15"));
     stage_close(sim);
 }
 
@@ -147,7 +147,7 @@ Test(leader, steps_down_at_once_if_the_followers_have_working_disks_but_none_is_
     stage_leader(sim);
     sim_disk_hang(sim, 1, true);
     stage_propose_line(sim, 1, "add 1");
-    for (int i = 0; i < 21 && stage_server(sim)->role == LEADER; i++) {
+    for (int i = 0; i < 23 && stage_server(sim)->role == LEADER; i++) {
         sim_run_us(sim, 50 * US);
         for (raft_id peer = 2; peer <= 3; peer++) {
             struct message answer =
@@ -156,6 +156,7 @@ Test(leader, steps_down_at_once_if_the_followers_have_working_disks_but_none_is_
             answer.loading = true;
             sim_deliver(sim, 1, &answer);
         }
+        stage_report_winner(sim, 2);
     }
     cr_assert(sim_log_has(sim, 1, "STATE: LEADER -> FOLLOWER cause=\"the disk has not answered for 10"));
     cr_assert_not(sim_log_has(sim, 1, "Handing over"));
@@ -168,9 +169,10 @@ Test(leader, answers_as_uncertain_when_its_disk_hangs)
     stage_leader(sim);
     sim_disk_hang(sim, 1, true);
     stage_propose_line(sim, 7, "add 1");
-    while (stage_server(sim)->role == LEADER) {
+    for (int i = 0; i < 40 && stage_server(sim)->role == LEADER; i++) {
         cr_assert_str_eq(stage_reply(sim), "");
         answer_all(sim);
+        stage_report_winner(sim, 2);
         sim_run_us(sim, 50 * US);
     }
     cr_assert_str_eq(stage_reply(sim), "7 UNCERTAIN 2", "the client is answered although the node never stands again");

@@ -177,6 +177,6 @@ Test(server, does_not_start_with_a_log_of_a_feature_level_that_it_does_not_know)
 {
     expect_refused_start(&DAMAGED_ERROR,
                          "data_dir " SIM_DATA_DIR ": the log uses feature level 99, and this version of mailraft knows "
-                         "level 11; start version 7.1 or a later one",
+                         "level 12; start version 7.1 or a later one",
                          use_a_later_level);
 }

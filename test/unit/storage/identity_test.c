@@ -182,7 +182,7 @@ Test(identity, each_format_from_the_third_on_has_its_own_version)
 Test(identity, a_newer_version_is_refused_and_not_taken_for_damage)
 {
     struct sim *sim = machine_with(&OURS);
-    uint8_t bytes[200] = {'I', 'D', 'N', 'T', 8};
+    uint8_t bytes[200] = {'I', 'D', 'N', 'T', IDENTITY_FORMAT_HIGHEST};
     bytes_put_u64(bytes + 192, bytes_checksum(bytes, 192));
     sim_disk_put(sim, 1, PATH, 0, bytes, sizeof bytes);
     expect_damaged(sim, "newer mailraft");
