@@ -36,7 +36,7 @@ static bool has_stuck_link_to_leader(const struct status *status)
 }
 
 enum probe { LIVE = 1, READY = 2, HEALTHY = 4 };
-enum { CHECK_COUNT = 14 };
+enum { CHECK_COUNT = 15 };
 
 struct checks {
     struct check {
@@ -66,6 +66,8 @@ static struct checks check(const struct facts *facts)
          status->is_contradicted ? "the node has writes that the leader lost in a rollback"
                                  : "the node's dataset does not match the cluster's checksum, and is being replaced"},
         {"memory", READY | HEALTHY, !status->is_memory_full, "the dataset does not fit the node's memory"},
+        {"level", READY | HEALTHY, status->level_holder_id == 0,
+         "another member holds the cluster at a feature level that is too low for this version"},
         {"leader", READY, health_has_leader(facts), "the node cannot reach a leader"},
         {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a network link to or from the leader is stuck"},
         {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},

@@ -9,6 +9,7 @@
 #include "cluster/lib/load.h"
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
+#include "sockets.h"
 #include "storage/identity.h"
 #include "store/feature.h"
 
@@ -249,11 +250,35 @@ Test(release, v1_4_comes_back_node_by_node_while_the_cluster_has_its_level)
     finish(cluster, load, 1);
 }
 
+#define HELD "Node 1 serves no clients, because node 2 holds"
+
 static bool node_1_names_the_holder(struct cluster *cluster, void *context)
 {
     (void)context;
-    return strstr(serving_ask_node(cluster, 1, "RAFT SURVEY"), "Node 1 serves no clients, because node 2 holds") !=
-           NULL;
+    return strstr(serving_ask_node(cluster, 1, "RAFT SURVEY"), HELD) != NULL;
+}
+
+static void assert_probe_fails_for_level(struct cluster *cluster, int id, const char *path)
+{
+    char text[4096];
+    int fd = plain_connect((uint16_t)cluster_node(cluster, id)->admin_port);
+    dprintf(fd, "GET %s HTTP/1.1\r\n\r\n", path);
+    text[plain_read(fd, text, sizeof text - 1)] = '\0';
+    close(fd);
+    cr_assert(strstr(text, "HTTP/1.1 503") != NULL && strstr(text, "[-]level failed") != NULL, "%s", text);
+}
+
+static void assert_status_names_the_holder(struct cluster *cluster, int id)
+{
+    char config[CLUSTER_PATH_MAX], name[32];
+    snprintf(name, sizeof name, "node%d.json", id);
+    cluster_path(cluster, name, config);
+    struct process tool = {0};
+    const char *const words[] = {getenv("MAILRAFT_TOOL"), "status", "--config", config, NULL};
+    process_start(&tool, "tool", words, NULL);
+    cr_assert_neq(process_await_end(&tool), 0);
+    cr_assert_not_null(strstr(tool.printed[0].text, HELD), "%s%s", tool.printed[0].text, tool.printed[1].text);
+    process_fini(&tool);
 }
 
 Test(release, v1_4_below_its_own_level_keeps_an_upgraded_node_from_serving_until_the_hold_ends)
@@ -261,6 +286,8 @@ Test(release, v1_4_below_its_own_level_keeps_an_upgraded_node_from_serving_until
     struct cluster *cluster = serving_new(NODES, SETTINGS);
     find_program(&V1_4);
     cluster->program = V1_4.program;
+    cluster->nodes[0].admin_port = port_hold(&cluster->nodes[0].admin_port_holder);
+    cluster_write_configs(cluster, SETTINGS);
     cluster_write_config_of(cluster, 2, SETTINGS ",\"feature_level_max\":10");
     for (int id = 1; id <= NODES; id++)
         cluster_start_node(cluster, id, NULL);
@@ -273,6 +300,9 @@ Test(release, v1_4_below_its_own_level_keeps_an_upgraded_node_from_serving_until
     cluster_start_node(cluster, 1, NULL);
     cluster_expect(cluster, 1, "Serving no clients: node 2 holds the cluster below feature level 11. Remove");
     cluster_wait(cluster, "the trouble", node_1_names_the_holder, NULL);
+    assert_probe_fails_for_level(cluster, 1, "/readyz");
+    assert_probe_fails_for_level(cluster, 1, "/healthz");
+    assert_status_names_the_holder(cluster, 3);
     cluster_stop(cluster, 3);
     cluster_start_node(cluster, 3, NULL);
     cr_assert_eq(cluster_settle(cluster), 2);
