@@ -90,6 +90,7 @@ def find_roles(login):
     return [next(id for id in nodes if role(id) == name) for name in ("LEADER", "FOLLOWER")]
 
 
+# test: NEEDS("namespaces")
 def the_end_of_tls_is_a_hang_up_although_the_socket_stays_open():
     def log_in():
         connection = context.wrap_socket(socket.create_connection((host, 6379), WAIT_S), server_hostname=host)
@@ -115,6 +116,7 @@ def the_end_of_tls_is_a_hang_up_although_the_socket_stays_open():
     assert user.get("state") is None
 
 
+# test: IS_TIMED
 def a_busy_leader_has_answered_so_a_client_may_send_and_close():
     configure(3, script_timeout_ms=2000 * OUTAGE_S, heartbeat_ms=1000)
     run_nodes(1, 2, 3)
@@ -126,6 +128,7 @@ def a_busy_leader_has_answered_so_a_client_may_send_and_close():
     assert time.monotonic() - began > OUTAGE_S
 
 
+# test: IS_TIMED
 def a_short_failover_to_a_busy_leader_drops_nothing():
     configure(3, script_timeout_ms=2000 * OUTAGE_S, election_timeout_ms={"min": 150, "max": 300})
     run_nodes(1, 2, 3)
@@ -181,6 +184,7 @@ def tell_the_story(login):
                 writer.kill()
 
 
+# test: NEEDS("iptables and client libraries")
 def real_libraries_keep_their_newer_data_with_a_minimal_config():
     members = [{"id": id, "peer": f"127.0.0.{id}:7101", "client": f"127.0.0.{id}:6379"} for id in (1, 2, 3)]
     Path("config.json").write_text(json.dumps({"data_dir": "data{id}",
@@ -190,6 +194,7 @@ def real_libraries_keep_their_newer_data_with_a_minimal_config():
     tell_the_story({})
 
 
+# test: NEEDS("iptables and client libraries")
 def real_libraries_keep_their_newer_data_with_the_config_of_init():
     tell_the_story(start_by_init())
 

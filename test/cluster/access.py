@@ -252,6 +252,7 @@ def a_password_without_a_secret_stops_a_cluster_but_not_its_tools():
     assert run("--check", "1.json").returncode == 0
 
 
+# test: IS_SLOW
 def a_single_node_draws_a_secret_until_it_gets_one_and_grows():
     members = configure_without_secret(2)
     edit_cluster(1, members=members[:1])

@@ -1,24 +1,7 @@
 /* Tests that access which the operator has denied is really denied. test/cluster/access.py has a function for each. */
-#include "check.h"
 #include "cluster/lib/isolated.h"
 
 TestSuite(access, .timeout = 300);
 
-#define SCRIPTED(...) ISOLATED_TEST(access, "test/cluster/access.py", __VA_ARGS__)
-
-SCRIPTED(raft_needs_its_counterpart_unless_a_rule_names_it)
-SCRIPTED(only_the_default_user_downloads_the_data_without_a_leader)
-SCRIPTED(the_manuals_user_runs_functions_and_scripts_but_removes_none)
-SCRIPTED(no_rule_pretends_to_remove_the_password_of_the_config)
-SCRIPTED(the_password_of_the_config_is_listed_but_never_stored)
-SCRIPTED(adding_the_password_of_the_config_ends_nopass)
-SCRIPTED(an_anonymous_sentinel_allows_discovery_and_nothing_else)
-SCRIPTED(a_password_without_a_secret_stops_a_cluster_but_not_its_tools)
-SCRIPTED(a_single_node_draws_a_secret_until_it_gets_one_and_grows, IS_SLOW)
-SCRIPTED(a_reload_rejects_what_a_start_would_reject)
-SCRIPTED(an_acl_password_without_a_secret_is_reported_on_each_node)
-SCRIPTED(a_single_node_is_reported_too_unless_it_is_standalone_and_has_drawn_a_secret)
-SCRIPTED(the_packaged_config_starts_only_with_its_two_files)
-SCRIPTED(the_programs_are_hardened)
-SCRIPTED(client_kill_by_address_closes_only_one_nodes_clients)
-SCRIPTED(client_commands_stay_on_their_node_in_cluster_mode)
+#define SCRIPTED(...) ISOLATED_TEST(access, __VA_ARGS__)
+#include "stubs/cluster/access.py"

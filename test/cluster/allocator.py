@@ -16,6 +16,7 @@ def a_node_has_no_huge_pages_even_if_they_are_asked_for():
     stop(node)
 
 
+# test: IS_SLOW
 def an_idle_daemon_returns_the_gaps_between_its_values():
     resource.setrlimit(resource.RLIMIT_AS, (2000 * MIB, resource.RLIM_INFINITY))
     done = run("--port", "6379", "--daemonize", "yes", "--pidfile", "pid", "--logfile", "out")
@@ -29,6 +30,7 @@ def an_idle_daemon_returns_the_gaps_between_its_values():
     stop_by_pidfile("pid")
 
 
+# test: IS_SLOW
 def a_large_answer_takes_its_memory_only_once():
     node, user = start(), client()
     user.set("key", "v" * (MIB // 8))
@@ -53,6 +55,7 @@ def a_large_value_reuses_the_pages_of_the_one_before():
     stop(node)
 
 
+# test: IS_SLOW
 def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
     resource.setrlimit(resource.RLIMIT_AS, (128 * MIB, resource.RLIM_INFINITY))
     node, user = start(), client()
@@ -64,6 +67,7 @@ def values_of_each_size_fill_the_store_under_a_limit_of_addresses():
     stop(node)
 
 
+# test: IS_SLOW
 def info_and_memory_stats_have_the_figures_of_jemalloc():
     node, user = start(), client()
     assert user.info()["mem_allocator"].startswith("jemalloc-5.") and user.info()["allocator_allocated"] < 30 * MIB

@@ -83,6 +83,7 @@ def await_turnover(server, meanwhile):
 
 # ---- Settings ----
 
+# test: IS_SLOW
 def a_wrong_or_too_large_budget_is_refused_and_changes_nothing():
     start_cluster()
     server = member(follower())
@@ -115,6 +116,7 @@ def each_database_shows_its_own_policy_and_a_cache_cannot_set_that_of_the_others
     stop(node)
 
 
+# test: IS_SLOW
 def budgets_are_taken_from_flags_and_files():
     assert meaning("--cache-databases", "1=1mb 2=2mb") == meaning("-", text='cache-databases "1=1mb 2=2mb"')
     refused(2, "0 to 15", "--cache-databases", "16=1mb")
@@ -141,6 +143,7 @@ def no_budget_is_dropped_in_silence():
     stop(node)
 
 
+# test: IS_SLOW
 def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
     configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb:volatile-lru")
     run_nodes(1, 2, 3)
@@ -159,6 +162,7 @@ def a_budget_with_a_volatile_policy_keeps_its_tags_through_a_failover():
     kill(*nodes)
 
 
+# test: IS_SLOW
 def a_restart_keeps_the_budgets_of_a_client_unless_the_config_has_changed():
     def restart(*flags):
         stop(node)
@@ -179,6 +183,7 @@ def a_restart_keeps_the_budgets_of_a_client_unless_the_config_has_changed():
     stop(node)
 
 
+# test: IS_SLOW
 def a_much_lowered_budget_is_reached_while_clients_are_served():
     start_cluster(48 << 20, 64 << 20)
     cache, jobs = member(follower(), db=1), member(follower())
@@ -212,6 +217,7 @@ def read_often(server, keys):
     return pipeline.execute()
 
 
+# test: IS_SLOW
 def keys_that_are_read_often_at_a_follower_stay_through_a_flood():
     start_cluster()
     hot, cold = store_hot_keys()
@@ -224,6 +230,7 @@ def keys_that_are_read_often_at_a_follower_stay_through_a_flood():
     kill(*nodes)
 
 
+# test: IS_SLOW
 def keys_that_were_read_often_stay_through_a_flood_after_a_failover():
     def last_index():
         return member(former).info("raft")["raft_last_index"]
@@ -268,6 +275,7 @@ def a_value_that_is_larger_than_the_budget_is_refused():
 
 # ---- The other clients ----
 
+# test: IS_SLOW
 def a_pipeline_that_floods_a_cache_keeps_its_order_while_other_connections_go_on():
     def send_pipeline():
         """Each write to the cache is followed by one to database 0 and by a read, which have no need to wait."""
@@ -290,6 +298,7 @@ def a_pipeline_that_floods_a_cache_keeps_its_order_while_other_connections_go_on
     kill(*nodes)
 
 
+# test: IS_SLOW
 def a_blocked_client_and_a_subscriber_at_a_flooded_node_keep_working():
     def deliver():
         popped = pool.submit(worker.blpop, "jobs", WAIT_S)
@@ -311,6 +320,7 @@ def a_blocked_client_and_a_subscriber_at_a_flooded_node_keep_working():
     kill(*nodes)
 
 
+# test: IS_SLOW
 def a_full_cache_leaves_database_0_as_much_room_as_an_empty_one():
     def fill():
         pipeline = client().pipeline(transaction=False)
@@ -334,6 +344,7 @@ def a_full_cache_leaves_database_0_as_much_room_as_an_empty_one():
 
 # ---- Figures ----
 
+# test: IS_SLOW
 def info_the_metrics_and_the_tool_show_the_figures_of_a_cache_at_every_node():
     def metrics(id, *names):
         return [metric(id, f'mailraft_cache_{name}{{db="1"}}') for name in names]
@@ -365,6 +376,7 @@ def info_the_metrics_and_the_tool_show_the_figures_of_a_cache_at_every_node():
 
 # ---- The history and the mover ----
 
+# test: IS_SLOW
 def flushes_are_undone_after_a_flood_has_cut_the_history():
     sizes = dict.fromkeys(["snapshot_log_bytes", "log_keep_bytes", "log_cache_bytes", "segment_bytes"], "1mb")
     configure(1, max_memory_bytes=LIMIT, cache_databases="1=1mb", history_ms=86400000, history_bytes="16mb",
@@ -393,6 +405,7 @@ def flushes_are_undone_after_a_flood_has_cut_the_history():
     kill(*nodes)
 
 
+# test: IS_SLOW
 def a_move_fails_only_for_evictions_in_a_cache_that_gets_its_keys():
     def follow():
         mover = spawn(MOVER, "--follow", SOURCE_URL, url(1))

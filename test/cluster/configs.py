@@ -46,6 +46,7 @@ def names_in(page, heading):
     return re.findall(r"`([\w.-]+)[` ]", " ".join(rows))
 
 
+# test: NEEDS("the last release")
 def v1_4_makes_the_same_of_json_configs():
     accepted = 0
     for path in {*names_in("settings.md", "## Cluster membership"), "unknown"}:
@@ -58,6 +59,7 @@ def v1_4_makes_the_same_of_json_configs():
     assert accepted > 200, accepted
 
 
+# test: NEEDS("the last release")
 def v1_4_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     accepted = 0
@@ -74,6 +76,7 @@ def start_release(*arguments, program=None):
     return node
 
 
+# test: NEEDS("the last release")
 def v1_4_answers_config_alike():
     # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
     shortest = "client-timeout-ms", "1"
@@ -153,6 +156,7 @@ def check_growth(configs):
     assert configs[0]["max_memory_bytes"] == str(900 << 20)
 
 
+# test: IS_SLOW
 def a_lone_node_grows_with_its_settings():
     Path("redis.conf").write_text(CONF + 'rename-command CONFIG ""\n')
     SHARED["disabled_commands"] += " CONFIG"
@@ -176,6 +180,7 @@ def a_lone_node_grows_with_its_settings():
     assert [path.name for path in Path().glob("*.rdb")] == ["before-cluster.rdb"]
 
 
+# test: IS_SLOW
 def a_restart_in_a_grown_cluster_keeps_the_values_of_config_set():
     def admin(id):
         return client(host=f"127.0.0.{id}", password=Path("my cluster/client/password").read_text().strip())
@@ -199,6 +204,7 @@ def a_restart_in_a_grown_cluster_keeps_the_values_of_config_set():
         kill(3)
 
 
+# test: IS_SLOW
 def a_json_config_grows_with_its_settings():
     settings = json.loads((SOURCE / "conf/all-settings.json").read_text())
     member = {"id": 1, "peer": "127.0.0.1:7101", "client": "127.0.0.1:6379"}
@@ -215,6 +221,7 @@ def a_json_config_grows_with_its_settings():
     assert configs[0]["cluster"]["members"][0]["priority"] == 70
 
 
+# test: IS_SLOW
 def growing_allows_nothing_new():
     start_alone("--maxmemory-policy", "allkeys-lru", "--enable-debug-command", "local")
     assert client().execute_command("DEBUG", "SLEEP", "0")
@@ -224,6 +231,7 @@ def growing_allows_nothing_new():
     assert init("--add", "127.0.0.4") == [4]
 
 
+# test: IS_SLOW
 def growing_leaves_room_for_caches_and_protects_queues():
     start_alone("--maxmemory", "2gb", "--cache-databases", "1=900mb", "--redeliver-pops", "")
     assert client().config_set("cache-databases", "1=20mb") and client().config_set("maxmemory", "100mb")
@@ -283,6 +291,7 @@ def users_do_not_keep_the_config_from_applying():
     assert saved_values_after_start(2, *flags)[-1].endswith('setting=keyspace_events value="xE"')
 
 
+# test: IS_SLOW
 def a_node_without_a_client_port_applies_its_config_despite_new_users():
     cluster.configure(3)
     cluster.run_nodes(1, 2, 3)
@@ -319,6 +328,7 @@ def init_warns_of_an_even_number_of_voters():
     assert "tolerate" not in str(tool("init", "--dir", "3", "--add", "127.0.0.1").get("warnings"))
 
 
+# test: IS_SLOW
 def likely_mix_ups_get_a_pointer():
     def moved(url):
         return subprocess.run([MOVER, url, "copy.rdb"], capture_output=True, text=True, timeout=WAIT_S).stderr

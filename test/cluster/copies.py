@@ -20,6 +20,7 @@ def take_snapshot(id):
     run_nodes(id)
 
 
+# test: IS_SLOW
 def a_clone_is_named_with_both_addresses():
     configure(3)
     run_nodes(1, 2, 3)
@@ -69,6 +70,7 @@ def roll_back():
     wait_for("the metric", lambda: metric(1, "mailraft_log_contradicted") == 1)
 
 
+# test: IS_SLOW
 def the_node_with_the_newer_writes_is_backed_up_and_rejoins():
     roll_back()
     kill(1, 2, 3)
@@ -87,6 +89,7 @@ def the_node_with_the_newer_writes_is_backed_up_and_rejoins():
     assert member(1).get("owner") == "rolled back"
 
 
+# test: IS_SLOW
 def the_node_with_the_newer_writes_founds_the_cluster_anew():
     roll_back()
     kill(1, 2, 3)
@@ -95,6 +98,7 @@ def the_node_with_the_newer_writes_founds_the_cluster_anew():
     assert member(1).get("owner") == "newer" and not Path("data1/contradicted").exists()
 
 
+# test: IS_SLOW
 def a_term_that_was_used_twice_shows_the_rollback():
     def write(count):
         for _ in range(count):

@@ -107,6 +107,7 @@ def a_signal_from_outside_blames_no_entry():
     assert f"sender_pid={os.getpid()} " in report() and "command=" not in report()
 
 
+# test: IS_SLOW
 def a_node_dies_although_nobody_reads_its_output():
     Path("armed").touch()
     reader, writer = os.pipe()
@@ -118,6 +119,7 @@ def a_node_dies_although_nobody_reads_its_output():
     os.close(reader)
 
 
+# test: NEEDS("namespaces")
 def the_first_process_of_a_container_ends():
     Path("armed").touch()
     node = spawn("unshare", "--pid", "--kill-child", MAILRAFTD, env=os.environ | BUG, log="out")
@@ -126,6 +128,7 @@ def the_first_process_of_a_container_ends():
     assert ENTRY.search(report())
 
 
+# test as ONLY_SANITIZED
 def a_sanitizer_keeps_its_report():
     node = start_buggy(ASAN_OPTIONS="verify_asan_link_order=0", TSAN_OPTIONS="", UBSAN_OPTIONS="")
     assert fails(lambda: client().set("fatal", 1)) and node.wait(WAIT_S) != 0
@@ -166,6 +169,7 @@ def back_up(folder, entry):
     return int(re.search(rf"omits entry {entry[0]}, and the (\d+) ", done.stdout)[1])
 
 
+# test: IS_SLOW
 def a_lone_node_is_restored_with_every_acknowledged_write():
     node = start_buggy()
     acknowledged, writers = write_until_the_crash(lambda id: client())
@@ -185,6 +189,7 @@ def a_lone_node_is_restored_with_every_acknowledged_write():
     assert client().exists(*acknowledged) == len(acknowledged) and client().set("next", 1)
 
 
+# test: IS_SLOW
 def a_cluster_is_restored_with_every_acknowledged_write():
     def connect(id):
         password = Path("my cluster/client/password").read_text().strip()

@@ -260,7 +260,5 @@ Test(disks, a_leader_whose_disk_hangs_is_replaced_and_can_be_stopped)
     cluster_free(cluster);
 }
 
-#define STALLED(...) ISOLATED_TEST(disks, "test/cluster/stalls.py", __VA_ARGS__)
-
-STALLED(a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_cause, IS_TIMED)
-STALLED(while_all_disks_stall_reads_continue_and_writes_wait, IS_TIMED)
+#define SCRIPTED(...) ISOLATED_TEST(disks, __VA_ARGS__)
+#include "stubs/cluster/stalls.py"

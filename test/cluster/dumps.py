@@ -75,6 +75,7 @@ def assert_save_fails(words):
     assert client().incr("orders") and not TEMPORARY.exists()
 
 
+# test as ALSO_SANITIZED: IS_SLOW
 def a_backup_job_gets_current_data():
     DUMP.write_bytes(USERS)
     DUMP.chmod(0o640)
@@ -103,6 +104,7 @@ def a_backup_job_gets_current_data():
     assert re.search(r"may lack the latest writes. It is \d+ seconds old level=warn", said())
 
 
+# test as ALSO_SANITIZED: IS_SLOW
 def a_stop_writes_the_dump_after_the_last_acknowledged_write():
     def write():
         user = client(single_connection_client=True)
@@ -123,6 +125,7 @@ def a_stop_writes_the_dump_after_the_last_acknowledged_write():
         assert node.wait(WAIT_S) == 0 and restored() == acknowledged[-1] and "level=warn" not in said()
 
 
+# test: IS_SLOW
 def a_stop_writes_no_dump_that_is_current_or_unwanted():
     def writes_dump(command, *flags, how=stop):
         node = start(*flags)
@@ -147,6 +150,7 @@ def a_stop_writes_no_dump_that_is_current_or_unwanted():
     assert writes_dump("PING")
 
 
+# test: IS_SLOW
 def a_stop_ends_although_its_dump_fails_or_is_interrupted():
     node = start()
     fill(60)
@@ -256,6 +260,7 @@ def a_new_dump_has_the_readers_of_the_last_one_even_if_that_was_moved_away():
     assert client().save() and readers()[0] == 0o600
 
 
+# test: IS_SLOW
 def large_keys_of_each_type_are_whole_in_the_dump():
     def contents(user):
         stream = user.xinfo_stream("stream")
@@ -332,6 +337,7 @@ def no_dump_of_the_user_is_lost():
     assert client().save() and kept() == [b"taken", backup] and restored() == 3
 
 
+# test: NEEDS("namespaces")
 def only_a_regular_file_in_dir_is_written():
     Path("other").mkdir()
     Path("other/a.rdb").write_bytes(USERS)
@@ -360,6 +366,7 @@ def pause_within_a_dump(node):
     return TEMPORARY.exists() or node.send_signal(signal.SIGCONT)
 
 
+# test: IS_SLOW
 def a_kill_within_a_dump_leaves_the_one_before():
     node = start()
     fill(40)
@@ -377,6 +384,7 @@ def a_kill_within_a_dump_leaves_the_one_before():
     assert not TEMPORARY.exists()
 
 
+# test: IS_SLOW
 def a_dump_leaves_the_disk_to_the_log():
     Path("small").mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "none", "small"], check=True)
@@ -395,6 +403,7 @@ def a_dump_leaves_the_disk_to_the_log():
     subprocess.run(["umount", "small"], check=True)
 
 
+# test: IS_SLOW
 def a_full_node_writes_its_dump_even_of_one_long_queue():
     Path("group").mkdir()
     Path("group/memory").symlink_to(".")
@@ -416,6 +425,7 @@ def a_full_node_writes_its_dump_even_of_one_long_queue():
     assert bytes_of(node.pid, "VmHWM") < 160 * MIB
 
 
+# test: NEEDS("namespaces")
 def files_that_nobody_renews_are_named():
     flags = "--appendonly", "yes"
     server = start_redis(*flags)

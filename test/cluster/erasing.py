@@ -34,6 +34,7 @@ def write_and_delete(user):
     assert user.delete("c", "hash", "queue:jobs", SECRET) == 4
 
 
+# test: IS_SLOW
 def three_nodes_erase_a_record_while_they_serve():
     configure(3, history_ms=86400000, max_memory_bytes="16mb")
     run_nodes(1, 2, 3)
@@ -78,6 +79,7 @@ def a_standalone_node_without_history_erases_a_record_and_restarts():
     stop(node)
 
 
+# test: IS_SLOW
 def backups_of_an_idle_node_do_not_keep_its_history_young():
     start("--history-ms", "2000", "--save", "")
     write_and_delete(client())
@@ -86,6 +88,7 @@ def backups_of_an_idle_node_do_not_keep_its_history_young():
     wait_for("the end of the history", lambda: client().save() and not holders("mailraft-data"))
 
 
+# test: IS_SLOW
 def a_failed_rewrite_does_not_prevent_a_stale_backup():
     configure(3, client_timeout_ms=5000)
     run_nodes(1, 2, 3)

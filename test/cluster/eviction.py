@@ -49,6 +49,7 @@ def start_cluster(count, policy):
 
 # ---- Settings ----
 
+# test: IS_SLOW
 def each_policy_is_taken_from_flags_files_and_clients():
     for policy in POLICIES:
         assert meaning("--maxmemory-policy", policy.upper())["max_memory_policy"] == policy
@@ -71,6 +72,7 @@ def each_policy_is_taken_from_flags_files_and_clients():
     stop(node)
 
 
+# test: IS_SLOW
 def a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed():
     def restart(*flags):
         stop(node)
@@ -92,6 +94,7 @@ def a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed():
     stop(node)
 
 
+# test: IS_SLOW
 def a_lone_node_without_maxmemory_evicts_nothing():
     for flags in [], ["--maxmemory", "0"]:
         node = start("--maxmemory-policy", "allkeys-lru", *flags)
@@ -104,6 +107,7 @@ def a_lone_node_without_maxmemory_evicts_nothing():
         stop(node)
 
 
+# test: IS_SLOW
 def only_a_config_that_names_maxmemory_undoes_that_of_a_client():
     node = start()
     client().execute_command("CONFIG SET maxmemory-policy allkeys-lru maxmemory", LIMIT)
@@ -141,6 +145,7 @@ def a_lone_node_can_raise_its_maxmemory_until_it_restarts():
     kill(1)
 
 
+# test: IS_SLOW
 def a_lowered_limit_is_reached_while_clients_are_served():
     configure(3, max_memory_bytes="64mb")
     run_nodes(1, 2, 3)
@@ -179,6 +184,7 @@ def flood_at(ids, **options):
     assert len(done) == len(threads)
 
 
+# test: IS_SLOW
 def a_flooded_cluster_with_users_takes_all_writes_and_agrees_through_failovers():
     start_cluster(3, "allkeys-lru")
     member(1).execute_command("ACL SETUSER app on >secret ~* +@all -@admin")
@@ -203,6 +209,7 @@ def a_flooded_cluster_with_users_takes_all_writes_and_agrees_through_failovers()
     kill(*nodes)
 
 
+# test: IS_SLOW
 def volatile_policies_never_evict_a_key_without_an_expiry():
     start_cluster(3, "volatile-lru")
     lasting = {f"job:{i}": VALUE for i in range(500)}
@@ -228,6 +235,7 @@ def hold(name):
     return holder, int(holder.stdout.readline())
 
 
+# test: IS_SLOW
 def no_policy_evicts_a_lock_or_its_token():
     node = start_cache("noeviction")
     assert "/0" in tool("lock", "--url", SOURCE_URL + "/1", "job", "--", "true", status=2)["error"]
@@ -250,6 +258,7 @@ def no_policy_evicts_a_lock_or_its_token():
     stop(node)
 
 
+# test: IS_SLOW
 def undo_and_the_history_tell_an_eviction_from_a_deletion():
     node = start_cache("volatile-ttl")
     client().mset({"evicted": "old", "deleted": "old"})
@@ -273,6 +282,7 @@ def undo_and_the_history_tell_an_eviction_from_a_deletion():
     stop(node)
 
 
+# test: IS_SLOW
 def only_data_that_cannot_be_evicted_need_attention():
     def complaints():
         texts = [str(tool(name, "--config", "1.json", status=None)) for name in ("status", "doctor")]
@@ -293,6 +303,7 @@ def only_data_that_cannot_be_evicted_need_attention():
 
 # ---- Moving ----
 
+# test: IS_SLOW
 def a_copy_that_makes_the_target_evict_fails():
     start_source()
     start_cluster(3, "allkeys-lru")
@@ -316,6 +327,7 @@ def a_copy_that_makes_the_target_evict_fails():
     kill(*nodes)
 
 
+# test: IS_SLOW
 def a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes():
     def follow(*words):
         mover = subprocess.Popen([MOVER, "--follow", *words, SOURCE_URL, url(1)], stderr=subprocess.PIPE, text=True)
@@ -355,6 +367,7 @@ def a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes():
     kill(*nodes)
 
 
+# test: IS_SLOW
 def a_copy_waits_for_a_target_that_is_slow_to_elect_its_first_leader():
     def is_down():
         try:
@@ -384,6 +397,7 @@ def take_over_cache(*flags):
     return node, sum(map(int, re.findall(r"do not fit keys=(\d+)", Path(log).read_text())))
 
 
+# test: IS_SLOW
 def a_takeover_evicts_only_what_the_policy_allows():
     server = start_redis()
     flood(client(), 1500)
@@ -400,6 +414,7 @@ def a_takeover_evicts_only_what_the_policy_allows():
         stop(node)
 
 
+# test: NEEDS("namespaces")
 def a_takeover_drops_a_key_that_is_larger_than_its_cache_as_a_whole():
     server, cache = start_redis(), client(db=1)
     flood(client(), 1000)

@@ -44,6 +44,7 @@ def only_idle_clients_are_closed():
     assert totals == ["2", "27", "12"] and user.config_set("timeout", 3) and late.read() == b"+PONG\r\n+OK\r\n"
 
 
+# test: IS_SLOW
 def our_tools_outlast_the_timeout():
     def pause_while_it_writes(*words):
         process = spawn(*words, log="tool")
@@ -80,6 +81,7 @@ def a_tool_that_is_paused_in_its_handshake_goes_on():
     assert tls.wrap_socket(connection, server_side=True).recv(1) == b"*", Path("tool").read_text()
 
 
+# test: NEEDS("namespaces")
 def an_operator_gets_into_a_full_node():
     configure(1, max_clients=2, listen={"operator": "127.0.0.1:7300"})
     run_nodes(1)
@@ -99,6 +101,7 @@ def an_operator_gets_into_a_full_node():
     wait_for("a free place", member(1, password="sesame").ping)
 
 
+# test: IS_SLOW
 def the_slow_log_keeps_the_command_that_others_waited_for():
     configure(3, max_memory_bytes="100mb", slowlog={"max_len": 32})
     run_nodes(1, 2, 3)
@@ -117,6 +120,7 @@ def the_slow_log_keeps_the_command_that_others_waited_for():
             assert any(words[0] in culprit and words[1] in culprit and "run=" in end for *_, words, _, end in log), log
 
 
+# test: NEEDS("namespaces")
 def redis_insight_finds_a_sentinel_only_at_its_address():
     configure(1)
     config = json.loads(Path("1.json").read_text())
@@ -128,6 +132,7 @@ def redis_insight_finds_a_sentinel_only_at_its_address():
     assert client(7300, client_name=name).sentinel_masters() and member(1, client_name="redis").sentinel_masters()
 
 
+# test: IS_SLOW
 def the_usual_alerts_are_quiet_until_a_follower_dies():
     def scrape(name):
         text = "".join(page(100, f"scrape?target=127.0.0.1:{7000 + id}") for id in (1, 2, 3))

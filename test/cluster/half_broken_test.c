@@ -1,5 +1,4 @@
 /* Tests real nodes whose links drop large packets, or are slow. test/cluster/half_broken.py has the steps. */
-#include "check.h"
 #include "cluster/lib/isolated.h"
 
 TestSuite(half_broken, NEEDS("iptables"));

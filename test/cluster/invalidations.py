@@ -70,6 +70,7 @@ def play(port, mode, seed):
             yield "tracker", step, tracker.ask(*step)
 
 
+# test as BESIDE_REDIS_8
 def are_those_of_redis_in_every_mode_and_at_every_node():
     seed = int(os.environ.get("SEED", 1))
     start_redis("--save", "", program=CLIENTS / "redis/bin/redis-server")

@@ -56,6 +56,7 @@ def check_recovery():
         subprocess.run(["umount", "--lazy", disk], check=True)
 
 
+# test: IS_SLOW
 def a_slow_link_fills_no_disk_of_a_voter():
     def order(line):
         print(line, file=relay.stdin, flush=True)
@@ -72,6 +73,7 @@ def a_slow_link_fills_no_disk_of_a_voter():
     check_recovery()
 
 
+# test: IS_SLOW
 def a_full_disk_of_a_learner_stops_no_write():
     mount("disk1", DISK_MIB)
     mount("disk2", 30)
@@ -82,6 +84,7 @@ def a_full_disk_of_a_learner_stops_no_write():
     check_recovery()
 
 
+# test: IS_SLOW
 def a_long_absence_fills_no_disk_of_a_voter():
     mount("disk1", DISK_MIB)
     start_with_learner()

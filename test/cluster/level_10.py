@@ -132,6 +132,7 @@ def a_new_cluster_serves_at_level_11_while_a_member_is_absent():
     await_highest_level()
 
 
+# test elsewhere
 def a_malformed_job_blocks_a_laravel_queue_only_if_script_errors_is_undo():
     def run(*words):
         command = ["php", SOURCE / "test/cluster/clients/laravel.php", "my cluster/client", str(port_of(6379)), *words]

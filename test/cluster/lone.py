@@ -17,6 +17,7 @@ from processes import WAIT_S, end, wait_for
 
 # ---- Starting ----
 
+# test as ALSO_SANITIZED: NEEDS("namespaces")
 def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
     node = start(MAILRAFT_PORT="tcp://10.0.0.1:1", MAILRAFT_SERVICE_PORT="1", MAILRAFT_SERVICE_HOST="10.0.0.1")
     assert f'Ready to accept connections data_dir="{Path.cwd()}/mailraft-data"' in Path("out").read_text()
@@ -44,6 +45,7 @@ def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
     stop(node)
 
 
+# test as ALSO_SANITIZED: NEEDS("namespaces")
 def a_node_in_the_background_is_ready_when_the_command_returns() -> None:
     result = run("--daemonize", "yes", "--pidfile", "pid", "--logfile", "missing/log")
     assert result.returncode == 0 and f"Its data is in {Path.cwd()}/mailraft-data" in result.stderr, result
@@ -66,6 +68,7 @@ def a_node_in_the_background_is_ready_when_the_command_returns() -> None:
         stop(node)
 
 
+# test: NEEDS("namespaces")
 def shutdown_stops_a_lone_node_for_those_who_may() -> None:
     node = start("--pidfile", "pid", "--unixsocket", "socket")
     admin = client(single_connection_client=True)
@@ -95,6 +98,7 @@ def shutdown_stops_a_lone_node_for_those_who_may() -> None:
     assert node.wait(WAIT_S) == 0
 
 
+# test: NEEDS("namespaces")
 def a_lone_node_grows_with_the_config_that_it_prints() -> None:
     node = start()
     client().set("key", "kept")
@@ -115,6 +119,7 @@ def a_lone_node_grows_with_the_config_that_it_prints() -> None:
     assert "Ready" not in result.stdout, result
 
 
+# test: IS_SLOW
 def a_flush_is_taken_back_after_the_log_has_dropped_it() -> None:
     def undo(*arguments: str) -> str:
         return subprocess.check_output([MAILRAFT, "undo", *arguments], text=True, timeout=WAIT_S)
@@ -133,6 +138,7 @@ def a_flush_is_taken_back_after_the_log_has_dropped_it() -> None:
 
 # ---- Directives ----
 
+# test: IS_SLOW
 def memory_goes_back_to_the_system_after_a_flush() -> None:
     node, user = start(), client()
     empty = user.info()["used_memory_rss"]
@@ -337,6 +343,7 @@ def a_missing_or_broken_json_config_starts_no_lone_node() -> None:
     refused(2, "Couldn't open missing", "--backup", "x", "--node", "127.0.0.1:1", "--p", "missing")
 
 
+# test as WITH_NEWER_SERVERS
 def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
     here = ["--dir", str(Path.cwd()), "--pidfile", "pid", "--logfile", "log"]
     for conf in SOURCE / ".build/tools/debian-redis.conf", CLIENTS / "redis/etc/redis.conf":
@@ -352,6 +359,7 @@ def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
         meaning("-", text="".join(f"{name} {json.dumps(value)}\n" for name, value in defaults.items()))
 
 
+# test as WITH_NEWER_SERVERS
 def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
     for program in REDIS_7, CLIENTS / "redis/bin/redis-server", CLIENTS / "valkey/bin/valkey-server":
         Path("my.conf").write_text("save 60 1\n")
@@ -370,6 +378,7 @@ def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
 
 # ---- Who may connect ----
 
+# test: NEEDS("namespaces")
 def other_machines_need_a_password_or_the_users_word() -> None:
     refused(2, "0.0.0.0 is reachable from other machines", "--bind", "*")
     refused(2, OTHER_HOST + " is reachable from other machines", "--bind", "127.0.0.1", "-" + OTHER_HOST)
@@ -386,6 +395,7 @@ def other_machines_need_a_password_or_the_users_word() -> None:
     stop(node)
 
 
+# test: NEEDS("namespaces")
 def a_variable_opens_the_node_or_lets_it_say_why_not() -> None:
     def answer_to(host: str) -> bytes:
         with socket.create_connection((host, 6379), WAIT_S) as connection:
@@ -412,6 +422,7 @@ def a_variable_opens_the_node_or_lets_it_say_why_not() -> None:
     stop(node)
 
 
+# test: NEEDS("namespaces")
 def each_port_and_socket_takes_only_its_own_clients() -> None:
     subprocess.run([SOURCE / "test/cluster/certificates", ".", "1"], check=True)
     tls = ["--tls-port", "6380", "--tls-cert-file", "node1.crt", "--tls-key-file", "node1.key"]

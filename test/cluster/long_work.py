@@ -87,6 +87,7 @@ def bystanders(*ids):
 
 # ---- Scripts ----
 
+# test: IS_SLOW
 def a_script_that_keeps_writing_outlasts_the_timeouts_and_is_only_a_pause():
     start(machine_stall_ms=3000)
     first, first_term = leader(), term()
@@ -107,6 +108,7 @@ def flood_until_unread(id):
     return connections
 
 
+# test: IS_SLOW
 def a_user_can_log_in_and_kill_a_script_at_a_node_that_is_full_or_has_just_started():
     # With this max_request_bytes, a node holds 16 MiB of requests. With these timeouts, the leader stays the same,
     # even if the flood starves it under a sanitizer.
@@ -148,6 +150,7 @@ def assert_trimmed_once(id):
     assert events.count("completed") == 1
 
 
+# test as WITH_BULLMQ
 def bullmq_removes_its_kept_jobs_in_one_script():
     start()
     keep_jobs()
@@ -158,6 +161,7 @@ def bullmq_removes_its_kept_jobs_in_one_script():
     assert term() == first_term
 
 
+# test as WITH_BULLMQ
 def bullmq_removes_them_once_and_whole_if_the_leader_dies_before_it_has_applied_them():
     def parts_logged():
         status = json.loads(page(first, "status"))

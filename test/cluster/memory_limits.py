@@ -305,6 +305,7 @@ def no_load_takes_more_than_128_mib():
     run_worst_loads(128)
 
 
+# test elsewhere
 def no_load_takes_more_than_1_gib():
     run_worst_loads(1024)
 

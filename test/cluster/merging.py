@@ -59,6 +59,7 @@ def a_key_that_was_deleted_while_it_was_absent_stays_deleted():
     assert user.get("del") == "old"
 
 
+# test: IS_SLOW
 def other_nodes_finish_an_interrupted_merge_and_add_nothing_twice():
     user = start(3)
     for add, take in (user.rpush, user.lpop), (user.sadd, user.spop):
@@ -89,6 +90,7 @@ def the_keys_of_a_plain_undo_are_skipped():
     assert [user.llen(name) for name in ("small", "large", "live")] == [0, len(JOBS) - 1, 2]
 
 
+# test: IS_SLOW
 def the_user_decides_if_the_history_may_hide_a_plain_undo():
     user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
     user.rpush("queue", "first")
@@ -153,6 +155,7 @@ def make_gap(user):
              tool("undo", "--config", "1.json", status=None)["spans"][-1]["begins"]["index"] > index)
 
 
+# test: IS_SLOW
 def a_gap_behind_the_beginning_of_a_merge_makes_a_missing_set_doubtful():
     user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
     assert user.sadd("first", "job") and user.sadd("second", "job") and user.rpush("list", "job")
@@ -214,6 +217,7 @@ def a_second_run_that_names_a_forgotten_queue_adds_nothing_twice():
         user.delete(*user.keys())
 
 
+# test: IS_SLOW
 def after_a_gap_no_queue_comes_back_twice_whether_it_is_named_or_not():
     user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
     other = member(1, db=1)
@@ -231,6 +235,7 @@ def after_a_gap_no_queue_comes_back_twice_whether_it_is_named_or_not():
     assert undo("--replace", "--match", "named")["restored"] == 1
 
 
+# test: IS_SLOW
 def a_half_merged_queue_is_not_restored_whole_by_a_run_that_does_not_name_it():
     user = start(history_bytes="8mb", log_keep_bytes="1mb", snapshot_log_bytes="1mb")
     user.rpush("queue", *JOBS)

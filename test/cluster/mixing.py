@@ -52,6 +52,7 @@ def endless_scripts_of_others_cost_no_read_and_no_transaction():
         assert any(drops_a_script(id) for _ in range(5))
 
 
+# test as UNDER_LIMIT
 def large_answers_fit_into_a_full_node_of_128_mib():
     def read_after_a_write():
         for id in leader(), follower():

@@ -1,8 +1,8 @@
 /* A test of a connection that mixes its requests. */
-#include "check.h"
 #include "cluster/lib/isolated.h"
 
-Test(mixing, endless_scripts_of_others_cost_no_read_and_no_transaction, .timeout = 300)
-{
-    isolated_run("test/cluster/mixing.py", "endless_scripts_of_others_cost_no_read_and_no_transaction");
-}
+TestSuite(mixing, .timeout = 300);
+
+#define SCRIPTED(...)    ISOLATED_TEST(mixing, __VA_ARGS__)
+#define UNDER_LIMIT(...) /* see others/memory_limits_test.c */
+#include "stubs/cluster/mixing.py"

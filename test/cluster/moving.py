@@ -42,14 +42,17 @@ def data_of_redis_7_goes_there_and_back():
     go_there_and_back("redis7")
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def data_of_redis_8_goes_there_and_back():
     go_there_and_back("redis8")
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def data_of_valkey_9_goes_there_and_back():
     go_there_and_back("valkey9")
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def what_we_cannot_hold_is_named_before_anything_is_written():
     for kind in ("redis8", "valkey9"):
         origin = start_server(kind, "--databases", "17")
@@ -138,6 +141,7 @@ def raw_answer(server, command):
     return answer.split()[0] if answer.startswith(b"-") else answer
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def newer_commands_answer_as_in_redis_and_valkey():
     servers = [node, start_server("redis8"), start_server("valkey9")]
     for server in servers:
@@ -170,6 +174,7 @@ def assert_fields_expire(server):
         assert abs(dates[0] - FAR_MS) < 1000 and abs(dates[2] - FAR_MS - 60000) < 1000, dates
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def expiring_fields_go_there_and_back():
     for kind, target in (("redis8", "redis"), ("valkey9", "valkey")):
         origin, port = start_server(kind), SPARE[-1]
@@ -192,6 +197,7 @@ def expiring_fields_go_there_and_back():
         assert_fields_expire(start_server(kind))
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def expiring_fields_are_followed():
     for kind in ("redis8", "valkey9"):
         origin = start_server(kind)
@@ -231,6 +237,7 @@ def a_source_that_delays_its_snapshot_is_followed():
     assert node("GET", "color") == b"blue"
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def a_restore_of_expiring_fields_is_followed():
     for kind in ("redis8", "valkey9"):
         origin = start_server(kind)
@@ -250,6 +257,7 @@ def a_restore_of_expiring_fields_is_followed():
         node("FLUSHALL")
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def long_commands_with_counted_words_are_followed():
     names = [f"n{i}" for i in range(9000)]
     pairs = [each for name in [*names[:4500], names[0]] for each in (name, draw.randrange(1000))]  # one name twice
@@ -298,6 +306,7 @@ def keys_are_chosen_kept_and_compared():
     assert_holds(node, picture(origin))
 
 
+# test elsewhere
 def a_backup_is_a_source_and_a_damaged_file_is_none():
     backup, file = FOLDER + "/backup.snap", FOLDER + "/data.rdb"
     fill(node, [1, 300])
@@ -369,10 +378,12 @@ def follow(kind):
     assert_holds(node, picture(origin))
 
 
+# test as ON_THREE_NODES
 def redis_7_is_followed_through_failures():
     follow("redis7")
 
 
+# test as WITH_PROGRAMS: 3, need_servers()
 def redis_8_is_followed_through_failures():
     follow("redis8")
 
@@ -410,10 +421,12 @@ def switch_bullmq(kind):
     assert len(ticks) >= 6 and set(ticks.values()) == {1}, ticks
 
 
+# test as WITH_PROGRAMS: 1, need_bullmq()
 def bullmq_is_switched_over_from_redis_7():
     switch_bullmq("redis7")
 
 
+# test as WITH_PROGRAMS: 1, (need_bullmq(), need_servers())
 def bullmq_is_switched_over_from_redis_8():
     switch_bullmq("redis8")
 
@@ -546,6 +559,7 @@ def two_copies_that_overlap_stop_both_movers():
     assert values(node) == {(0, "counter"): b"2"}
 
 
+# test as WITH_PROGRAMS: 1, need_first_release()
 def the_data_of_cadd401_moves_out_of_its_program():
     with tarfile.open("test/cluster/releases/cadd401.tar.gz") as archive:
         archive.extractall(FOLDER)

@@ -193,6 +193,7 @@ def the_record_of_a_module_lacks_only_if_it_holds_something() -> None:
         assert "the state of a module (ft_index0)" in move("--replace", dump(fields), node.url, status=1)
 
 
+# test as WITH_PROGRAMS: 1, (void)0
 def damaged_keys_of_a_cluster_and_of_a_followed_restore_are_noticed() -> None:
     shards = []
     for slots in ((0, 8191), (8192, 16383)):
@@ -216,6 +217,7 @@ def damaged_keys_of_a_cluster_and_of_a_followed_restore_are_noticed() -> None:
     assert "unknown tag" in await_end(mover, 0) and sorted(node("KEYS", "*")) == [b"{a}whole", b"{b}whole"]
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def arrays_are_named_and_passed_over() -> None:
     origin = start_server("redis8")
     origin("ARSET", "sparse", 2 ** 40, "short", "a longer text" * 9, 7, -2.5, "")
@@ -245,6 +247,7 @@ def fill_borders(server: Server) -> None:
     server("XADD", "named", "1-1", "n" * DISPUTED, "v")
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def values_at_every_border_of_size_travel_between_all_servers() -> None:
     packing = [word for name in ("hash", "zset") for word in (f"--{name}-max-listpack-value", "99999")]
     for kind, dialect in zip(KINDS, ("old-redis", "redis", "valkey")):
@@ -307,6 +310,7 @@ def the_append_only_folder_of_redis_7_is_replayed() -> None:
     replay_folder("redis7", "--aof-use-rdb-preamble", "no")
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def the_append_only_folders_of_newer_servers_are_replayed() -> None:
     for kind in KINDS[1:]:
         replay_folder(kind)

@@ -77,6 +77,7 @@ def a_huge_element_is_named_and_left_out():
     assert_holds(node, without(origin, "early", "late", "restored"))
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
     origin = start_server("redis8")
     write(origin, "ARSET first 0 a", "SELECT 1", "XADD stream 1 a 1", "XADD stream 2 a 2", "RPUSH list a b c",
@@ -107,6 +108,7 @@ def a_key_that_is_left_out_midway_stays_out_across_restarts_and_flushes():
     assert_holds(node, without(origin, *left_out(said)) | {(0, b"stream"): (b"kept", 0)})
 
 
+# test as WITH_PROGRAMS: 1, need_servers()
 def each_stop_names_a_way_on_that_works():
     origin, options = start_server("redis8"), ["--exclude", "array*"]
     write(origin, "ARSET array1 0 a", "XADD stream 1 a 1", "XGROUP CREATE stream g 0", "SET copy old")

@@ -59,6 +59,7 @@ def fill_memory():
 
 # ---- Tests ----
 
+# test: NEEDS("namespaces")
 def the_readme_starts_three_nodes_and_follows_their_logs():
     def await_on_screen(pattern):
         wait_for(pattern, lambda: re.search(pattern, Path("screen").read_text()))
@@ -79,6 +80,7 @@ def the_readme_starts_three_nodes_and_follows_their_logs():
     assert all(" Stopped" in Path(f".data/{id}.log").read_text() for id in (1, 2, 3))
 
 
+# test: IS_SLOW
 def the_sample_of_status_is_what_the_tool_prints():
     def status():
         done = subprocess.run([MAILRAFT, "status", *config(1)], capture_output=True, text=True, timeout=WAIT_S)
@@ -91,6 +93,7 @@ def the_sample_of_status_is_what_the_tool_prints():
     wait_for(lambda: f"the sample instead of:\n{status()}", lambda: shows(status(), block("tool.md", "ROUND TRIP")))
 
 
+# test: IS_SLOW
 def the_outbox_has_an_event_for_each_change_through_failovers():
     def produce(id, goal):
         with contextlib.suppress(redis.ConnectionError):
@@ -117,6 +120,7 @@ def the_outbox_has_an_event_for_each_change_through_failovers():
     assert acknowledged <= set(orders) and sorted(handle_all_events(3)) == sorted(orders)
 
 
+# test: IS_SLOW
 def a_timer_fires_once_after_an_outage_and_in_a_full_memory():
     def set_timer(name, due_s):
         send(1, "ZADD", {"remind:order:17": name, "1896091200": due_s})

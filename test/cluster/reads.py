@@ -30,6 +30,7 @@ def every_node_answers_its_own_clients_and_sees_the_last_write():
     assert at_leader + sum(at_others) >= 3 * ROUNDS and min(at_others) > ROUNDS / 2, (at_leader, at_others)
 
 
+# test: IS_SLOW
 def a_read_at_the_leader_takes_its_turn_while_the_applier_never_rests():
     configure(1, max_memory_bytes=256 << 20)
     run_nodes(1)

@@ -38,6 +38,7 @@ def pop_and_leave(user, open_worker):
             assert (replies.read(len(ANSWER)) if request == POP else replies.read()).startswith(ANSWER)
 
 
+# test as DROPPING
 def only_a_job_that_has_not_arrived_returns():
     def connect_locally():
         worker = socket.socket(socket.AF_UNIX)
@@ -54,6 +55,7 @@ def only_a_job_that_has_not_arrived_returns():
     assert user.info()["returned_elements"] == metric(1, "mailraft_returned_elements_total") == 1
 
 
+# test as DROPPING
 def that_holds_with_tls_after_init_for_queues():
     def log_in():
         worker = ssl.create_default_context(cafile=authority).wrap_socket(connect(6379), server_hostname="127.0.0.1")

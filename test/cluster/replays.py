@@ -105,6 +105,7 @@ def jedis_lettuce_and_redisson_follow_the_master_at_both_kinds_of_address():
         assert client(int(news.split()[4])).get("lock") == "1"
 
 
+# test: IS_SLOW
 def rueidis_gets_the_answers_that_it_needs_without_a_leader():
     start(present_as="replicas", client_timeout_ms=2000)
     alone = follower()
@@ -123,6 +124,7 @@ def rueidis_gets_the_answers_that_it_needs_without_a_leader():
                             rf"(>3 unsubscribe \S+ :\d ?){{6}}{ending}", heard), heard
 
 
+# test: IS_SLOW
 def a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_leader():
     subprocess.run([MAILRAFT, "init", "--sentinel", "--dir", "c", "localhost", "localhost"], check=True)
     password = Path("c/client/password").read_text().strip()
@@ -139,6 +141,7 @@ def a_sentinel_of_init_needs_tls_and_the_password_and_is_open_before_the_first_l
     assert "unknown command" in error_of(redis.Redis("localhost", 26380, **login), "GET", "a")
 
 
+# test: IS_TIMED
 def go_redis_and_rueidis_trust_each_node_in_both_forms_of_the_manual():
     def greets(host, port, server_name):
         """Go checks a certificate against ServerName, or against the dialled host if that is empty."""
@@ -188,6 +191,7 @@ def stackexchange_redis_is_prompted_to_ask_for_the_roles_again():
 
 # ---- A Cluster ----
 
+# test as BESIDE_REDIS_8
 def the_answers_of_all_nodes_are_those_of_a_redis_cluster_with_one_shard():
     start(present_as="cluster")
     real = [6379, 6380, 6381]

@@ -66,6 +66,7 @@ def configure_tls(certificates, authorities, count=1, **settings):
 
 # ---- Certificates ----
 
+# test: IS_SLOW
 def a_client_needs_only_the_root_whichever_file_has_the_intermediate():
     make_chain()
     for certificates, authorities, sent in (("leaf", "middle", "leaf middle"), ("leaf", "root middle", "leaf middle"),
@@ -104,6 +105,7 @@ def a_ca_file_without_its_root_is_named_and_trusts_nobody():
     wait_for("the warning", lambda: "ca.pem) lacks the root" in Path("log1").read_text())
 
 
+# test: IS_SLOW
 def a_fresh_certificate_of_six_days_needs_no_renewal():
     make_chain(days=6)
     configure_tls("leaf", "middle root")
@@ -121,6 +123,7 @@ def delayed_acknowledgements():
     return int(numbers[names.index("DelayedACKs")])
 
 
+# test: NEEDS("namespaces")
 def the_first_command_over_tls_waits_for_no_delayed_acknowledgement():
     make_chain()
     start(*tls_flags("leaf", "middle"))
@@ -178,6 +181,7 @@ def count_receivers(**settings):
     return count
 
 
+# test as UNDER_LIMIT
 def messages_may_use_free_memory_unless_the_config_limits_them():
     assert count_receivers() == 100
     assert 0 < count_receivers(client_output_bytes="32mb") < 100
@@ -221,6 +225,7 @@ def start_with_idle_clients():
     return user, idle
 
 
+# test as UNDER_LIMIT
 def an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows():
     user, idle = start_with_idle_clients()
     usual = buffer_bytes()
@@ -232,6 +237,7 @@ def an_upload_gets_a_large_window_beside_idle_clients_as_long_as_memory_allows()
     wait_for("small buffers", lambda: user.ping() and buffer_bytes() - usual < 8 * MIB)
 
 
+# test as UNDER_LIMIT
 def a_nearby_client_gets_no_larger_buffer_while_memory_is_tight():
     """The buffer would soon shrink below the window that it has offered, and the kernel would then drop packets."""
     def gets_larger_buffer():

@@ -39,6 +39,7 @@ def stall_the_leader():
     assert "its disk did not answer" in str(tool("why", "--config", "2.json", status=None))
 
 
+# test: IS_TIMED
 def a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_cause():
     start()
     wait_for("a good status", lambda: "All is well" in str(status()))
@@ -52,6 +53,7 @@ def a_stalled_leader_transfers_leadership_and_operators_see_its_disk_as_the_caus
     assert [changes(id, "handover") for id in nodes] == planned and EXPLANATION not in str(status())
 
 
+# test: IS_TIMED
 def while_all_disks_stall_reads_continue_and_writes_wait():
     start()
     readers = [member(id, single_connection_client=True) for id in nodes]

@@ -75,6 +75,7 @@ def movers() -> list[int]:
 
 # ---- What is taken over ----
 
+# test as ALSO_SANITIZED: NEEDS("namespaces")
 def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     server = start_redis("--enable-debug-command", "yes")
     client().execute_command("DEBUG POPULATE 5000 key 300")
@@ -113,6 +114,7 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     assert "old.rdb is not the dump that this node" in run("--dbfilename", "old.rdb").stderr
 
 
+# test: IS_SLOW
 def small_sorted_sets_that_take_half_of_the_limit_in_redis_are_taken_over() -> None:
     server, source = start_redis(), client()
     while source.info()["used_memory"] < 6.2 * 2 ** 20:
@@ -153,6 +155,7 @@ def take_over_append_only_data(program: str, *names: str) -> None:
     end(server)
 
 
+# test: NEEDS("namespaces")
 def append_only_data_is_taken_over_if_the_node_is_told_so() -> None:
     take_over_append_only_data(REDIS_7)
     take_over_append_only_data(REDIS_7, "--appenddirname", "aof", "--appendfilename", "my queue.log")
@@ -185,11 +188,13 @@ def a_redis_that_still_runs_keeps_its_files() -> None:
     end(server)
 
 
+# test as WITH_NEWER_SERVERS
 def the_append_only_data_of_newer_servers_is_taken_over() -> None:
     for program in NEWER_SERVERS:
         take_over_append_only_data(program)
 
 
+# test: NEEDS("namespaces")
 def each_option_in_an_advice_is_one_of_mailraftd_and_helps() -> None:
     def advice(*arguments: str) -> set[str]:
         result = run(*arguments)
@@ -211,6 +216,7 @@ def each_option_in_an_advice_is_one_of_mailraftd_and_helps() -> None:
     assert "does not import " + os.path.abspath("queue.aof") in said()
 
 
+# test: NEEDS("namespaces")
 def a_printed_config_takes_over_the_same_data() -> None:
     def run_with(config: dict[str, Any]) -> str | None:
         config["cluster"]["members"][0]["peer"] = "127.0.0.1:7101"
@@ -251,6 +257,7 @@ def a_printed_config_takes_over_the_same_data() -> None:
 
 # ---- Several servers ----
 
+# test as ALSO_SANITIZED: IS_SLOW
 def servers_that_share_a_folder_get_their_own_keys() -> None:
     write_dump("shop.rdb", "shop")
     write_dump("blog.rdb", "blog")
@@ -298,6 +305,7 @@ def a_new_dbfilename_does_not_hide_append_only_data() -> None:
     assert owner_with(*flags("shop.rdb")) == "first"
 
 
+# test: NEEDS("namespaces")
 def new_servers_that_start_together_get_a_folder_each() -> None:
     nodes = [subprocess.Popen([MAILRAFTD, "--port", str(port), "--dbfilename", f"{port}.rdb"]) for port in (7000, 7001)]
     for port, node in enumerate(nodes, 7000):
@@ -306,6 +314,7 @@ def new_servers_that_start_together_get_a_folder_each() -> None:
     assert Path("mailraft-data/identity").exists() and len(list(Path().glob("mailraft-data-700?/identity"))) == 1
 
 
+# test: NEEDS("namespaces")
 def a_folder_without_an_owner_belongs_to_the_next_node() -> None:
     write_dump("shop.rdb", "shop")
     node = start("--dbfilename", "shop.rdb")
@@ -327,6 +336,7 @@ def a_folder_without_an_owner_belongs_to_the_next_node() -> None:
 
 # ---- The start ----
 
+# test as ALSO_SANITIZED: NEEDS("namespaces")
 def a_takeover_answers_loading_and_can_be_stopped() -> None:
     def hold_a_takeover() -> tuple[subprocess.Popen[bytes], int]:
         """The mover waits at the pipe, for as long as nobody writes."""
@@ -365,6 +375,7 @@ def a_takeover_answers_loading_and_can_be_stopped() -> None:
     stop(node)
 
 
+# test: NEEDS("namespaces")
 def data_that_changes_while_it_is_read_is_refused() -> None:
     Path("appendonlydir").mkdir()
     write_append_file("appendonlydir/appendonly.aof.2.incr.aof", "a Redis that runs")
@@ -377,6 +388,7 @@ def data_that_changes_while_it_is_read_is_refused() -> None:
     assert node.wait(WAIT_S) == 3 and "changed while it was being imported" in said(), said()
 
 
+# test: IS_SLOW
 def a_restart_says_pong_only_when_it_serves() -> None:
     write_dump("dump.rdb", "the dump", b"".join(b"\0\x08%08d\1v" % number for number in range(200_000)))
     for _ in range(2):
@@ -411,10 +423,12 @@ def go_back_to(program: str, dialect: str) -> None:
             stop_redis(server)
 
 
+# test: NEEDS("namespaces")
 def the_manuals_way_back_gives_redis_the_latest_data() -> None:
     go_back_to(REDIS_7, "old-redis")
 
 
+# test as WITH_NEWER_SERVERS
 def the_way_back_works_with_newer_servers() -> None:
     for program, dialect in zip(NEWER_SERVERS, ("redis", "valkey"), strict=True):
         go_back_to(program, dialect)

@@ -22,6 +22,7 @@ def contents(folder: str) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
 
 
+# test as ALSO_SANITIZED: IS_SLOW
 def an_ephemeral_node_starts_empty_and_leaves_nothing() -> None:
     tmp = use_own_tmpdir()
     Path("dir").mkdir()
@@ -44,6 +45,7 @@ def an_ephemeral_node_starts_empty_and_leaves_nothing() -> None:
         assert node.wait(WAIT_S) == 0 and not list(tmp.iterdir()) and contents("dir") == before
 
 
+# test as ALSO_SANITIZED
 def an_ephemeral_node_removes_only_the_files_of_killed_ones() -> None:
     tmp = use_own_tmpdir()
     Path("other").mkdir(0o700)
@@ -68,6 +70,7 @@ def an_ephemeral_node_removes_only_the_files_of_killed_ones() -> None:
     assert set(tmp.iterdir()) == foreign and Path("other/file").exists()
 
 
+# test: NEEDS("namespaces")
 def an_ephemeral_node_in_the_background_leaves_no_log() -> None:
     tmp = use_own_tmpdir()
     before = set(Path().iterdir())

@@ -69,6 +69,7 @@ def complete_report(*options):
     return wait_for("a report", lambda: not (report := tool("top", *options, status=None))["unseen"] and report)
 
 
+# test: IS_SLOW
 def it_finds_a_hot_key_and_a_greedy_client_on_another_node():
     start_cluster()
     other = follower()
@@ -89,6 +90,7 @@ def it_finds_a_hot_key_and_a_greedy_client_on_another_node():
     assert "cmd=monitor" not in str(member(other).execute_command("CLIENT", "LIST"))
 
 
+# test: IS_SLOW
 def it_sees_large_values_long_names_and_the_commands_of_transactions():
     start_alone()
     user, long = client(), "k" * 300
@@ -103,6 +105,7 @@ def it_sees_large_values_long_names_and_the_commands_of_transactions():
     assert {each["command"] for each in report["commands"]} == {"multi", "set", "get", "exec"}, report
 
 
+# test: IS_SLOW
 def it_shows_what_made_a_command_slow_on_a_standalone_node():
     start_alone()
     script = threading.Thread(target=client().eval, args=[SLOW, 1, "counter", 200_000_000, SECRET])
@@ -116,6 +119,7 @@ def it_shows_what_made_a_command_slow_on_a_standalone_node():
     assert SECRET not in json.dumps(report) and report["nodes"][0]["role"] == "leader"
 
 
+# test: IS_SLOW
 def a_missing_permission_or_a_frozen_node_leaves_the_rest():
     start_cluster()
     frozen, asked = follower(), leader()
@@ -129,6 +133,7 @@ def a_missing_permission_or_a_frozen_node_leaves_the_rest():
     assert report["clients"][0]["name"] == "greedy" and report["commands"] and not report["keys"], report
 
 
+# test: IS_SLOW
 def it_fits_a_terminal_and_restores_it():
     def screens():
         with contextlib.suppress(BlockingIOError):
@@ -165,6 +170,7 @@ def the_log_names_who_has_flushed():
     assert len(flushes()) <= 10 * (time.monotonic() - began + 2)
 
 
+# test: IS_SLOW
 def each_query_of_the_dashboard_finds_data_in_prometheus():
     def ask(query):
         query = urllib.parse.quote(query.replace("$job", "mailraft").replace("$__rate_interval", "5s"))

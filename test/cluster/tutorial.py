@@ -47,6 +47,7 @@ class Terminal:
         return outputs[-1]
 
 
+# test: IS_SLOW
 def each_step_of_the_tutorial_prints_what_it_shows():
     terminal, screen, index = Terminal(), "", None
     steps = blocks(PAGE)

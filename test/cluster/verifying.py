@@ -79,6 +79,7 @@ def run_with_a_replica_that_falls_behind():
     return master, run
 
 
+# test: NEEDS("namespaces")
 def a_failover_of_redis_loses_writes():
     master, run = run_with_a_replica_that_falls_behind()
     end(master)
@@ -94,6 +95,7 @@ def a_failover_of_redis_loses_writes():
     assert client(6380).dbsize() == 0
 
 
+# test: NEEDS("namespaces")
 def a_lagging_replica_has_stale_reads_but_no_loss():
     master, run = run_with_a_replica_that_falls_behind()
     end(master)
@@ -115,6 +117,7 @@ def repeated_writes_and_half_transactions_are_found():
         assert found(result) == {kind} and result[kind]["evidence"][0][-1]["key"] == key, result
 
 
+# test: IS_SLOW
 def disks_that_lie_lose_writes_in_a_power_cut():
     lying = {"LD_PRELOAD": str(SOURCE / os.environ["PRELOAD"]), "PRELOAD_TROUBLE": "lie",
              "PRELOAD_ARMED": str(Path("armed").absolute()), "ASAN_OPTIONS": "verify_asan_link_order=0"}
@@ -149,6 +152,7 @@ def check_calls(calls):
             highest[key] = max(highest.get(key, 0), call["value"])
 
 
+# test: IS_SLOW
 def a_correct_cluster_passes_many_faults():
     def restart(how, *ids):
         for id in ids:
@@ -184,6 +188,7 @@ def a_correct_cluster_passes_many_faults():
                 assert 0.9 < node[name][field] / times[(len(times) * percent - 1) // 100] <= 1, node
 
 
+# test: NEEDS("namespaces")
 def a_pause_has_its_node_and_its_length():
     server = run_redis(6379)
     run = Run(MASTER)
@@ -205,6 +210,7 @@ def a_pause_has_its_node_and_its_length():
     assert 1e6 < longest <= pause["length_us"] < 2 * longest, pause
 
 
+# test: NEEDS("namespaces")
 def a_master_that_stays_demoted_is_a_pause_and_no_pass():
     run_redis(6379)
     run = Run(MASTER)
@@ -229,6 +235,7 @@ def a_missing_key_proves_nothing_if_it_may_be_evicted():
     assert not found(result) and "eviction policy" in result["doubts"][0], result
 
 
+# test: IS_SLOW
 def too_little_evidence_is_no_pass():
     def doubts(*words):
         return " ".join(tool("verify", "--duration", "1", *words, status=4)["doubts"])
@@ -250,6 +257,7 @@ def too_little_evidence_is_no_pass():
     assert "final read" in result["doubts"][-1] and "Couldn't delete" in result["error"], result
 
 
+# test: NEEDS("namespaces")
 def each_url_has_its_own_login_and_mistakes_end_it_at_once():
     for port in 6379, 6380:
         run_redis(port, "--requirepass", "sesame")
@@ -268,6 +276,7 @@ def each_url_has_its_own_login_and_mistakes_end_it_at_once():
     assert "refused" in tool("verify", "redis://127.0.0.1:6381", status=4)["error"]
 
 
+# test: NEEDS("namespaces")
 def a_failure_to_connect_names_the_next_step():
     def error_of(*words):
         return tool(*words, status=None)["error"]

@@ -28,6 +28,7 @@ def zone_findings(*words):
     return [each for each in tool(*words, "doctor", status=None)["findings"] if each["check"] == "zones"]
 
 
+# test: IS_SLOW
 def the_cluster_of_the_manual_is_led_by_its_first_node():
     words = re.fullmatch("mailraft init (.*) raft1 raft2 raft3", command("zones.md", "mailraft init"))[1].split()
     keys = json.loads("{" + block("zones.md", '"priority"').rstrip(",\n") + "}")
@@ -47,6 +48,7 @@ def the_cluster_of_the_manual_is_led_by_its_first_node():
     kill(*ids)
 
 
+# test: IS_SLOW
 def a_hand_over_costs_no_client_an_error():
     """The nodes refuse commands without a leader, and the clients do not retry."""
     configure(3, refuse_without_leader=True, max_memory_bytes=64 << 20, cluster={
@@ -92,6 +94,7 @@ def a_hand_over_costs_no_client_an_error():
     kill(*nodes)
 
 
+# test: NEEDS("namespaces")
 def the_doctor_names_a_zone_with_a_majority():
     configure(3, zone="1")
     launch(3, MAILRAFTD, "--zone", "007", "3.json")

@@ -9,11 +9,10 @@ from runner import Job
 
 VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined", "thread": "WERROR=1 SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
-# CI runs the marked tests of these suites with processes only if their files have changed. It always runs the quick
-# tests, and the marked tests of other suites.
+# Of these suites with processes, CI runs only the quick tests. make test-release runs the others.
 COSTLY_SUITES = """borders client_table crowd examples first_pages frozen half_broken healing installed kept_jobs
-    large_memory libraries long_log moving network proxies real_clients recipes release release_data sharding slips
-    small_cluster snapshots soak status_page strangers tool_elsewhere""".split()
+    large_memory libraries long_log memory_limits moving network proxies real_clients recipes release release_data
+    sharding slips small_cluster snapshots soak status_page strangers tool_elsewhere""".split()
 ALL_CORES = f"-j{len(os.sched_getaffinity(0))}"
 PYTHON = "/usr/bin/python3 -B"
 
@@ -64,7 +63,6 @@ def chaos(variant: str) -> Job:
     return test(variant, f"chaos-{variant}", f"test-chaos TEST_CHAOS_TLS={int(variant in SANITIZERS)}")
 
 
-LINT = "make lint B=.build/lint"  # it generates headers, which a build beside it would also write
 CLIENTS = Job("clients", "test/cluster/clients/install .build/clients")
 RELEASES = background("build-releases", "make release-program")
 CI = Job("ci", ".ci/run", inputs=(EVERYTHING,), deadline_s=5400)

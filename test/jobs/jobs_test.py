@@ -12,7 +12,6 @@ import tempfile
 import unittest.mock
 from pathlib import Path
 
-import changes
 import deadline
 import records
 import release
@@ -28,9 +27,9 @@ DAEMON = """setsid -f sh -c 'trap "" TERM; echo $$ >new; mv new pid; exec sleep 
             until test -e pid; do sleep 0.01; done"""
 
 
-def run(*jobs, budget_s=0):
+def run(*jobs):
     with contextlib.redirect_stdout(io.StringIO()) as output:
-        return Runner(list(jobs), Path("logs"), budget_s).run(), output.getvalue()
+        return Runner(list(jobs), Path("logs")).run(), output.getvalue()
 
 
 def shell(command):
@@ -50,11 +49,13 @@ def daemon_lives():
     return Path("/proc", Path("pid").read_text().strip()).exists()
 
 
+# test: IS_SLOW
 def a_job_that_hangs_fails_by_name():
     passed, output = run(Job("stuck", "sleep 600", deadline_s=1), Job("fine", "true"))
     assert not passed and "==== stuck TIMED OUT" in output and "Failed jobs: stuck\n" in output, output
 
 
+# test: IS_SLOW
 def a_job_leaves_no_daemon_behind_however_it_ends():
     for end, state in (("exit 0", State.PASSED), ("kill -9 $$", State.FAILED),
                        ("kill -ALRM $PPID; sleep 600", State.TIMED_OUT)):
@@ -72,29 +73,28 @@ def a_job_ends_with_a_runner_that_is_killed():
     wait_for("its end", lambda: not daemon_lives())
 
 
+# test: IS_SLOW
 def a_job_whose_need_has_failed_counts_as_failed():
     passed, output = run(Job("tests", "touch ran", ("build",)), Job("build", "false"))
     assert not passed and not Path("ran").exists() and "Failed jobs: tests, build\n" in output, output
 
 
+# test: IS_SLOW
 def a_filter_that_matches_no_test_fails():
     assert not run(Job("tests", "echo '[====] Synthesis: Tested: 0 | Passing: 0'"))[0]
     passed, output = run(Job("tests", "echo '[====] Synthesis: Tested: 7 | Passing: 7'"))
     assert passed and output.endswith("\n7 passed, 0 failed\n"), output
 
 
+# test: IS_SLOW
 def the_last_lines_say_why_a_test_has_failed():
     Path("printed").write_text("[----] a.c:1: Assertion Failed\n" + "[----]   a frame\n" * 50 +
                                "[----]   KeyError: 7\n" + "[----]   \n" * 9 + "[FAIL] a::b\n" + "more\n" * 50)
-    _, output = run(Job("tests", "cat printed; false"), *(Job(str(n), "true", estimate_s=1) for n in range(50)))
+    _, output = run(Job("tests", "cat printed; false"))
     assert "KeyError: 7\n[FAIL] a::b\n" in output[-100:], output
 
 
-def jobs_with_one_lock_take_turns():
-    first, second = Job("first", "true", lock="files"), Job("second", "true", lock="files")
-    assert run(first, second)[0] and second.began >= first.began + first.took_s
-
-
+# test: IS_SLOW
 def an_exclusive_job_runs_alone():
     first, alone = Job("first", "true"), Job("alone", "true", is_exclusive=True)
     assert run(first, alone)[0] and alone.began >= first.began + first.took_s
@@ -102,51 +102,7 @@ def an_exclusive_job_runs_alone():
     assert run(alone, last)[0] and last.began >= alone.began + alone.took_s
 
 
-def the_budget_goes_to_the_first_jobs_and_the_others_are_named():
-    passed, output = run(Job("build", "true"), Job("newest", "true", ("build",), estimate_s=100),
-                         Job("large", "false large", estimate_s=100), Job("small", "touch ran", estimate_s=50),
-                         budget_s=100)
-    assert passed and Path("ran").exists() and "their files have changed: large\n" in output, output
-    assert not run(Job("optional", "false", estimate_s=1), budget_s=1)[0]
-
-
-def files_are_as_old_as_their_newest_change():
-    commit_files({"same": "", "undone": "", "dirty": ""})
-    commit_files({"old": "1", "new": "1", "undone": "1"})
-    commit_files({"new": "2", "undone": ""})
-    shell("echo 3 >dirty; touch untracked")
-    ages = changes.ages_since("HEAD~2")
-    assert ages == {"dirty": 0, "untracked": 0, "new": 1, "old": 2}, ages
-    assert changes.age_of(["old", "n*"], ages) == 1 and changes.age_of(["same"], ages) is None
-
-
-def a_suite_owns_its_file_its_scripts_and_its_module():
-    os.chdir(SOURCE)
-    for test, path, age in [("test/cluster/others/moving_test.c", "test/cluster/others/moving_test.c", 1),
-                            ("test/cluster/others/moving_test.c", "test/cluster/moving.py", 1),
-                            ("test/cluster/others/moving_test.c", "src/move/copy.c", 1),
-                            ("test/cluster/healing_test.c", "src/raft/repair/healing.h", 1),
-                            ("test/cluster/healing_test.c", "src/move/copy.c", None)]:
-        assert changes.age_of(changes.own_files(Path(test)), {path: 1}) == age, (test, path)
-    tree = {str(path): 1 for path in [Path("README.md"), *Path().glob("[cist]*/**/*")]}
-    for patterns in changes.SUBJECTS.values():
-        for pattern in patterns:
-            assert changes.age_of([pattern], tree) == 1, f"no file matches {pattern}"
-
-
-def ci_lints_what_has_changed_and_always_checks_types():
-    def chosen():
-        return changes.files_to_lint(set(changes.ages_since("HEAD")), "HEAD")
-
-    commit_files({name: "" for name in "src/page.js a.c a.h same.c old.c gone.c .clang-tidy".split()} |
-                 {"test/unlinted": "old.c\n"})
-    assert chosen() == ["src/page.js"]
-    shell("echo >a.h; touch new.py; rm gone.c; : >test/unlinted")
-    assert chosen() == ["a.c", "a.h", "new.py", "old.c", "src/page.js", "test/unlinted"], chosen()
-    shell("echo >.clang-tidy")
-    assert chosen() == []
-
-
+# test: IS_SLOW
 def the_report_ends_with_the_ten_dearest_tests():
     _, output = run(Job("tests", 'for n in $(seq 11); do echo "$n.00 suite/test$n"; done >>"$COSTS"'))
     shown = re.findall(r"suite/test(\d+) \(tests\)", "".join(output.splitlines()[-12:]))
@@ -172,6 +128,7 @@ def run_parts(is_repeated=False, **commands):
     return [job.name for job in parts if job.state is not State.WAITING]
 
 
+# test: IS_SLOW
 def a_changed_source_header_test_page_or_flag_makes_a_record_invalid():
     def has_passed(command="true"):
         job = Job("part", command, inputs=("Makefile", "src/", "test/cluster/a_test.c"))
@@ -193,6 +150,7 @@ def a_changed_source_header_test_page_or_flag_makes_a_record_invalid():
             assert not has_passed(), name
 
 
+# test: IS_SLOW
 def a_second_call_runs_all_parts_but_those_that_have_passed():
     parts = {"passes": "true", "fails": "false", "skips": "echo '[SKIP] a::b: skipped: no root'",
              "interrupted": "kill -INT $PPID; sleep 600", "empty": "echo 'Synthesis: Passing: 0'"}
@@ -201,6 +159,7 @@ def a_second_call_runs_all_parts_but_those_that_have_passed():
     assert run_parts(**parts) == list(parts)[1:]
 
 
+# test: IS_SLOW
 def a_pass_is_no_record_if_an_input_has_changed_meanwhile_or_a_repetition_fails():
     make_project()
     assert run_parts(part="touch src/a.c") and run_parts(part="touch src/a.c")
@@ -209,6 +168,7 @@ def a_pass_is_no_record_if_an_input_has_changed_meanwhile_or_a_repetition_fails(
     assert run_parts(is_repeated=True, part=fails_later) and run_parts(part=fails_later)
 
 
+# test: NEEDS("a clone")
 def the_parts_of_a_release_have_all_suites_and_the_files_that_they_read():
     os.chdir(SOURCE)
     parts, tree = [job for jobs in release.list_groups().values() for job in jobs], records.list_tree()
@@ -231,16 +191,30 @@ def the_parts_of_a_release_have_all_suites_and_the_files_that_they_read():
     for variant, prefixes in ("plain", ("slow", "loaded")), ("address", "address"), ("thread", "thread"):
         named = set(re.findall(r"\w+", " ".join(job.command for job in parts if job.name.startswith(prefixes))))
         for file in release.variable("CLUSTER_TESTS", variant):
-            assert named.issuperset(changes.suites_in(Path(file))), (variant, file)
+            assert named.issuperset(release.suites_in(Path(file))), (variant, file)
 
 
 # ---- The build ----
+
+def a_function_that_its_script_never_uses_gets_a_stub():
+    def stubs_of(text):
+        Path("script").write_text(text)
+        done = subprocess.run([SOURCE / "test/stubs", "script"], capture_output=True, text=True)
+        return done.stdout.splitlines()[2:] if done.returncode == 0 else None
+
+    assert stubs_of("def helper():\n  pass\ndef forgotten():\n  helper()\n# forgotten\nin_bash() {\n}\n"
+                    "# test: IS_SLOW\ndef slow():\n  pass\n# test as BIG: 3, x\ndef big():\n  slow()\n"
+                    "# test elsewhere\ndef other():\n  pass\ndef takes(argument):\n  pass\n") == [
+        "SCRIPTED(forgotten)", "SCRIPTED(in_bash)", "SCRIPTED(slow, IS_SLOW)", "BIG(big, 3, x)"]
+    assert stubs_of("# test: IS_SLOW\n\ndef apart():\n") is None and stubs_of("# test as lower\ndef a():\n") is None
+
 
 def make_object(*words):
     return subprocess.run(["make", "-f", SOURCE / "Makefile", ".build/gcc-plain/a.o", *words],
                           env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
 
 
+# test: IS_SLOW
 def werror_compiles_only_what_it_has_not_seen():
     def make(*words):
         result = make_object("V=1", *words)
@@ -252,6 +226,7 @@ def werror_compiles_only_what_it_has_not_seen():
     assert [make("WERROR=1"), make(), make("WERROR=1")] == ["compiled", "kept", "kept"]
 
 
+# test: IS_SLOW
 def a_build_prints_one_line_for_a_file_and_whole_warnings():
     Path("a.c").write_text("static int unused;\n")
     brief, verbose, silent = make_object(), make_object("-B", "V=1"), make_object("-B", "-s")
@@ -259,6 +234,7 @@ def a_build_prints_one_line_for_a_file_and_whole_warnings():
     assert "static int unused;" in brief.stderr and brief.stderr == verbose.stderr == silent.stderr
 
 
+# test: IS_SLOW
 def no_package_can_ask_a_question_under_sudo():
     for name, text in ("sudo", 'exec env -i PATH="$PATH" "$@"'), ("apt-get", 'echo "$DEBIAN_FRONTEND $*" >&2'):
         Path(name).write_text(f"#!/bin/sh\n{text}\n")

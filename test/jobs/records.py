@@ -14,7 +14,6 @@ from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
-from changes import git
 from runner import Job
 
 FOLDER = Path(".build/passed")
@@ -34,8 +33,8 @@ def stamp_of(path: str) -> Stamp:
 
 
 def list_tree() -> list[str]:
-    paths = git("ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
-    return sorted(set(filter(os.path.isfile, paths)))
+    listing = subprocess.check_output("git ls-files -z --cached --others --exclude-standard".split(), text=True)
+    return sorted(set(filter(os.path.isfile, listing.split("\0"))))
 
 
 def regex_of(pattern: str) -> str:

@@ -5,14 +5,15 @@ A part is a job with inputs. `run` leaves out the parts that have passed with th
 
 The thread sanitizer gets only the tests with real threads: the simulator has one thread, so it could find no race
 there."""
+import re
 import sys
 import zlib
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
-import changes
-from common import (CI, CLIENTS, COSTLY_SUITES, LINT, RELEASES, SANITIZERS, VARIANTS, background, build, chaos, only,
+from common import (CI, CLIENTS, COSTLY_SUITES, RELEASES, SANITIZERS, VARIANTS, background, build, chaos, only,
                     prepare, records_of, test, variable)
 from records import EVERYTHING
 from runner import Job, Runner, with_needs
@@ -27,13 +28,14 @@ OWN_PARTS = {"memory": ["large_memory"], "quiet": ["client_table", "kept_jobs"],
 
 # The inputs. records.py adds the scripts and the pages that the tests name.
 CODE = ("Makefile", "bin/", "include/", "src/", "conf/*.mk", "test/*.mk", "test/*/*.mk", "test/*.[ch]", "test/run",
-        "test/skips", "test/tsan-suppressions", "test/jobs/deadline.py", "test/jobs/runner.py")
+        "test/skips", "test/stubs", "test/tsan-suppressions", "test/jobs/deadline.py", "test/jobs/runner.py")
 SIMULATOR = (*CODE, "test/sim/*.[ch]", "test/sim/*/*.[ch]")
 NODES = (*CODE, "conf/", "test/cluster/lib/*.[ch]", "test/cluster/programs/", "test/cluster/unpack-tools",
          "test/cluster/clients/install", "test/cluster/clients/*.txt", "test/cluster/clients/*.json")
 CLUSTER = (*NODES, "test/cluster/releases/")
 PROGRAMS = {"cluster": ("CLUSTER_TESTS", CLUSTER),
-            "unit": ("UNIT_TESTS", (*CODE, "conf/", "test/unit/lib/", "test/unit/*/*.h")),
+            "unit": ("UNIT_TESTS", (*CODE, "conf/", "test/unit/lib/", "test/unit/*/*.h",
+                                    "test/cluster/clients/redis-7.4.txt")),
             "unit_sim": ("UNIT_SIM_TESTS", (*SIMULATOR, "test/unit/lib/", "test/unit/*/*.h")),
             "scenarios": ("SCENARIOS", (*SIMULATOR, "test/unit/lib/", "test/scenarios/*.h"))}
 
@@ -44,6 +46,17 @@ HELPERS = [CLIENTS, build("plain", "tests cluster-setup"), RELEASES, build("addr
            background("build-guest", "make guest-root")]
 
 
+@cache
+def suites_in(test: Path) -> list[str]:
+    return sorted(set(re.findall(r"^ *Test(?:Suite)?\((\w+),", test.read_text(errors="replace"), re.MULTILINE)))
+
+
+def has_timed_test(test: Path) -> bool:
+    text = test.read_text()
+    scripts = [Path("test", path).read_text() for path in re.findall(r'#include "stubs/(.*)"', text)]
+    return any("IS_TIMED" in each for each in [text, *scripts])
+
+
 def part(job: Job, *inputs: str, **options: object) -> Job:
     return replace(job, inputs=inputs, **options)
 
@@ -52,7 +65,7 @@ def suites_part(variant: str, program: str, name: str, is_chosen: Callable[[str]
                 **options: object) -> Iterator[Job]:
     """Yields a part with the chosen suites of a test program, if there are any."""
     list_name, inputs = PROGRAMS[program]
-    files = {file: changes.suites_in(Path(file)) for file in variable(list_name, variant)}
+    files = {file: suites_in(Path(file)) for file in variable(list_name, variant)}
     if suites := sorted({suite for some in files.values() for suite in some if is_chosen(suite)}):
         own = [file for file, some in files.items() if not some or set(some) & set(suites)]
         own += ["test/soak/"] if "soak" in suites else []
@@ -62,8 +75,8 @@ def suites_part(variant: str, program: str, name: str, is_chosen: Callable[[str]
 
 
 def timed_part(variant: str, program: str, name: str, is_chosen: Callable[[str], bool]) -> Iterator[Job]:
-    files = [file for file in map(Path, variable(PROGRAMS[program][0], variant)) if "IS_TIMED" in file.read_text()]
-    timed = {suite for file in files for suite in changes.suites_in(file)}
+    files = [file for file in map(Path, variable(PROGRAMS[program][0], variant)) if has_timed_test(file)]
+    timed = {suite for file in files for suite in suites_in(file)}
     yield from suites_part(variant, program, f"{name}-timed", lambda suite: suite in timed and is_chosen(suite),
                            "MARKS=timed", is_exclusive=True)
 
@@ -111,7 +124,6 @@ def processes() -> Iterator[Job]:
 
 
 def logic() -> Iterator[Job]:
-    yield part(Job("lint", LINT), *CODE, ".*", ".*/", "conf/", "test/", is_static=True)
     yield part(background("lint-clang", "make -s CC=clang-22 CFLAGS=-O0 WERROR=1 tests"), *CODE, "test/*/*.[ch]",
                "test/*/*/*.[ch]", is_static=True)
     yield part(Job("model", "make test-model"), *CODE, "test/model/", "test/sim/mutants/")
@@ -127,7 +139,7 @@ def logic() -> Iterator[Job]:
     yield part(test("address", "seeds-address", "sim SEEDS=60 FIRST_SEED=400"), *SIMULATOR)
     yield from suites_part("address", "scenarios", "scenarios-address", lambda _: True)
     yield from suites_part("address", "unit_sim", "unit-address-sim", lambda _: True)
-    project = {suite for file in Path("test/unit/project").glob("*.c") for suite in changes.suites_in(file)}
+    project = {suite for file in Path("test/unit/project").glob("*.c") for suite in suites_in(file)}
     for variant in SANITIZERS:
         name = f"unit-{variant}"
         yield from suites_part(variant, "unit", f"{name}-modules", lambda suite: suite not in project, UNTIMED)

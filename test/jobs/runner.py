@@ -2,8 +2,6 @@
 
 Order:   jobs begin in the order of the list, as far as their needs allow. Two run at a time, because tests with
          processes wait more than they compute. Background jobs fill the gaps.
-Budget:  an optional job is left out if its estimate does not fit into the rest of the budget. Jobs that have ended
-         count with their processor time, or with their duration if that is longer.
 Verdict: a job also fails if it has skipped a test, or has found none.
 Output:  a job's output is shown when the job has ended. A table follows at the end, then the dearest tests, and then
          the reasons of failures, because a reader may get only the last lines."""
@@ -31,7 +29,6 @@ class State(Enum):
     PASSED = "passed"
     FAILED = "FAILED"
     TIMED_OUT = "TIMED OUT"
-    LEFT_OUT = "left out"
 
 
 @dataclass
@@ -39,11 +36,9 @@ class Job:
     name: str
     command: str                 # for sh
     needs: tuple[str, ...] = ()  # the jobs that must have passed
-    lock: str = ""               # jobs with the same lock take turns, because they write the same files
     is_background: bool = False  # runs under nice, so it must have no tests that count time
     deadline_s: int = 1800       # split a job that comes near it
     is_exclusive: bool = False   # no other job runs beside it
-    estimate_s: int = 0          # of processor time; only optional jobs have one
     inputs: tuple[str, ...] = () # patterns of the files on which its result depends, for records.py
     is_static: bool = False      # it runs no test, so the files that tests name are no inputs
 
@@ -63,17 +58,15 @@ def with_needs(jobs: list[Job], helpers: list[Job]) -> list[Job]:
 
 
 class Runner:
-    def __init__(self, jobs: list[Job], logs: Path, budget_s: int = 0,
-                 on_pass: Callable[[Job], None] = lambda job: None) -> None:
+    def __init__(self, jobs: list[Job], logs: Path, on_pass: Callable[[Job], None] = lambda job: None) -> None:
         self.jobs = {job.name: job for job in jobs}
         assert len(self.jobs) == len(jobs), "two jobs have the same name"
         self.logs = logs
-        self.budget_s = budget_s
         self.on_pass = on_pass
         self.running: dict[int, Job] = {}  # by the id of the process
 
     def run(self) -> bool:
-        """Returns whether all jobs have passed, except those that were left out."""
+        """Returns whether all jobs have passed."""
         began = time.monotonic()
         shutil.rmtree(self.logs, ignore_errors=True)
         self.logs.mkdir(parents=True)
@@ -81,9 +74,6 @@ class Runner:
         while self.running:
             self.await_one()
             self.begin_some()
-        for job in self.jobs.values():
-            if job.state is State.WAITING and job.estimate_s > 0:
-                job.state = State.LEFT_OUT
         return self.report(time.monotonic() - began)
 
     # ---- Running ----
@@ -96,17 +86,12 @@ class Runner:
         return (all(self.jobs[name].state is State.PASSED for name in job.needs)
                 and not any(job.is_exclusive or other.is_exclusive for other in others)
                 and len(others) < RUNNING_MAX
-                and (job.is_background or sum(not other.is_background for other in others) < FOREGROUND_MAX)
-                and not (job.lock and any(other.lock == job.lock for other in others)))
+                and (job.is_background or sum(not other.is_background for other in others) < FOREGROUND_MAX))
 
     def begin_some(self) -> None:
-        rest_s = self.budget_s - sum(job.estimate_s if job.state is State.RUNNING else max(job.cpu_s, job.took_s)
-                                     for job in self.jobs.values() if job.estimate_s > 0)
         for job in self.jobs.values():
-            if job.state is State.WAITING and job.estimate_s <= max(rest_s, 0):
-                rest_s -= job.estimate_s  # also if the job must wait, so that no later one takes its share
-                if self.can_begin(job):
-                    self.begin(job)
+            if job.state is State.WAITING and self.can_begin(job):
+                self.begin(job)
 
     def begin(self, job: Job) -> None:
         words = [sys.executable, "-B", deadline.__file__, str(job.deadline_s),
@@ -127,9 +112,8 @@ class Runner:
                                                                                State.FAILED)
         if job.state is State.PASSED and "[SKIP] " in job.output:
             job.state = State.FAILED
-        # An optional suite may be empty, because some tests are not built with each sanitizer.
         if job.state is State.PASSED and set(re.findall(r"Synthesis:.*Passing: (\d+)", job.output)) == {"0"}:
-            job.state = State.LEFT_OUT if job.estimate_s > 0 else State.FAILED
+            job.state = State.FAILED
             job.output += "The filter matches no test\n"
         self.show(job)
         if job.state is State.PASSED:
@@ -154,14 +138,12 @@ class Runner:
                        for seconds, name in re.findall(r"(\S+) (\S+)\n", path.read_text())), reverse=True)
 
     def report(self, took_s: float) -> bool:
-        jobs = [job for job in self.jobs.values() if job.state is not State.LEFT_OUT]
+        jobs = self.jobs.values()
         failed = [job for job in jobs if job.state is not State.PASSED]
         print(f"\n{'job':40} {'seconds':>8} {'of cpu':>8}")
         for job in jobs:
             print(f"{job.name:40} {job.took_s:8.0f} {job.cpu_s:8.0f}  {job.state.value}")
         print(f"{'all together':40} {took_s:8.0f} {sum(job.cpu_s for job in jobs):8.0f}\n")
-        if left_out := [job.name for job in self.jobs.values() if job.state is State.LEFT_OUT]:
-            print(f"Left out, although their files have changed: {' '.join(left_out)}")
         print(subprocess.check_output([SKIPS, *self.logs.glob("*.log")], text=True, errors="replace"), end="")
         if dearest := self.costs()[:DEAREST_SHOWN]:
             print("The dearest tests, in seconds of processor time:")

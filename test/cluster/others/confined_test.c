@@ -2,17 +2,14 @@
  * steps. */
 #include <unistd.h>
 
-#include "check.h"
 #include "cluster/lib/isolated.h"
 #include "cluster/lib/serving.h"
 #include "cluster/lib/shell.h"
 
 TestSuite(confined, NEEDS("namespaces and systemd-analyze"), .timeout = 300);
 
-#define SCRIPTED(...) ISOLATED_TEST(confined, "test/cluster/confined.py", __VA_ARGS__)
-
-SCRIPTED(a_lone_node_lives_under_the_filter_of_debians_redis)
-SCRIPTED(a_cluster_lives_under_the_filter_of_our_unit)
+#define SCRIPTED(...) ISOLATED_TEST(confined, __VA_ARGS__)
+#include "stubs/cluster/confined.py"
 
 Test(confined, a_dump_keeps_its_owner_only_if_the_filter_allows_it)
 {

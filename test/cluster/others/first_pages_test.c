@@ -23,12 +23,4 @@ static void follow(const char *recipe)
 }
 
 #define SCRIPTED(Name) TEST_DOES(first_pages, Name, follow(#Name))
-
-SCRIPTED(one_node_starts_with_one_line)
-SCRIPTED(three_machines_with_tls_take_eight_commands)
-SCRIPTED(certificates_are_renewed_under_a_connected_client)
-SCRIPTED(one_node_grows_into_three_under_load)
-SCRIPTED(an_off_site_replica_takes_over_when_the_region_is_lost)
-SCRIPTED(folders_work_however_they_are_copied)
-SCRIPTED(the_doctor_follows_a_change_of_all_credentials)
-SCRIPTED(a_firewall_between_the_followers_is_reported_until_it_is_gone)
+#include "stubs/cluster/first-pages"

@@ -1,5 +1,4 @@
 /* The slow test of test/cluster/memory_limits.py. */
-#include "check.h"
 #include "cluster/lib/isolated.h"
 
 TestSuite(large_memory, IS_SLOW, .timeout = 1500);

@@ -20,14 +20,4 @@ static void follow(const char *recipe)
 }
 
 #define SCRIPTED(Name) TEST_DOES(recipes, Name, follow(#Name))
-
-SCRIPTED(three_machines_are_watched_and_mended)
-SCRIPTED(the_service_can_read_its_passwords_and_certificates)
-SCRIPTED(a_backup_undoes_a_mistaken_flushall)
-SCRIPTED(the_survivor_of_three_goes_on)
-SCRIPTED(root_is_warned_of_files_that_the_service_cannot_use)
-SCRIPTED(the_cluster_moves_to_three_new_machines)
-SCRIPTED(nodes_get_new_addresses)
-SCRIPTED(damage_that_needs_an_operator_is_mended)
-SCRIPTED(a_flush_is_undone_under_load)
-SCRIPTED(data_moves_from_redis)
+#include "stubs/cluster/recipes"

@@ -19,16 +19,16 @@ static const char *read_whole(const char *path, char text[TEXT_MAX])
     return text;
 }
 
-/* Returns whether a file's text defines a test of that name: "Test(suite, name)" or "Test(suite, name, ...". */
+/* Returns whether a file's text defines a test of that name: "Test(suite, name)", "Test(suite, name, ...",
+ * or a script's function. */
 static bool defines(const char *text, const char *name)
 {
-    char scripted[200];
+    char function[200];
     size_t size = strlen(name);
-    for (const char *end = ",)"; *end != '\0'; end++) {
-        snprintf(scripted, sizeof scripted, "\nSCRIPTED(%s%c", name, *end);
-        if (strstr(text, scripted) != NULL)
-            return true;
-    }
+    snprintf(function, sizeof function, "%s()", name);
+    const char *found = strstr(text, function);
+    if (found != NULL && found > text && (found[-1] == '\n' || found[-1] == ' '))
+        return true;
     for (const char *test = text; (test = strstr(test, "\nTest(")) != NULL; test++) {
         const char *comma = test + strcspn(test, ",");
         const char *word = comma + strspn(comma, ", \n");
