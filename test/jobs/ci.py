@@ -10,6 +10,7 @@ from runner import Job, Runner
 LOGS = Path(".build/jobs/ci")
 DEADLINE_S = 3300  # of each job. Those under nice get little time until the others have ended
 SANITIZED_SUITES = ["blocking", "elections", "failovers", "scripts"]  # with processes
+COSTLY_SIMULATIONS = ["stall_mixes", "stalls", "swarm"]  # make test-release runs their marked tests
 
 
 def usual_tests() -> list[Job]:
@@ -17,7 +18,8 @@ def usual_tests() -> list[Job]:
     quick, others = test("plain", "test", "test"), all_but(COSTLY_SUITES)
     jobs = [replace(quick, command=f"{PYTHON} test/jobs/as_in_docker.py {quick.command}"),
             test("plain", "cluster", f"MARKS='slow needs' run-cluster CLUSTER_JOBS=5 {others}", RELEASES.name),
-            test("plain", "marked", "MARKS='slow needs' test-alerts test-unit test-sim FIRST_SEED=10 TEST_SEEDS=20"),
+            test("plain", "marked", "MARKS='slow needs' test-alerts test-threads run-unit_sim run-scenarios "
+                 f"{all_but(COSTLY_SIMULATIONS)} sim FIRST_SEED=10 SEEDS=20"),
             replace(test("plain", "timed", f"MARKS=timed test-unit run-scenarios run-cluster {others}", RELEASES.name),
                     is_exclusive=True)]
     costs = " ".join(f"{LOGS}/{job.name}.costs" for job in jobs)
@@ -32,9 +34,7 @@ def all_jobs() -> list[Job]:
         *(build(variant, "cluster-programs") for variant in SANITIZERS),
         *usual_tests(),
         *(test(variant, f"{variant}-cluster", f"run-cluster {only(SANITIZED_SUITES)}") for variant in SANITIZERS),
-        # The job "cluster" runs the release's tests in the other suites.
-        test("plain", "promises", f"run-promises LAST_RELEASE_TESTS='@({'|'.join(COSTLY_SUITES)})/v[0-9]*'",
-             RELEASES.name),
+        test("plain", "promises", "run-promises LAST_RELEASE_TESTS='@(release|examples)/v[0-9]*'", RELEASES.name),
         background("lint", "make lint B=.build/lint"),  # it generates headers, which the build would also write
         background("planted-faults-apply", "test/sim/mutants/run --dry-run"),
         background("model-fits", f"{PYTHON} test/model/check.py --dry-run"),
@@ -44,7 +44,7 @@ def all_jobs() -> list[Job]:
 def main() -> int:
     prepare()
     print("Left to make test-release:\n"
-          f"- the marked tests of these suites: {' '.join(COSTLY_SUITES)}\n"
+          f"- the marked tests of these suites: {' '.join(COSTLY_SUITES + COSTLY_SIMULATIONS)}\n"
           f"- with sanitizers, all suites but these: {' '.join(SANITIZED_SUITES)}\n"
           "- workers, chaos, the chart, fuzzing, the package, clang, more seeds, the model, and the search for planted "
           "faults")
