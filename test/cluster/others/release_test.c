@@ -12,6 +12,7 @@
 #include "sockets.h"
 #include "storage/identity.h"
 #include "store/feature.h"
+#include "store/users/users_file.h"
 
 TestSuite(release, NEEDS("earlier releases"));
 
@@ -258,14 +259,24 @@ static bool node_1_names_the_holder(struct cluster *cluster, void *context)
     return strstr(serving_ask_node(cluster, 1, "RAFT SURVEY"), HELD) != NULL;
 }
 
-static void assert_probe_fails_for_level(struct cluster *cluster, int id, const char *path)
+/* Without this file, a node cannot authorize RAFT SURVEY until it serves clients. */
+static bool node_1_has_saved_its_users(struct cluster *cluster, void *context)
+{
+    (void)context;
+    char path[CLUSTER_PATH_MAX];
+    cluster_path(cluster, "data1/" USERS_FILE, path);
+    return access(path, F_OK) == 0;
+}
+
+/* The probes read a status that is published at intervals, so they lag behind the survey. */
+static bool node_1_fails_probe_for_level(struct cluster *cluster, void *path)
 {
     char text[4096];
-    int fd = plain_connect((uint16_t)cluster_node(cluster, id)->admin_port);
-    dprintf(fd, "GET %s HTTP/1.1\r\n\r\n", path);
+    int fd = plain_connect((uint16_t)cluster_node(cluster, 1)->admin_port);
+    dprintf(fd, "GET %s HTTP/1.1\r\n\r\n", (const char *)path);
     text[plain_read(fd, text, sizeof text - 1)] = '\0';
     close(fd);
-    cr_assert(strstr(text, "HTTP/1.1 503") != NULL && strstr(text, "[-]level failed") != NULL, "%s", text);
+    return strstr(text, "HTTP/1.1 503") != NULL && strstr(text, "[-]level failed") != NULL;
 }
 
 static void assert_status_names_the_holder(struct cluster *cluster, int id)
@@ -294,14 +305,15 @@ Test(release, v1_4_below_its_own_level_keeps_an_upgraded_node_from_serving_until
     cluster_settle(cluster);
     serving_make_leader(cluster, 3);
     assert_answer_of(cluster, 1, "OK", "SET key held");
+    cluster_wait(cluster, "the file of users", node_1_has_saved_its_users, NULL);
 
     cluster_stop(cluster, 1);
     cluster->program = NEW;
     cluster_start_node(cluster, 1, NULL);
     cluster_expect(cluster, 1, "Serving no clients: node 2 holds the cluster below feature level 11. Remove");
     cluster_wait(cluster, "the trouble", node_1_names_the_holder, NULL);
-    assert_probe_fails_for_level(cluster, 1, "/readyz");
-    assert_probe_fails_for_level(cluster, 1, "/healthz");
+    cluster_wait(cluster, "/readyz to fail", node_1_fails_probe_for_level, (char[]){"/readyz"});
+    cluster_wait(cluster, "/healthz to fail", node_1_fails_probe_for_level, (char[]){"/healthz"});
     assert_status_names_the_holder(cluster, 3);
     cluster_stop(cluster, 3);
     cluster_start_node(cluster, 3, NULL);
