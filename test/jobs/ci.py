@@ -10,7 +10,8 @@ from runner import Job, Runner
 LOGS = Path(".build/jobs/ci")
 DEADLINE_S = 3300  # of each job. Those under nice get little time until the others have ended
 SANITIZED_SUITES = ["blocking", "elections", "failovers", "scripts"]  # with processes
-COSTLY_SIMULATIONS = ["stall_mixes", "stalls", "swarm"]  # make test-release runs their marked tests
+# make test-release runs the marked tests of these suites.
+COSTLY_SIMULATIONS = "drain embedding naive_loop priorities round_trips stall_mixes stalls swarm why".split()
 
 
 def usual_tests() -> list[Job]:

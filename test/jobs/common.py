@@ -10,10 +10,11 @@ from runner import Job
 VARIANTS = {"plain": "WERROR=1", "address": "WERROR=1 SANITIZE=address,undefined", "thread": "WERROR=1 SANITIZE=thread"}
 SANITIZERS = ["address", "thread"]
 # Of these suites with processes, CI runs only the quick tests. make test-release runs the others.
-COSTLY_SUITES = """abandoned borders budgets client_table configs crowd embedded eviction examples first_pages frozen
-    half_broken healing installed invalidations kept_jobs large_memory learners libraries long_log memory_limits
-    moving network proxies real_clients recipes redis_server release release_data sharding slips small_cluster
-    snapshots soak status_page strangers tool_elsewhere verifying volumes zones""".split()
+COSTLY_SUITES = """abandoned borders budgets client_table configs confined copies crowd embedded eviction examples
+    first_pages frozen half_broken healing installed invalidations kept_jobs large_memory learners libraries long_log
+    long_work memory_limits merging moving network pages proxies real_clients recipes redis_server release
+    release_data replies service sharding slips small_cluster snapshots soak status_page strangers tool_elsewhere top
+    verifying volumes zones""".split()
 ALL_CORES = f"-j{len(os.sched_getaffinity(0))}"
 PYTHON = "/usr/bin/python3 -B"
 
