@@ -363,7 +363,6 @@ $(B)/zone-load: $(call objects,test/bench/peers/zone_load.c) $(B)/libmailraft.a
 $(B)/library-bench: $(call objects,test/bench/library.c) $(B)/lib/libmailraft.a
 	$(call step,LD)$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
-# FILES="path path" checks only these files.
 # test/stubs lists the tests of a script, for each C file that includes "stubs/PATH".
 STUB_USERS := $(wildcard test/cluster/*.c test/cluster/others/*.c) test/unit/project/jobs_test.c
 STUBS      := $(addprefix $(B)/generated/,$(sort $(shell sed -n 's/^.include "\(stubs.*\)"/\1/p' $(wildcard $(STUB_USERS)) </dev/null)))
@@ -373,6 +372,7 @@ $(STUBS): $(B)/generated/stubs/%: test/% test/stubs
 	@mkdir -p $(@D)
 	$(call step,GEN)test/stubs $< >$@
 
+# FILES="path path" checks only these files.
 lint: $(B)/generated/raft_message.pb-c.c $(STUBS)
 	@CPPFLAGS='$(subst ',,$(CPPFLAGS))' test/lint $(FILES)
 
