@@ -370,6 +370,34 @@ Test(vouches, let_no_rejected_writes_fill_the_log)
     sim_free(sim);
 }
 
+static void check_follower_commits_first(struct caller *writer, const char *beside)
+{
+    cr_assert_str_eq(caller_ask(writer, "SET k 1"), "OK");
+    cr_assert_gt(commit_index_of(follower), commit_index_of(leader), "no vouch beside %s", beside);
+}
+
+/* The leader replies to all of these, or to the lease renewals that they cause, without logging anything. */
+Test(vouches, are_not_paused_by_requests_that_need_no_entry)
+{
+    static const char *const REQUESTS[] = {"BRPOP jobs 0",  "SUBSCRIBE news", "CLIENT TRACKING on BCAST",
+                                           "MONITOR",       "SCRIPT KILL",    "FUNCTION KILL",
+                                           "FUNCTION STATS"};
+    open_stores();
+    struct caller *writer = caller_open(sim, follower);
+    for (size_t i = 0; i < sizeof REQUESTS / sizeof *REQUESTS; i++) {
+        struct caller *other = caller_open(sim, third);
+        caller_ask(other, "HELLO 3");
+        caller_say(other, "%s", REQUESTS[i]);
+        for (int round = 0; round < 4; round++) {
+            sim_run_us(sim, VOUCH_PAUSE_US / 3);
+            check_follower_commits_first(writer, REQUESTS[i]);
+        }
+        caller_close(other);
+    }
+    caller_close(writer);
+    sim_free(sim);
+}
+
 Test(vouches, let_no_script_miss_a_setting_or_a_write)
 {
     open_stores();
