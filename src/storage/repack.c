@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "base/trash.h"
 #include "storage/archive_reader.h"
 
 #define MERGED_BYTES_MAX  (256 * 1024)  /* of a frame that was made of several; its padding is then about 1 % */
@@ -154,6 +155,7 @@ static bool write_temporary(struct repacking *work, struct disk_file *source, co
     if (!may_go_on(work))
         return false;
     work->file = disk_open(archive_temporary_path(work->data_dir, path), DISK_REPLACE, work->err);
+    trash_adopt(path);
     bool is_written = work->file != NULL && archive_read_frames(source, header, take_frame, work, work->err) &&
                       !work->has_failed && write_frame(work) && end_file(work, result);
     if (is_written)

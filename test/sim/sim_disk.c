@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/trash.h"
 #include "sim/platter.h"
 #include "sim/faults/trap.h"
 
@@ -616,4 +617,16 @@ void sim_disk_empty(struct sim *sim, raft_id id)
 uint64_t sim_reserved_files(const struct sim *sim)
 {
     return sim->tally.reserved_files;
+}
+
+/* ---- The trash ---- */
+
+/* The simulated disk frees a removed file immediately. These two keep base/trash.c out of the simulator. */
+void trash_adopt(const char *path)
+{
+    (void)path;
+}
+
+void trash_spare_snapshots(void)
+{
 }

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "base/trash.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
 #include "redis/users/acl.h"
@@ -134,6 +135,8 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
 {
     (void)context, (void)bytes, (void)size;
     bool is_background = session->saving.kind == SAVE_BACKGROUND;
+    if (!needs_leader(session)) /* SAVE or BGSAVE, even if it is rejected */
+        trash_spare_snapshots();
     struct dump_state *dump = needs_leader(session) ? NULL : session->sessions->settings.dump;
     if (is_background && (dump != NULL ? dump_is_busy(dump) : saving_last(session->sessions).is_under_way)) {
         reply_put_error(session_reply(session), "ERR Background save already in progress");
