@@ -124,6 +124,13 @@ Test(error_policy, a_limit_on_replies_or_work_rolls_back_despite_keep)
                             "-ERR the request goes through too many"));
 }
 
+Test(error_policy, a_limit_that_an_earlier_command_of_the_transaction_has_hit_rolls_no_script_back)
+{
+    set_policy(SCRIPT_ERRORS_KEEP);
+    ask("sadd|s|1", ":1");
+    cr_assert(keeps_pop("srandmember|s|-1000000000\t" AFTER_POP(RAISE), "*2 -ERR the request goes through too many"));
+}
+
 Test(error_policy, a_timeout_rolls_back_despite_keep)
 {
     twins_close();
