@@ -83,6 +83,8 @@ void departure_answered(struct server *server)
     }
     if (departure->timed_index != 0 && server->trials.exclusive) /* each entry could make that trial run again */
         return;
+    if (server->frame_sync_us > quick_us && server->trials.held.first != NULL)
+        return; /* the held writes would have to wait for one more slow sync */
     entries_append_time(server, ENTRY_TIME);
     departure->timed_index = raft_log_last_index(&server->raft_log);
     departure->timed_us = server->now_us;
