@@ -125,17 +125,6 @@ static size_t round_down(const struct tally *entries, size_t count)
     return count - count % (batch < BATCH_ENTRIES_MAX ? batch : BATCH_ENTRIES_MAX);
 }
 
-/* Returns how many of the oldest entries all groups have read. */
-static size_t count_read_by_all(struct xstream *stream)
-{
-    struct ranks groups = xstream_groups(stream);
-    xid last = XID_MAX;
-    store_count_work(stream->call, groups.count);
-    for (size_t i = 0; i < groups.count; i++)
-        last = MIN(last, xgroup_at(stream, groups.first + i).last_id);
-    return xstream_entries(stream, 0, last).count;
-}
-
 /* Looks at the first `reach` entries, and removes up to `most` of them. Neighbours are removed together. */
 static bool remove_released(struct xstream *stream, const struct trimming *trimming, size_t reach, size_t most)
 {
@@ -178,7 +167,7 @@ static bool trim(struct xstream *stream, const struct trimming *trimming)
         xstream_remove(stream, old);
         return true;
     }
-    size_t read = references == XREFS_ACKED ? count_read_by_all(stream) : old.count;
+    size_t read = references == XREFS_ACKED ? xstream_count_read_by_all(stream) : old.count;
     return remove_released(stream, trimming, MIN(reach, read), old.count);
 }
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -541,16 +542,31 @@ bool xpending_remove(const struct xgroup *group, xid id)
     return true;
 }
 
+size_t xstream_count_read_by_all(struct xstream *stream)
+{
+    struct ranks groups = xstream_groups(stream);
+    struct tree_reader reader = {.tree = &stream->data->side};
+    xid first = xstream_id_at(stream, 0), last = XID_MAX;
+    store_count_work(stream->call, groups.count);
+    for (size_t i = 0; i < groups.count && last >= first; i++)
+        last = MIN(last, id_in_value(tree_read(&reader, groups.first + i).value, 0));
+    return xstream_entries(stream, 0, last).count;
+}
+
 struct xreferrers xstream_referrers(struct xstream *stream, enum xreferences references, xid last)
 {
     struct xreferrers referrers = {.references = references};
     struct ranks groups = xstream_groups(stream);
     if (references == XREFS_KEEP || groups.count == 0)
         return referrers;
-    referrers.groups = memory_new(groups.count * sizeof *referrers.groups);
     store_count_work(stream->call, 2 * groups.count);
+    if (last == 0) /* no entry has this id */
+        return referrers;
+    struct tree_reader reader = {.tree = &stream->data->side};
+    referrers.groups = memory_resize(NULL, groups.count * sizeof *referrers.groups);
     for (size_t i = 0; i < groups.count; i++) {
-        struct xgroup group = xgroup_at(stream, groups.first + i);
+        struct item item = tree_read(&reader, groups.first + i);
+        struct xgroup group = group_of(stream, item.name, item.value);
         if ((references == XREFS_ACKED && group.last_id < last) || xgroup_pending(&group, 0, 0, last).count > 0)
             referrers.groups[referrers.count++] = group;
     }

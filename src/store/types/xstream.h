@@ -142,6 +142,9 @@ struct xreferrers {
     size_t count;
 };
 
+/* Returns how many of the oldest entries all groups have read, and counts its work. The stream must have entries. */
+size_t xstream_count_read_by_all(struct xstream *stream);
+
 /* Finds the groups that matter for the entries up to `last`. This and the next function count their work. */
 struct xreferrers xstream_referrers(struct xstream *stream, enum xreferences references, xid last);
 
