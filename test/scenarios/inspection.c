@@ -135,3 +135,26 @@ Test(inspection, client_unblock_ends_a_wait_as_a_timeout_or_with_an_error)
     caller_close(client);
     stop();
 }
+
+/* The section alone comes from another operation of the store than a report with more sections. */
+Test(inspection, info_keyspace_alone_equals_that_section_of_a_longer_report_and_keeps_its_place_in_a_pipeline)
+{
+    struct sim *cluster = served_cluster(1, 3);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct caller *client = caller_open(cluster, id);
+        static const char *const COMMANDS[] = {"FLUSHALL", "SET a 1",       "SELECT 3", "SET b 1",
+                                               "SET c 1",  "INFO keyspace", "SET d 1"};
+        for (size_t i = 0; i < sizeof COMMANDS / sizeof *COMMANDS; i++)
+            caller_say(client, "%s", COMMANDS[i]);
+        for (int i = 0; i < 5; i++)
+            cr_assert_str_eq(caller_wait(client), "OK");
+        char *alone = strdup(caller_wait(client));
+        cr_assert_not_null(strstr(alone, "db3:keys=2,"), "%s", alone);
+        cr_assert_str_eq(caller_wait(client), "OK");
+        cr_assert_str_eq(caller_ask(client, "DEL d"), "1");
+        cr_assert_str_eq(caller_ask(client, "INFO keyspace other"), alone);
+        free(alone);
+        caller_close(client);
+    }
+    sim_free(cluster);
+}

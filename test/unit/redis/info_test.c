@@ -121,7 +121,7 @@ Test(info, info_asks_the_leader_for_the_number_of_keys)
 Test(info, info_reports_all_databases_whichever_is_selected)
 {
     desk_tells(&LED);
-    client_says(client, "SELECT 2\r\nINFO keyspace\r\n");
+    client_says(client, "SELECT 2\r\nINFO keyspace other\r\n");
     desk_tells(&LED);
     cr_assert_str_eq(desk_asked(), "STATUS; ? scripts ttls memory");
     answer_keys(0, 15, 12, 3);
@@ -136,7 +136,7 @@ Test(info, the_mean_time_to_live_is_the_leaders)
     bytes_put_u64(bytes + 16 + 16 * 15, 1);
     bytes_put_u64(bytes + TTLS_AT + 8 * 15, 4711);
     desk_tells(&LED);
-    client_says(client, "INFO keyspace\r\n");
+    client_says(client, "INFO keyspace other\r\n");
     desk_tells(&LED);
     desk_reply_bytes(0, OUTCOME_READ, 0, bytes, sizeof bytes);
     check_fact(client_hears(client), "db15:keys=2,expires=1,avg_ttl=4711,subexpiry=0");
@@ -151,10 +151,20 @@ Test(info, an_error_instead_of_the_numbers_of_keys_is_ignored)
     cr_assert_str_eq(client_hears(client), "$12\r\n# Keyspace\r\n\r\n");
 }
 
+Test(info, the_keyspace_alone_is_one_query_and_does_not_hold_up_the_pipeline)
+{
+    desk_tells(&LED);
+    client_says(client, "INFO keyspace\r\nINFO KEYSPACE\r\n");
+    cr_assert_str_eq(desk_asked(), "? keyspace; ? KEYSPACE");
+    desk_reads(0, "$5\r\nfirst\r\n");
+    desk_reads(1, "$6\r\nsecond\r\n");
+    cr_assert_str_eq(client_hears(client), "$5\r\nfirst\r\n$6\r\nsecond\r\n");
+}
+
 Test(info, a_database_without_keys_has_no_line)
 {
     desk_tells(&LED);
-    client_says(client, "INFO keyspace\r\n");
+    client_says(client, "INFO keyspace other\r\n");
     desk_tells(&LED);
     answer_keys(0, 0, 0, 0);
     cr_assert_str_eq(client_hears(client), "$12\r\n# Keyspace\r\n\r\n");
