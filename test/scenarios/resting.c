@@ -130,6 +130,30 @@ Test(resting, a_snapshot_hurries_for_a_stop_and_when_something_runs_short, IS_SL
     }
 }
 
+/* Returns whether a snapshot begins when the log has grown to this size. */
+static bool begins_snapshot(uint64_t log_mib, uint64_t surplus_mib)
+{
+    uint64_t ended = server->compaction.status.ended;
+    cr_assert_neq(caller_ask(caller, "INCR count")[0], '-');
+    server->compaction.log_bytes = log_mib << 20;
+    server->compaction.surplus_bytes = surplus_mib << 20;
+    sim_run_us(sim, SECOND + idle_us);
+    return server->compaction.status.ended != ended;
+}
+
+Test(resting, heavy_writes_cause_a_snapshot_only_once_per_minute_or_256_mib)
+{
+    server->settings.snapshot_log_bytes = 64 << 20;
+    cr_assert_not(begins_snapshot(250, 10000));
+    cr_assert(begins_snapshot(260, 10000));
+    cr_assert(begins_snapshot(70, 1000), "the disk has little room");
+    cr_assert_not(begins_snapshot(70, 10000));
+    sim_run_us(sim, 60 * (int64_t)SECOND);
+    cr_assert_lt(server->compaction.log_bytes, 1 << 20, "no snapshot has come after the minute");
+    server->settings.snapshot_log_bytes = 32 << 20;
+    cr_assert(begins_snapshot(40, 10000), "the user's lower limit was ignored");
+}
+
 Test(resting, a_snapshot_that_hurries_for_the_log_still_leaves_time_for_reads)
 {
     int64_t resting_us = time_snapshot("GET missing", NULL), hurried_us = time_snapshot("GET missing", grow_log);

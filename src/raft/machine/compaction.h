@@ -7,6 +7,8 @@
  *              - the entries, without their padding, are as large as the state in the last snapshot;
  *              - the log's files, with their padding, are twice as large as the state.
  *            The members' limits differ a little, so that they do not all write at once. The leader's is the highest.
+ * Bursts:    heavy writes to a small state would cause a snapshot every few seconds. So within a minute of the last
+ *            one, a snapshot waits for 256 MiB, unless the disk has little room or snapshot_log_bytes was lowered.
  * History:   undoing a flush needs the snapshot and the log before it. If the user has set history_bytes, a snapshot is
  *            also due when the entries take half of what the last snapshot leaves of that limit.
  * Age:       in mailraftd, a snapshot is also due after half a day with changes, because the usual alerts for Redis
