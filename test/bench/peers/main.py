@@ -24,16 +24,18 @@ IN_NODE_JS = ('jobs', 'mixed')  # these loads have a turn to warm up
 LEASE = 'mailraft with leases'
 
 # The three numbers are the requests of one turn: usually, if each request waits 1 ms longer, and for etcd. `at` is
-# where the clients are: at the leader, at a follower, as many at each node, or spread over the zones.
-Row = namedtuple('Row', 'name test clients at_once requests slow_requests etcd_requests by_lease at value_bytes',
-                 defaults=(0, False, 'leader', loads.VALUE_BYTES))
+# where the clients are: at the leader, at a follower, as many at each node, or spread over the zones. With
+# `beside_idle`, each node also has an idle worker and a subscriber.
+Row = namedtuple('Row', 'name test clients at_once requests slow_requests etcd_requests by_lease at value_bytes '
+                 'beside_idle', defaults=(0, False, 'leader', loads.VALUE_BYTES, False))
 SET_1 = Row('`SET`, 1 client', 'set', 1, 1, 1200, 350, 400)
 SET_50 = Row('`SET`, 50 clients', 'set', 50, 1, 20000, 10000, 2500)
 SET_PIPELINED = Row('`SET`, 50 clients, 16 at once', 'set', 50, 16, 256000, 256000, 8000)
 GET_PIPELINED = Row('`GET`, 50 clients, 16 at once', 'get', 50, 16, 160000, 120000, 8000)
 MIXED = Row('ioredis, 50 callers on one connection', 'mixed', 0, 0, 12000, 6000)
 JOBS = Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000)
-WRITES = (SET_1, SET_50, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 3840), SET_PIPELINED,
+SET_BESIDE_IDLE = SET_50._replace(name='`SET`, 50 clients, beside idle workers', etcd_requests=0, beside_idle=True)
+WRITES = (SET_1, SET_50, SET_BESIDE_IDLE, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 3840), SET_PIPELINED,
           Row('`ZADD`, 50 clients', 'zadd', 50, 1, 20000, 10000),
           JOBS, MIXED)
 READS = (Row('`GET` by lease, 50 clients, 16 at once', 'get', 50, 16, 200000, 200000, by_lease=True),
@@ -100,6 +102,10 @@ class Bench:
         return sides | ({ETCD: Etcd(self.build)} if self.programs['etcd'] and not slow else {})
 
     def turn(self, server, row, keys, rests=True):
+        with server.idle_clients() if row.beside_idle else contextlib.nullcontext():
+            return self.time_load(server, row, keys, rests)
+
+    def time_load(self, server, row, keys, rests):
         """Repeats a load that failed, because the clients count a change of the leader as an error."""
         requests = (row.etcd_requests if isinstance(server, Etcd) else row.requests) // self.divisor
         for tries_left in reversed(range(TRIES)):

@@ -14,9 +14,9 @@ ROWS = [row for row in WRITES + READS + OTHERS + SPREAD if not row.by_lease]
 
 
 def short_name(row: Row) -> str:
-    """Returns a name such as set1, set50x16, get1@follower or jobs."""
+    """Returns a name such as set1, set50x16, set50+idle, get1@follower or jobs."""
     return (row.test + (str(row.clients) if row.clients else '') + (f'x{row.at_once}' if row.at_once > 1 else '') +
-            (f'@{row.at}' if row.at != 'leader' else ''))
+            (f'@{row.at}' if row.at != 'leader' else '') + ('+idle' if row.beside_idle else ''))
 
 
 def compare(turns: dict[str, dict[int, Turn]], name: str) -> str:

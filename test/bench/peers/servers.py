@@ -1,4 +1,5 @@
 """The servers that the benchmark compares. Each has its processes and a folder, and is a context manager."""
+import contextlib
 import json
 import os
 import shutil
@@ -18,6 +19,7 @@ from processes import hold_port, last, poll
 NODES = (1, 2, 3)
 DELAY_MS = 0.5  # in each direction
 PATIENCE_S = 120
+RENEWAL_S = 0.6  # by then, a node of mailraft has begun to renew the leases of its idle clients
 REWRITE_BYTES_MIN = 64 << 20  # the default of auto-aof-rewrite-min-size
 
 
@@ -85,6 +87,23 @@ class Server:
             if not info['rdb_bgsave_in_progress'] and not info.get('aof_rewrite_in_progress'):
                 self.clients[port].execute_command(self.SNAPSHOT)
 
+    @contextlib.contextmanager
+    def idle_clients(self):
+        """Connects a worker that never gets a job, and a subscriber that never gets a message, for each node."""
+        with contextlib.ExitStack() as stack:
+            for port in self.clients:
+                subscriber = stack.enter_context(redis.Redis('127.0.0.1', port).pubsub())
+                subscriber.subscribe('idle')
+                wait_for(subscriber.get_message)
+                worker = redis.Connection('127.0.0.1', self.worker_port(port))
+                stack.callback(worker.disconnect)
+                worker.send_command('BRPOP', 'idle', 0)
+            time.sleep(RENEWAL_S)
+            yield
+
+    def worker_port(self, port):
+        return port
+
     def process_at(self, port):
         return self.processes[list(self.clients).index(port)]
 
@@ -146,6 +165,10 @@ class Redis(Server):
                        '--appendfsync', 'always', '--save', '', '--repl-diskless-sync-delay', 0, *master)
             self.clients[port] = redis.Redis('127.0.0.1', port)
             wait_for(self.clients[port].ping)
+
+    def worker_port(self, _):
+        """Replicas reject blocking pops."""
+        return self.ports[0]
 
     @cached_property
     def zone_ports(self):
