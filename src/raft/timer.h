@@ -9,7 +9,7 @@
 #ifndef RAFT_TIMER_H
 #define RAFT_TIMER_H
 
-#include <stdint.h>
+#include "base/cargo/message.h"
 
 struct server;
 
@@ -66,9 +66,10 @@ void timer_insist(struct server *server);
 /* Ends the hint, because a refused pre-vote has shown that the leader lives. */
 void timer_false_alarm(struct server *server);
 
-/* Starts the hint again after a false alarm, because a member with an older log has asked for a pre-vote. That member
- * has lost the leader, too, but may be unable to win. */
-void timer_rival_is_behind(struct server *server);
+/* Notes that a member with an older log has asked for a pre-vote. That member has lost the leader, too, but may be
+ * unable to win. A candidate starts the hint again after a false alarm. A follower stands immediately if it and that
+ * member are a majority, so a standby (standby.h) does not prolong a failover. */
+void timer_rival_is_behind(struct server *server, raft_id rival);
 
 /* Delays our own candidacy if there is a hint, because we have granted a pre-vote. Otherwise two candidates would split
  * the votes. */

@@ -98,7 +98,7 @@ void vote_answer_pre_vote(struct server *server)
     if (response.vote_granted)
         timer_yield(server);
     else if (response.refusal == REFUSAL_LOG_BEHIND)
-        timer_rival_is_behind(server);
+        timer_rival_is_behind(server, server->message->server_id);
 }
 
 enum refusal vote_disruption(const struct server *server, int64_t *detail)

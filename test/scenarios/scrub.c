@@ -1,4 +1,5 @@
 /* Scenarios about damage that only the scrub finds, because nobody else reads those bytes. */
+#include "raft/standby.h"
 #include "scenarios/hands.h"
 
 #include "sim/faults/rot.h"
@@ -13,6 +14,7 @@ static struct sim *open_with_entries(void)
     struct sim *sim = hands_open_with(1, 3, scrub_often);
     for (int i = 0; i < 40; i++)
         hands_write(sim, sim_leader(sim), "add 1");
+    sim_run_us(sim, 2 * (int64_t)STANDBY_PATIENCE_US); /* until all disks have the entries */
     return sim;
 }
 
