@@ -226,6 +226,9 @@ void quitter_check(const struct quitter *quitter, bool users_change)
         for (const char *at = entry->payload; (at = memmem(at, (size_t)(end - at), MARK, strlen(MARK))) != NULL; at++) {
             char *rest;
             long number = strtol(at + strlen(MARK), &rest, 10);
+
+            if (rest + 1 >= end) /* large effects are logged in parts, and this part ends within the mark */
+                continue;
             const struct attempt *attempt = &quitter->attempts[number];
 
             if (!users_change && rest[0] == ':' && was_dropped(attempt, rest[1] - '0'))
