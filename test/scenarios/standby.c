@@ -70,15 +70,16 @@ static void leave_standby_behind(void)
 }
 
 /* The follower `standby` has the slower disk. */
-static void begin_with(uint64_t seed, uint32_t format_allowed)
+static void begin_with(uint64_t seed, void (*change)(struct node_settings *settings))
 {
     sim = sim_new(seed);
     sim_serve(sim, 30 * SECOND);
     for (raft_id id = 1; id <= 3; id++) {
         struct node_settings settings;
         sim_configure(&settings, id, 3);
-        settings.format_allowed = format_allowed;
         settings.segment_bytes = settings.log_cache_bytes = 4 * 1024 * 1024;
+        if (change != NULL)
+            change(&settings);
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
@@ -94,7 +95,7 @@ static void begin_with(uint64_t seed, uint32_t format_allowed)
 
 static void begin(void)
 {
-    begin_with(1, FORMAT_HIGHEST);
+    begin_with(1, NULL);
 }
 
 static void end(void)
@@ -116,10 +117,36 @@ Test(standby, gets_its_entries_in_batches_and_all_of_them_when_the_writes_pause,
     cr_assert_eq(progress_of(standby)->match_index, hands_last_index(sim, leader), "the standby stays behind");
 }
 
+static void hold_format(struct node_settings *settings)
+{
+    settings->format_allowed = FORMAT_LEVEL_11;
+}
+
 Test(standby, is_no_node_of_the_last_release)
 {
-    begin_with(1, FORMAT_LEVEL_11);
+    begin_with(1, hold_format);
     cr_assert_leq(longest_gap_us(10 * STANDBY_US), REPLICATION_REST_US);
+    end();
+}
+
+Test(standby, is_not_the_follower_with_the_higher_priority, .init = begin, .fini = end)
+{
+    struct server *server = sim_server(sim, leader);
+    placement_set_priority(&server->peers[server_find(server, active)].said.placement, 0);
+    cr_assert_leq(longest_gap_us(10 * STANDBY_US), REPLICATION_REST_US);
+}
+
+Test(standby, is_no_follower_of_five_voters)
+{
+    sim = served_cluster(1, 5);
+    leader = sim_leader(sim);
+    writer = caller_open(sim, leader);
+    sim_run_us(sim, 2 * STANDBY_CLIENTS_US);
+    for (int i = 0; i < 50; i++) {
+        write_once();
+        for (raft_id id = 1; id <= 5; id++)
+            cr_assert_not(is_standby(id));
+    }
     end();
 }
 
@@ -194,8 +221,43 @@ Test(standby, delays_neither_its_reads_nor_wait, .init = begin, .fini = end)
     leave_standby_behind();
     cr_assert_str_eq(ask_beside_writes(waiter, "SET other 1"), "OK");
     cr_assert_str_eq(ask_beside_writes(waiter, "WAIT 2 0"), "2");
+    sim_run_us(sim, 2 * STANDBY_CLIENTS_US);
+    cr_assert_leq(longest_gap_us(5 * STANDBY_US), REPLICATION_REST_US, "the next WAIT would meet a standby");
     caller_close(reader);
     caller_close(waiter);
+}
+
+static void shrink_cache(struct node_settings *settings)
+{
+    settings->log_cache_bytes = 1024;
+}
+
+Test(standby, commits_soon_although_the_cache_of_the_log_is_smaller_than_a_batch)
+{
+    for (int writes = 40; writes < 60; writes += 4) {
+        begin_with(1, shrink_cache);
+        while (written < writes)
+            write_once();
+        sim_pause(sim, active);
+        cr_assert_lt(write_once(), STANDBY_PATIENCE_US + 2 * PROMPT_US);
+        written = 0;
+        end();
+    }
+}
+
+static void keep_no_log(struct node_settings *settings)
+{
+    settings->segment_bytes = settings->snapshot_log_bytes = 32 * 1024;
+}
+
+Test(standby, needs_no_snapshot_although_the_leader_keeps_no_log)
+{
+    begin_with(1, keep_no_log);
+    while (written < 500) {
+        write_once();
+        cr_assert_gt(progress_of(standby)->next_index, raft_log_base_index(&sim_server(sim, leader)->raft_log));
+    }
+    end();
 }
 
 /* ---- Changing the leader ---- */
@@ -216,7 +278,7 @@ Test(standby, does_not_prolong_a_failover_if_its_timeout_ends_first)
 {
     for (uint64_t seed = 1, found = 0; found == 0; seed++) {
         cr_assert_lt(seed, 50);
-        begin_with(seed, FORMAT_HIGHEST);
+        begin_with(seed, NULL);
         leave_standby_behind();
         sim_pause(sim, leader);
         sim_run_us(sim, PROMPT_US);

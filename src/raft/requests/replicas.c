@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "raft/server.h"
+#include "raft/standby.h"
 
 /* How far the logs of the followers reach that count and answer. */
 struct matches {
@@ -41,6 +42,8 @@ void replicas_ask(struct server *server, raft_index index, const uint8_t *bytes,
                                               .index = index,
                                               .least = size == sizeof(uint64_t) ? bytes_get_u64(bytes) : 0,
                                               .until_us = server->now_us + REPLICAS_HOLD_US};
+    for (int i = 0; i < server->peer_count; i++)
+        standby_exempt(server, i, STANDBY_WAIT_US);
     if (answer(&question, &matches, server->now_us))
         return;
     if (replicas->count == replicas->room) {
