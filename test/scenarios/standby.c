@@ -172,7 +172,7 @@ Test(standby, is_no_node_whose_clients_wait_for_entries, .init = begin, .fini = 
 Test(standby, takes_the_place_of_a_follower_that_has_become_slower, .init = begin, .fini = end, IS_SLOW)
 {
     leave_standby_behind();
-    sim_disk_sync_us(sim, active, 3 * (int64_t)MS, 3 * (int64_t)MS);
+    sim_disk_sync_us(sim, active, 2 * (int64_t)MS, 2 * (int64_t)MS);
     longest_gap_us(2 * (int64_t)SECOND);
     cr_assert_lt(write_once(), PROMPT_US);
 }
