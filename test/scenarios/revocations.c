@@ -5,6 +5,7 @@
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
+#include "sim/cable.h"
 #include "sim/world.h"
 
 #define COUNT(list) (sizeof(list) / sizeof *(list))
@@ -244,7 +245,9 @@ static void forbid_one(struct caller *bob, enum form form, size_t kind, unsigned
     snprintf(name, sizeof name, "form %d, \"%s\" at positions %#x, timing %d", form, FORBIDDEN[kind].rules, positions,
              timing);
     administer((const char *[]){BOB, "MSET n 0 private hidden", NULL});
-    sim_run_us(sim, 10 * MS);
+    do /* a regular poll would tell the node of the change earlier than `timing` says */
+        sim_run_us(sim, 10 * MS);
+    while (clients_poll_users_within(sim_machine(sim, follower)->life->clients, 100 * (int64_t)MS));
     cr_assert_str_eq(caller_ask(bob, "GET private"), "\"hidden\"");
     const char *answer = ask_behind_change(bob, form, kind, positions, timing);
     bool is_refused = strstr(answer, form == TRANSACTION ? "NOPERM" : "ACL failure in script") != NULL;

@@ -61,6 +61,7 @@ void clients_print_holds(const struct sim *sim); /* of all nodes, after a failur
 
 /* Returns whether the sessions of a node hold back all requests, because their users may be old (redis/users/acl.h). */
 bool clients_await_users(const struct clients *clients);
+bool clients_poll_users_within(const struct clients *clients, int64_t us); /* the node is about to ask its leader */
 /* Returns the last entry that was committed before a query came, which the clients' thread now answers itself. */
 raft_index clients_committed_before(const struct clients *clients, const void *query);
 

@@ -124,6 +124,15 @@ bool clients_await_users(const struct clients *clients)
     return sessions->awaits_users;
 }
 
+bool clients_poll_users_within(const struct clients *clients, int64_t us)
+{
+    const struct sessions *sessions = clients->calls.context;
+    const struct errand *errand = &sessions->errands[ERRAND_USERS];
+    int64_t now_us = sim_server(the_sim, clients->life->machine->id)->now_us;
+
+    return errand->is_in_flight || (errand->is_wanted && errand->due_us < now_us + us);
+}
+
 raft_index clients_committed_before(const struct clients *clients, const void *query)
 {
     const struct sessions *sessions = clients->calls.context;
