@@ -357,6 +357,22 @@ def only_a_regular_file_in_dir_is_written():
     assert os.listdir("other") == ["a.rdb"] and Path("own.rdb").exists() and not DUMP.exists()
 
 
+def holds_deleted_snapshot(node):
+    return any(".snap (deleted)" in os.path.realpath(link) for link in Path(f"/proc/{node.pid}/fd").iterdir())
+
+
+# test: IS_SLOW
+def a_snapshot_that_a_job_has_mounted_after_save_stays_whole():
+    """Like a bind mount, a descriptor with O_PATH does not show that anybody still wants the file."""
+    node = start("--history-ms", "0")
+    assert client().set("large", os.urandom(3 * MIB)) and client().set("other", os.urandom(3 * MIB)) and client().save()
+    snapshot, = Path("mailraft-data/snapshot").glob("*.snap")
+    size, mount = snapshot.stat().st_size, os.open(snapshot, os.O_PATH)
+    assert client().incr("orders") and client().save()
+    wait_for("the snapshot's removal", lambda: os.fstat(mount).st_nlink == 0 and not holds_deleted_snapshot(node))
+    assert os.fstat(mount).st_size == size > 6 * MIB
+
+
 def pause_within_a_dump(node):
     assert client().incr("orders") and client().bgsave()
     while not TEMPORARY.exists() and info("bgsave_in_progress"):
