@@ -23,6 +23,7 @@
 #define FIXED_CIPHERS                                                                                                  \
     "the ciphers are not configurable: mailraft uses the TLS 1.3 ciphers, and the TLS 1.2 ciphers with forward "       \
     "secrecy and AEAD"
+#define ONE_CERTIFICATE "a node has only one certificate: that of tls-cert-file and tls-key-file"
 
 static const struct directive DIRECTIVES[] = {
     /* The addresses for clients, and their protection. */
@@ -53,13 +54,21 @@ static const struct directive DIRECTIVES[] = {
             "encrypted private keys are not supported. Remove the passphrase with openssl pkey"),
     REFUSED("tls-ciphers", TEXT, "", FIXED_CIPHERS),
     REFUSED("tls-ciphersuites", TEXT, "", FIXED_CIPHERS),
+    REFUSED("tls-groups", TEXT, "", "the groups for the key exchange are not configurable"),
+    REFUSED("tls-expected-peer-name", WORDS, "",
+            "a standalone node has no peers. The nodes of a cluster verify each other's certificates by themselves"),
+    REFUSED("tls-alt-cert-file", TEXT, "", ONE_CERTIFICATE),
+    REFUSED("tls-alt-key-file", TEXT, "", ONE_CERTIFICATE),
+    REFUSED("tls-alt-key-file-pass", SECRET, "", ONE_CERTIFICATE),
     REFUSED("unixsocketgroup", TEXT, "",
             "set that group on the socket's directory instead, together with the directory's setgid bit"),
     REFUSED("socket-mark-id", NUMBER, "0",
             "mailraft does not mark sockets, so firewall rules that rely on the mark would not match"),
     REFUSED("rdma-port", NUMBER, "0", "RDMA is not supported"),
+    WARNED("maxclients-reserved", TEXT, "0",
+           "no connections are reserved by address. In a JSON config, listen.operator adds a port for operators"),
     HARMLESS(SECRET, "tls-client-key-file-pass"),
-    HARMLESS(WORDS, "rdma-bind"),
+    HARMLESS(WORDS, "priority-subnets rdma-bind"),
     HARMLESS(TEXT, "bind-source-addr enable-module-command enable-protected-configs mptcp "
                    "max-new-connections-per-cycle max-new-tls-connections-per-cycle rdma-completion-vector "
                    "rdma-rx-size tcp-backlog tcp-keepalive tls-auto-reload-interval tls-client-cert-file "
@@ -82,7 +91,7 @@ static const struct directive DIRECTIVES[] = {
     WARNED("log-format", TEXT, "legacy", "the log format is not configurable"),
     WARNED("oom-score-adj", TEXT, "no", "set the OOM score in the service manager instead"),
     WARNED("locale-collate", TEXT, "", "strings are always compared byte by byte"),
-    HARMLESS(WORDS, "ignore-warnings latency-tracking-info-percentiles oom-score-adj-values"),
+    HARMLESS(WORDS, "ignore-warnings io-threads-client-types latency-tracking-info-percentiles oom-score-adj-values"),
     LONE("shutdown-on-sigint", WORDS, "default"),
     LONE("shutdown-on-sigterm", WORDS, "default"),
     HARMLESS(TEXT, "always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist "
@@ -93,6 +102,8 @@ static const struct directive DIRECTIVES[] = {
                    "jemalloc-bg-thread key-memory-histograms latency-tracking log-timestamp-format lookahead "
                    "prefetch-batch-max-size proc-title-template server-cpulist server_cpulist set-proc-title "
                    "shutdown-timeout slowlog-entry-max-argc slowlog-entry-max-string-len syslog-facility syslog-ident"),
+    HARMLESS(TEXT, "config-rewrite-source-aware hotkeys-sampling-percentage hotkeys-top-k hotkeys-window-seconds "
+                   "off-cpu-tracking priority-preemptive-poll-interval-us stream-stats"),
     HARMLESS(TEXT, "debug-context enable-debug-assert io-threads-always-active key-load-delay "
                    "lazyexpire-nested-arbitrary-keys loading-process-events-interval-bytes "
                    "min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply "
@@ -106,6 +117,10 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("appenddirname", TEXT, "appendonlydir"),
     TRANSLATED("appendonly", YES_NO, "no"),
     LONE("save", NUMBERS, "3600 1"),
+    REFUSED("preload-file", TEXT, "",
+            "a new node imports only its dump or its append-only files. Put that data in their place in dir, or copy "
+            "it into the running node with mailraft-move"),
+    HARMLESS(TEXT, "backup-sealed-ttl backupdirname forkless-infrastructure-enabled forkless-policy"),
     HARMLESS(TEXT, "aof-disable-auto-gc aof-load-corrupt-tail-max-size aof-load-truncated "
                    "aof-rewrite-incremental-fsync aof-timestamp-enabled aof-use-rdb-preamble appendfsync "
                    "auto-aof-rewrite-min-size auto-aof-rewrite-percentage no-appendfsync-on-rewrite rdb-del-sync-files "
@@ -134,6 +149,9 @@ static const struct directive DIRECTIVES[] = {
     LIMIT("set-max-listpack-value", "64", FIXED_SETS),
     LIMIT("zset-max-listpack-entries zset-max-ziplist-entries", "128", FIXED_ZSETS),
     LIMIT("zset-max-listpack-value zset-max-ziplist-value", "64", FIXED_ZSETS),
+    HARMLESS(TEXT, "bitmap-default-roaring hash-max-template-entries hash-min-template-entries "
+                   "hash-rdb-load-max-template-entries hash-rdb-load-min-template-entries "
+                   "hash-rdb-load-template-disassembly-threshold maxmemory-scripts"),
     HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "
                    "active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper "
                    "active-expire-effort activedefrag activerehashing array-slice-size array-sparse-kmax "
@@ -164,7 +182,7 @@ static const struct directive DIRECTIVES[] = {
                    "replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush replica-priority "
                    "replica-read-only replica-serve-stale-data slave-announce-ip slave-announce-port "
                    "slave-ignore-maxmemory slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data "
-                   "repl-rdb-channel"),
+                   "repl-rdb-channel repl-compression repl-compression-max-latency repl-throttling-enabled"),
     HARMLESS(TEXT, "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down cluster-allow-replica-migration "
                    "cluster-announce-bus-port cluster-announce-client-ipv4 cluster-announce-client-ipv6 "
                    "cluster-announce-client-port cluster-announce-client-tls-port cluster-announce-hostname "
@@ -177,7 +195,8 @@ static const struct directive DIRECTIVES[] = {
                    "cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len "
                    "cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled "
                    "cluster-message-gossip-perc cluster-ping-interval cluster-slot-migration-max-archived-tasks "
-                   "cluster-slot-migration-sync-buffer-drain-timeout slot-migration-max-failover-repl-bytes"),
+                   "cluster-slot-migration-sync-buffer-drain-timeout slot-migration-max-failover-repl-bytes "
+                   "cluster-bus-port-protected-mode cluster-replica-priority"),
 };
 
 /* names: may be NULL. */

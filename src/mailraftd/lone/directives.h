@@ -1,4 +1,4 @@
-/* directives.h - all directives of Redis 7.0 to 8.8 and of Valkey 9, and what a lone node does about each.
+/* directives.h - all directives of Redis 7.0 to 8.12 and of Valkey up to 9.2, and what a lone node does about each.
  *
  * A setting whose row has a name of Redis is a directive, too (config_keys.h). The table here has such a name only if
  * lone.c needs more than to copy its value. conf/manual/redis-server.md describes all of them for users.

@@ -1,6 +1,7 @@
 #include "mailraftd/lone/redis_conf.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -11,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/buffer.h"
+#include "base/bytes.h"
 #include "base/line.h"
 #include "base/memory.h"
 #include "config/config_keys.h"
@@ -128,7 +130,8 @@ static struct given_directive *given_new(const struct directive *directive, cons
 /* Returns whether the words of a directive include what was meant as a flag or a config, which may have a password. */
 static bool has_swallowed(const char *words)
 {
-    return strstr(words, " --") != NULL || strchr(words, '/') != NULL;
+    const char *slash = strrchr(words, '/');
+    return strstr(words, " --") != NULL || (slash != NULL && !isdigit((unsigned char)slash[1])); /* not 10.0.0.0/8 */
 }
 
 static bool check_form(const struct given_directive *given, const struct text *words, size_t count,
@@ -327,11 +330,40 @@ static const char *name_of(const struct conf_file *file)
     return strcmp(file->path, "-") == 0 ? "standard input" : file->path;
 }
 
+/* Control characters, spaces other than ASCII's, and characters without a width, as in text from a web page. */
+static bool is_invisible(int32_t character)
+{
+    static const int32_t RANGES[][2] = {{0x00, 0x08},     {0x0b, 0x1f},     {0x7f, 0xa0},
+                                        {0xad, 0xad},     {0x2000, 0x200f}, {0x2028, 0x202f},
+                                        {0x205f, 0x206f}, {0x3000, 0x3000}, {0xfeff, 0xfeff}};
+    for (size_t i = 0; i < sizeof RANGES / sizeof *RANGES; i++)
+        if (character >= RANGES[i][0] && character <= RANGES[i][1])
+            return true;
+    return false;
+}
+
+/* Writes a remark on a line's first invisible character, or nothing. The line itself may contain a password. */
+static void remark_on_invisible(const char *line, const char *end, char *remark, size_t size)
+{
+    remark[0] = '\0';
+    for (size_t column = 1, length; line < end && remark[0] == '\0'; line += length, column++) {
+        const uint8_t *at = (const uint8_t *)line;
+        int32_t character = *at > 0x7f ? bytes_get_utf8(at, (size_t)(end - line), &length) : -1;
+        if (character < 0) { /* ASCII or Latin-1 */
+            character = *at;
+            length = 1;
+        }
+        if (is_invisible(character))
+            snprintf(remark, size, " (invisible character U+%04X in column %zu)", (unsigned)character, column);
+    }
+}
+
 static bool read_next_line(struct redis_conf *conf, struct conf_file *file, struct mailraft_error *err)
 {
-    char where[sizeof conf->first->place - REDIS_CONF_NAME_MAX];
-    snprintf(where, sizeof where, "%.200s:%d: ", name_of(file), ++file->line_number);
+    char where[sizeof conf->first->place - REDIS_CONF_NAME_MAX], remark[64];
     const char *line = skip_mark(file->rest); /* files that were joined have one in the middle */
+    remark_on_invisible(line, line + strcspn(line, "\r\n"), remark, sizeof remark);
+    snprintf(where, sizeof where, "%.200s:%d%s: ", name_of(file), ++file->line_number, remark);
     line += strspn(line, " \t");
     size_t length = strcspn(line, "\r\n");
     file->rest = line + length;

@@ -17,7 +17,7 @@
 struct given_directive {
     struct given_directive *next;
     const struct directive *directive;
-    char place[300]; /* such as "redis.conf:12: port", or "--port" */
+    char place[360]; /* such as "redis.conf:12: port", or "--port" */
     char value[];    /* several words have spaces between them */
 };
 
