@@ -185,10 +185,8 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
         error_prefix(err, "%s was not imported, because the Redis server that uses it may still be running",
                      config->source);
     started = started && (takeover == NULL || takeover_run(takeover, log, err)) && dumper_start(dumper, node, log, err);
-    if (started) {
-        redis_dir_protect(&config->take_over, config->node.data_dir);
+    if (started)
         redis_dir_warn_of_outdated(&outdated);
-    }
     bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
     *stuck = !dumper_stop(dumper) || node_is_stuck(node);
     http_stop(http);
@@ -383,6 +381,7 @@ static int serve(struct config *config)
     struct takeover *takeover;
     if (!takeover_new(&takeover, config, serve, &err))
         return die_of(&err);
+    ephemeral_keep(config);
     complete_config(config);
     config_disable_commands(config);
     pile_set_busy_poll(config->busy_poll_us);

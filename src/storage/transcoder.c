@@ -1,5 +1,8 @@
 #include "storage/transcoder.h"
 
+#include <assert.h>
+
+#include "base/bytes.h"
 #include "base/memory.h"
 
 struct transcoder {
@@ -12,6 +15,7 @@ struct transcoder {
     struct mailraft_buffer converted; /* from the last portion ... */
     size_t taken;                     /* ... and how much of it has left */
     uint64_t read_bytes;              /* of all portions so far */
+    uint64_t given_bytes;             /* of all parts so far */
 
     /* The reader goes back to these when the converter has looked ahead. The offset is 0 at other times. */
     uint64_t resume_offset, resume_checksum;
@@ -73,6 +77,17 @@ static bool convert(struct transcoder *transcoder, struct mailraft_error *err)
                                           &transcoder->converted, err);
 }
 
+uint64_t transcoder_size(const struct transcoder *transcoder)
+{
+    return transcoder->given_bytes;
+}
+
+uint64_t transcoder_tail(const struct transcoder *transcoder)
+{
+    assert(transcoder->converted.size >= sizeof(uint64_t));
+    return bytes_get_u64(transcoder->converted.bytes + transcoder->converted.size - sizeof(uint64_t));
+}
+
 size_t transcoder_held_bytes(const struct transcoder *transcoder)
 {
     size_t waiting = transcoder->portion != NULL ? transcoder->portion_size : 0;
@@ -91,6 +106,7 @@ bool transcoder_read(struct transcoder *transcoder, struct mailraft_buffer *part
         if (size > 0)
             mailraft_buffer_put(part, transcoder->converted.bytes + transcoder->taken, size);
         transcoder->taken += size;
+        transcoder->given_bytes += size;
         *is_last = transcoder->is_last && transcoder->portion == NULL && size == left;
         bool needs_check = transcoder->portion_size > SNAPSHOT_PART_BYTES && transcoder->converter->held_bytes != NULL;
         if (*is_last || size < left ||

@@ -19,6 +19,10 @@ void transcoder_close(struct transcoder *transcoder); /* NULL is fine */
 bool transcoder_read(struct transcoder *transcoder, struct mailraft_buffer *part, bool *is_last,
                      struct mailraft_error *err);
 
+/* These describe the output after its last part. The converter's last call must have given at least 8 bytes. */
+uint64_t transcoder_size(const struct transcoder *transcoder);
+uint64_t transcoder_tail(const struct transcoder *transcoder); /* the last 8 bytes, little-endian */
+
 /* Returns how many bytes are read, but not converted. A call of transcoder_read() ends before it converts a portion of
  * more than SNAPSHOT_PART_BYTES, so that the caller can check its memory. The converter must have `held_bytes`. */
 size_t transcoder_held_bytes(const struct transcoder *transcoder);

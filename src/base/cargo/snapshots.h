@@ -68,6 +68,9 @@ struct fetch {
     const struct snapshot_converter *converter; /* NULL: none. With one, any offset but 0 means the next part */
     uint64_t client;                            /* the id of the session that asks; never 0 */
 
+    /* The keeper calls this before it sends the last part of a converted file. tail: the last 8 bytes. May be NULL. */
+    void (*on_end)(const char *data_dir, uint64_t size, uint64_t tail);
+
     /* The answer. */
     bool is_last;                   /* with a converter, only this ends the transfer */
     struct mailraft_buffer bytes;   /* empty: the file ends at the offset, and so does the transfer */

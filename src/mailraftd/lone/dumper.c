@@ -28,11 +28,14 @@ struct dumper {
 
     /* Only its own thread uses the rest. */
     struct dump_file file;
-    struct status status; /* the node's newest */
-    int64_t renewed_us;   /* the hour counts from this time of the wall clock */
-    bool has_written;     /* since the start */
-    bool has_last_dump;   /* the dump was current when the drain had ended. Keys may still expire afterwards */
-    bool has_signalled;   /* the node to stop. A second signal would cut its drain short */
+    char copy[DISK_PATH_MAX]; /* its path among the append-only files */
+    bool was_put_back;        /* the dump had changed before the start, but is the node's own. It may need a warning */
+    bool had_dump;            /* at the last look */
+    struct status status;     /* the node's newest */
+    int64_t renewed_us;       /* the hour counts from this time of the wall clock */
+    bool has_written;         /* since the start */
+    bool has_last_dump;       /* the dump was current when the drain had ended. Keys may still expire afterwards */
+    bool has_signalled;       /* the node to stop. A second signal would cut its drain short */
 };
 
 /* ---- The node ---- */
@@ -135,22 +138,44 @@ static bool convert_snapshot(struct dumper *dumper, struct mailraft_error *err)
     return good;
 }
 
-static bool write_dump(struct dumper *dumper, struct mailraft_error *err)
+/* copy: its path, or NULL for the dump itself. */
+static bool write_file(struct dumper *dumper, const char *copy, struct mailraft_error *err)
 {
     char shown[LINE_MAX_BYTES / 2];
     struct dump_file *file = &dumper->file;
     raft_index index = dumper->status.snapshot.index;
     int64_t began_us = clock_now_us();
+    dump_file_choose(file, copy);
     bool good =
         dump_file_begin(file, err) && convert_snapshot(dumper, err) && dump_file_publish(file, index, dumper->log, err);
     dump_file_end(file);
-    if (!good)
+    if (good)
+        log_info(dumper->log, "Wrote the dump path=\"%s\" index=%" PRIu64 " took_ms=%" PRId64,
+                 line_escape(copy != NULL ? copy : file->path, shown, sizeof shown), index,
+                 (clock_now_us() - began_us) / 1000);
+    return good;
+}
+
+static bool uses_append_files(const struct dumper *dumper)
+{
+    return redis_dir_uses_append_files(&dumper->config->take_over, dumper->file.data_dir);
+}
+
+static bool write_copy(struct dumper *dumper, struct mailraft_error *err)
+{
+    return redis_dir_prepare_copy(&dumper->config->take_over, dumper->file.data_dir, err) &&
+           write_file(dumper, dumper->copy, err);
+}
+
+/* Also renews an existing copy, which would otherwise keep deleted records. */
+static bool write_dump(struct dumper *dumper, struct mailraft_error *err)
+{
+    raft_index index = dumper->status.snapshot.index;
+    if (!write_file(dumper, NULL, err))
         return false;
-    dumper->has_written = true;
+    dumper->has_written = dumper->had_dump = true;
     dumper->state.index = index;
-    log_info(dumper->log, "Wrote the dump path=\"%s\" index=%" PRIu64 " took_ms=%" PRId64,
-             line_escape(file->path, shown, sizeof shown), index, (clock_now_us() - began_us) / 1000);
-    return true;
+    return !redis_dir_has_copy(&dumper->config->take_over) || !uses_append_files(dumper) || write_copy(dumper, err);
 }
 
 /* ---- When ---- */
@@ -163,12 +188,12 @@ static bool has_dump(const struct dumper *dumper)
 static void note_failure(struct dumper *dumper, const struct mailraft_error *err)
 {
     log_warn(dumper->log, "Couldn't write the dump: %s", err->message);
-    dumper->state.has_failed = has_dump(dumper);
+    dumper->state.has_failed = true;
 }
 
 static bool is_current(const struct dumper *dumper)
 {
-    raft_index index = dump_file_index(&dumper->file);
+    raft_index index = dump_record_index(dumper->file.path, dumper->file.data_dir);
     return index != 0 && index >= store_figures(dumper->state.store)->changed_index;
 }
 
@@ -179,7 +204,7 @@ static void save(struct dumper *dumper)
     struct mailraft_error err;
     uint64_t requests = state->requests;
     enum stop_wish stop = state->stop;
-    bool is_wanted = !dumper->config->is_ephemeral && (state->renews || has_dump(dumper));
+    bool is_wanted = !dumper->config->is_ephemeral;
     bool is_closing = state->is_closing;
     if (is_closing && (!is_wanted || is_current(dumper))) {
         dumper->has_last_dump = is_wanted;
@@ -215,16 +240,61 @@ static bool is_renewal_due(struct dumper *dumper)
     return !dumper->has_written || dumper->status.commit_index > dumper->state.index;
 }
 
+/* Follows a BGREWRITEAOF. Its rewrite of the log ends with a snapshot, so the copy waits for that. */
+static void copy_after_rewrite(struct dumper *dumper)
+{
+    struct mailraft_error err;
+    const struct rewrite_status *rewrite = &dumper->status.rewrite;
+    bool is_wanted = uses_append_files(dumper);
+    if (is_wanted &&
+        (!fetch_status(dumper, &err) || rewrite->ended == dumper->state.rewrites_before || rewrite->is_asked)) {
+        take_letter(dumper, POLL_US);
+        return;
+    }
+    dumper->state.has_copy_failed =
+        is_wanted && !(rewrite->failed ? error_raise(&err, &SERVER_ERROR, "the rewrite of the log has failed")
+                                       : write_copy(dumper, &err));
+    if (dumper->state.has_copy_failed)
+        log_warn(dumper->log, "Couldn't write the dump: %s", err.message);
+    dumper->state.wants_copy = false;
+}
+
+/* Redis would have loaded that dump. The node cannot refuse it, because a copied directory looks the same. */
+static void warn_if_put_back(struct dumper *dumper)
+{
+    char shown[LINE_MAX_BYTES / 2];
+    if (!dumper->was_put_back || dumper->config->service.sessions.stats->is_loading)
+        return;
+    dumper->was_put_back = false;
+    if (!is_current(dumper))
+        log_warn(dumper->log, "Ignored a dump that may be older than the node's data path=\"%s\"",
+                 line_escape(dumper->file.path, shown, sizeof shown));
+}
+
 static void watch(struct dumper *dumper)
 {
     struct mailraft_error err;
+    bool had_dump = dumper->had_dump;
+    warn_if_put_back(dumper);
+    dump_record_adopt(dumper->file.path, dumper->file.data_dir);
     dump_file_note_rights(&dumper->file);
-    if (!has_dump(dumper))
-        dumper->state.has_failed = false;
+    dumper->had_dump = has_dump(dumper);
+    if (!dumper->had_dump)
+        dumper->state.has_failed &= !had_dump; /* the user has moved the dump away, to run without one */
     else if (dump_file_check(&dumper->file, &err))
         dumper->state.requests += is_renewal_due(dumper);
     else if (!dumper->state.has_failed)
         note_failure(dumper, &err);
+}
+
+static void remove_unfinished_files(struct dumper *dumper)
+{
+    dump_file_choose(&dumper->file, NULL);
+    dump_file_end(&dumper->file);
+    if (!uses_append_files(dumper))
+        return;
+    dump_file_choose(&dumper->file, dumper->copy);
+    dump_file_end(&dumper->file);
 }
 
 /* The first status shows that this process has locked the data folder. No file is changed before that. */
@@ -234,17 +304,21 @@ static void dumper_main(void *context)
     struct mailraft_error ignored;
     bool has_lock = fetch_status(dumper, &ignored);
     if (has_lock)
-        dump_file_end(&dumper->file);
+        remove_unfinished_files(dumper);
     dumper->state.index = dumper->status.snapshot.index;
     while (!dumper->is_stopped) {
         watch(dumper);
         if (dump_is_busy(&dumper->state))
             save(dumper);
+        else if (dumper->state.wants_copy)
+            copy_after_rewrite(dumper);
         else
-            take_letter(dumper, WATCH_US);
+            take_letter(dumper, dumper->was_put_back ? POLL_US : WATCH_US);
     }
-    if (has_lock)
+    if (has_lock) {
+        dump_record_close(dumper->file.path, dumper->file.data_dir);
         dump_file_note_rights(&dumper->file);
+    }
     if (has_lock && has_dump(dumper) && !dumper->has_last_dump && !is_current(dumper))
         log_warn(dumper->log, "The dump may lack the latest writes. It is %" PRId64 " seconds old",
                  MAX(clock_wall_us() - dump_file_modified_us(dumper->file.path), 0) / 1000000);
@@ -252,6 +326,12 @@ static void dumper_main(void *context)
 }
 
 /* ---- Called by the main thread ---- */
+
+static void protect_files(void *context)
+{
+    const struct config *config = context;
+    redis_dir_protect(&config->take_over, config->node.data_dir);
+}
 
 struct dumper *dumper_new(struct config *config)
 {
@@ -261,9 +341,12 @@ struct dumper *dumper_new(struct config *config)
     struct dumper *dumper = memory_new(sizeof *dumper);
     dumper->config = config;
     dump_file_init(&dumper->file, dir->path, dir->dump, config->node.data_dir);
+    redis_dir_copy(dir, dumper->copy);
+    dumper->was_put_back = !dir->is_append_only && dump_record_was_put_back(dumper->file.path, config->node.data_dir);
     dumper->state = (struct dump_state){.dir = dir->path,
                                         .name = dir->dump,
                                         .pile = pile_new(),
+                                        .note_sent = dump_record_note_sent,
                                         .renews = config->renews_dump,
                                         .append_only = "yes",
                                         .append_fsync = "always",
@@ -276,6 +359,8 @@ struct dumper *dumper_new(struct config *config)
     else
         dumper->renewed_us = dumper->state.saved_us;
     config->service.sessions.dump = &dumper->state;
+    config->node.on_open = protect_files;
+    config->node.on_open_context = config;
     return dumper;
 }
 

@@ -1,6 +1,7 @@
 #include "mailraftd/lone/ephemeral.h"
 
 #include <errno.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -81,6 +82,16 @@ bool ephemeral_create(struct config *config, struct mailraft_error *err)
     set_data_dir(config);
     line_print(stderr, "mailraftd: this node is ephemeral: it starts empty, and nothing will be kept after it exits");
     return true;
+}
+
+void ephemeral_keep(const struct config *config)
+{
+    char path[DISK_PATH_MAX], marker[DISK_PATH_MAX];
+    if (config->is_ephemeral || realpath(config->node.data_dir, path) == NULL)
+        return;
+    const char *dir = dirname(path);
+    if (strncmp(strrchr(dir, '/') + 1, PREFIX, strlen(PREFIX)) == 0 && strlen(dir) < CONFIG_PATH_MAX)
+        unlink(marker_of(dir, marker));
 }
 
 void ephemeral_remove(const struct config *config)

@@ -15,6 +15,9 @@ bool ephemeral_plan(struct config *config, struct mailraft_error *err);
 /* Removes the directories of this user's killed nodes, creates this node's, and says that nothing will be kept. */
 bool ephemeral_create(struct config *config, struct mailraft_error *err);
 
+/* Keeps ephemeral nodes from ever removing a leftover directory whose data this ordinary node is about to use. */
+void ephemeral_keep(const struct config *config);
+
 void ephemeral_remove(const struct config *config); /* does nothing for a node that keeps its data */
 
 #endif

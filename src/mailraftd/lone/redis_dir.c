@@ -14,10 +14,11 @@
 #include "base/line.h"
 #include "mailraftd/lone/blocker.h"
 #include "mailraftd/lone/directives.h"
-#include "mailraftd/lone/dump_file.h"
+#include "mailraftd/lone/dump_record.h"
 
 #define MANIFEST  ".manifest"
 #define OWNER     ".owner"
+#define BLOCKED   "yes\nblocked\n"    /* ends such a file once the node has placed its blockers */
 #define OWNER_MAX (4 * DISK_PATH_MAX) /* bytes of such a file */
 
 #define PREDECESSOR_MS 1000 /* how long a lone node waits for a folder that is in use */
@@ -174,7 +175,7 @@ bool redis_dir_is_newer(const char *source, const char *data_dir)
 {
     char identity[DISK_PATH_MAX];
     return is_later(redis_dir_changed(source), changed_of(path_in(identity, data_dir, "identity"))) &&
-           !dump_file_is_own(source, data_dir);
+           !dump_record_is_own(source, data_dir);
 }
 
 /* ---- Owners ---- */
@@ -203,12 +204,15 @@ static char *read_owner(const char *data_dir, char text[OWNER_MAX])
 }
 
 /* Keeps the file locked until the process ends. */
-static bool write_owner(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
+static bool write_owner(const struct redis_dir *dir, const char *data_dir, bool has_blocked, struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX], temporary[DISK_PATH_MAX], text[OWNER_MAX];
-    snprintf(text, sizeof text, "%s\n%s/%s\n%s\n", dir->dump, dir->append_folder, dir->append_file,
-             dir->is_append_only ? "yes" : "no");
+    snprintf(text, sizeof text, "%s\n%s/%s\n%s", dir->dump, dir->append_folder, dir->append_file,
+             has_blocked           ? BLOCKED
+             : dir->is_append_only ? "yes\n"
+                                   : "no\n");
     static struct disk_file *file;
+    disk_close(file);
     file = disk_open(path_in(temporary, "", "%s" OWNER ".tmp", data_dir), DISK_REPLACE, err);
     bool good = file != NULL && disk_write(file, 0, text, strlen(text), err) && disk_sync(file, err);
     struct mailraft_error ignored;
@@ -217,6 +221,7 @@ static bool write_owner(const struct redis_dir *dir, const char *data_dir, struc
         return true;
     }
     disk_close(file);
+    file = NULL;
     disk_unlink(temporary, &ignored);
     return false;
 }
@@ -254,16 +259,28 @@ static bool is_owner_of_our_append_files(const void *dir, const char *name, char
     return read_other_owner(dir, name, path, text) && names_our_append_files(text, dir, "yes\n");
 }
 
+/* The owner files of 1.4 say only whether appendonly was set at the first start. */
+static bool may_own_our_blockers(const void *dir, const char *name, char *path)
+{
+    char text[OWNER_MAX];
+    return read_other_owner(dir, name, path, text) && names_our_append_files(text, dir, "");
+}
+
+static bool are_append_files_taken(const struct redis_dir *dir)
+{
+    return find_in(dir->path, is_owner_of_our_append_files, dir, (char[DISK_PATH_MAX]){""});
+}
+
 /* ---- The files of a Redis ---- */
 
-bool redis_dir_is_dump(const struct redis_dir *dir, const char *path)
+static bool is_our_dump(const struct redis_dir *dir, const char *path)
 {
     return strcmp(path, path_in((char[DISK_PATH_MAX]){""}, dir->path, "%s", dir->dump)) == 0;
 }
 
 static bool is_other_dump(const void *dir, const char *name, char *path)
 {
-    return ends_with(name, ".rdb") && !redis_dir_is_dump(dir, path);
+    return ends_with(name, ".rdb") && !is_our_dump(dir, path);
 }
 
 static bool is_dump_by_content(const void *nothing, const char *name, char *path)
@@ -279,15 +296,32 @@ static bool is_dump_by_content(const void *nothing, const char *name, char *path
     return is_read && (begins_with(head, "REDIS00") || begins_with(head, "VALKEY0"));
 }
 
-static bool has_beginning(const void *beginning, const char *name, char *path)
+static bool is_part(const void *append_file, const char *name, char *path)
 {
-    return begins_with(name, beginning) && !blocker_is_at(path);
+    return blocker_is_part(name, append_file) && !blocker_is_at(path);
 }
 
 static char *manifest_of(const struct redis_dir *dir, char path[DISK_PATH_MAX])
 {
     char folder[DISK_PATH_MAX];
     return path_in(path, path_in(folder, dir->path, "%s", dir->append_folder), "%s" MANIFEST, dir->append_file);
+}
+
+char *redis_dir_copy(const struct redis_dir *dir, char path[DISK_PATH_MAX])
+{
+    char folder[DISK_PATH_MAX];
+    return path_in(path, path_in(folder, dir->path, "%s", dir->append_folder), "%s" BLOCKER_COPY, dir->append_file);
+}
+
+/* Writes the path of the copy, and returns whether it exists and is no other server's. */
+static bool find_copy(const struct redis_dir *dir, char path[DISK_PATH_MAX])
+{
+    return access(redis_dir_copy(dir, path), F_OK) == 0 && !are_append_files_taken(dir);
+}
+
+bool redis_dir_has_copy(const struct redis_dir *dir)
+{
+    return find_copy(dir, (char[DISK_PATH_MAX]){""});
 }
 
 static char *single_file_of(const struct redis_dir *dir, char path[DISK_PATH_MAX])
@@ -299,12 +333,10 @@ static char *single_file_of(const struct redis_dir *dir, char path[DISK_PATH_MAX
  * single file of an old version. Names the manifest even if it is lost, because its files must not be passed over. */
 static bool find_append_data(const struct redis_dir *dir, char path[DISK_PATH_MAX])
 {
-    char folder[DISK_PATH_MAX], beginning[DISK_PATH_MAX + 1], found[DISK_PATH_MAX];
+    char folder[DISK_PATH_MAX], found[DISK_PATH_MAX];
     path_in(folder, dir->path, "%s", dir->append_folder);
-    snprintf(beginning, sizeof beginning, "%s.", dir->append_file);
     if (!blocker_is_at(manifest_of(dir, path)) &&
-        (may_exist(path) || find_in(folder, has_beginning, beginning, found) ||
-         may_exist(path_in(found, folder, "%s", dir->append_file))))
+        (may_exist(path) || find_in(folder, is_part, dir->append_file, found)))
         return true;
     return may_exist(single_file_of(dir, path)) && !blocker_is_at(path);
 }
@@ -375,6 +407,54 @@ static void warn_if_newer(const char *source, const char *data_dir)
             source, data_dir);
 }
 
+static bool is_unused_owner_of_our_append_files(const void *dir, const char *name, char *path)
+{
+    return is_owner_of_our_append_files(dir, name, path) && redis_dir_has_node(path) && !is_in_use(path);
+}
+
+/* Refuses a node that would begin to use append-only files with which Redis would load the data of a stopped node. */
+static bool check_predecessor(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
+{
+    char old[DISK_PATH_MAX], owner[OWNER_MAX];
+    if (!dir->is_standalone || !dir->is_append_only ||
+        (redis_dir_has_node(data_dir) && !names_our_append_files(read_owner(data_dir, owner), dir, "no\n")) ||
+        !find_in(dir->path, is_unused_owner_of_our_append_files, dir, old))
+        return true;
+    if (redis_dir_has_node(data_dir))
+        return error_raise(err, &LOCKED_ERROR,
+                           "%s has the data of a server with another dbfilename, but the same append-only files. If "
+                           "that data is obsolete, move it and those files elsewhere. Otherwise set another "
+                           "--appendfilename",
+                           old);
+    bool is_first = ends_with(old, "/" REDIS_DIR_FOLDER);
+    return error_raise(err, &LOCKED_ERROR,
+                       "%s has the data of a server with another dbfilename. If this is the same server, write %s on "
+                       "the first line of %s" OWNER "%s%s. For a second server, set its own --appendfilename",
+                       old, dir->dump, basename(old),
+                       is_first ? "" : ", and rename that file and the directory to begin with ",
+                       is_first ? "" : basename((char *)data_dir));
+}
+
+/* Returns whether append-only data has appeared after any import: the node began without appendonly, or has placed its
+ * blockers since. Otherwise it may be the imported data, which the node was unable to block. */
+static bool is_past_import(const struct redis_dir *dir, const char *data_dir)
+{
+    char owner[OWNER_MAX], path[DISK_PATH_MAX];
+    return names_our_append_files(read_owner(data_dir, owner), dir, "no\n") ||
+           names_our_append_files(owner, dir, BLOCKED) || blocker_is_at(single_file_of(dir, path));
+}
+
+/* Returns the path of a file that Redis would load, and that somebody has put there for that purpose, or NULL. */
+static const char *find_restored(const struct redis_dir *dir, const char *data_dir, const char *append_data,
+                                 char path[DISK_PATH_MAX])
+{
+    if (!dir->is_append_only)
+        return dump_record_origin(path_in(path, dir->path, "%s", dir->dump), data_dir) == DUMP_FOREIGN ? path : NULL;
+    if (append_data != NULL)
+        return is_past_import(dir, data_dir) ? append_data : NULL;
+    return find_copy(dir, path) && dump_record_is_copy_foreign(path, data_dir) ? path : NULL;
+}
+
 /* append_data: NULL if there is none. */
 static bool check_beside_node(const struct redis_dir *dir, const char *data_dir, const char *append_data,
                               struct mailraft_error *err)
@@ -386,13 +466,15 @@ static bool check_beside_node(const struct redis_dir *dir, const char *data_dir,
                            "%s belongs to a different server, which does not use the append-only data %s. Give this "
                            "server its own --dbfilename. If it is in fact the same server, remove %s" OWNER,
                            data_dir, append_data, data_dir);
-    path_in(dump, dir->path, "%s", dir->dump);
-    if (dir->is_standalone && !dir->is_append_only && dump_file_was_replaced(dump, data_dir))
+    const char *restored = dir->is_standalone ? find_restored(dir, data_dir, append_data, dump) : NULL;
+    const char *kind = dir->is_append_only ? "append-only data" : "dump";
+    if (restored != NULL)
         return error_raise(err, &LOCKED_ERROR,
-                           "%s is not the dump that this node last imported or wrote. To load it, move the data "
-                           "directory %s elsewhere. To keep the node's data, move the dump elsewhere",
-                           dump, data_dir);
-    warn_if_newer(dump, data_dir);
+                           "%s is not the %s that this node last imported or wrote. To load it, move the data "
+                           "directory %s elsewhere. To keep the node's data, move the %s elsewhere",
+                           restored, kind, data_dir, kind);
+    if (dump_record_origin(path_in(dump, dir->path, "%s", dir->dump), data_dir) != DUMP_OWN)
+        warn_if_newer(dump, data_dir);
     if (append_data != NULL)
         warn_if_newer(append_data, data_dir);
     return true;
@@ -413,52 +495,76 @@ static bool is_being_written(const void *beginning, const char *name, char *path
     return begins_with(name, beginning) && blocker_finds_writer(path);
 }
 
+bool redis_dir_uses_append_files(const struct redis_dir *dir, const char *data_dir)
+{
+    char path[DISK_PATH_MAX], owner[OWNER_MAX];
+    if (!dir->is_standalone || dir->is_append_only)
+        return dir->is_standalone;
+    return blocker_is_at(manifest_of(dir, path)) && !are_append_files_taken(dir) &&
+           (find_copy(dir, path) || names_our_append_files(read_owner(data_dir, owner), dir, "yes\n"));
+}
+
 /* Returns whether the node may put blockers in the place of its append-only files. It may if there are none, or if it
  * has imported them, and no Redis has written them since or still has them open. */
 static bool may_block(const struct redis_dir *dir, const char *data_dir)
 {
     char path[DISK_PATH_MAX], other[DISK_PATH_MAX], owner[OWNER_MAX];
-    if (!dir->is_standalone || !dir->is_append_only || blocker_finds_writer(single_file_of(dir, path)) ||
+    if (!redis_dir_uses_append_files(dir, data_dir) || blocker_finds_writer(single_file_of(dir, path)) ||
         find_in(path_in(other, dir->path, "%s", dir->append_folder), is_being_written, dir->append_file, path))
         return false;
     return !find_append_data(dir, path) ||
-           (names_our_append_files(read_owner(data_dir, owner), dir, "yes\n") &&
-            !find_in(dir->path, is_owner_of_our_append_files, dir, other) &&
+           (names_our_append_files(read_owner(data_dir, owner), dir, "yes\n") && !are_append_files_taken(dir) &&
             (!redis_dir_has_node(data_dir) ||
              !is_later(latest_of(path, modified_of), modified_of(path_in(other, data_dir, "identity")))));
 }
 
+static bool block(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
+{
+    char manifest[DISK_PATH_MAX], single_file[DISK_PATH_MAX], owner[OWNER_MAX];
+    return blocker_place(manifest_of(dir, manifest), single_file_of(dir, single_file), err) &&
+           (names_our_append_files(read_owner(data_dir, owner), dir, BLOCKED) || write_owner(dir, data_dir, true, err));
+}
+
+bool redis_dir_prepare_copy(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
+{
+    if (are_append_files_taken(dir) || !may_block(dir, data_dir))
+        return error_raise(err, &STORAGE_ERROR,
+                           "another server uses the append-only files in %s. Move them elsewhere, or set another "
+                           "appendfilename",
+                           dir->append_folder);
+    return block(dir, data_dir, err);
+}
+
 void redis_dir_protect(const struct redis_dir *dir, const char *data_dir)
 {
-    char path[DISK_PATH_MAX];
+    char dump[DISK_PATH_MAX], copy[DISK_PATH_MAX];
     struct mailraft_error err;
-    if (dir->path[0] == '\0') /* the temporary node of an import has no such directory */
-        return;
-    if (may_block(dir, data_dir) &&
-        !(blocker_place(manifest_of(dir, path), &err) && blocker_place(single_file_of(dir, path), &err)))
+    if (may_block(dir, data_dir) && !block(dir, data_dir, &err))
         line_print(stderr,
                    "mailraftd: warning: a Redis that is started in %s would miss this node's data: %s. See \"Back to "
                    "Redis\" in redis-server.md in the manual",
                    dir->path, err.message);
-    if (dir->is_standalone && dump_file_note_loss(path_in(path, dir->path, "%s", dir->dump), data_dir))
+    dump_record_open(path_in(dump, dir->path, "%s", dir->dump), redis_dir_copy(dir, copy), data_dir);
+    if (dump_record_note_loss(dump, data_dir))
         line_print(stderr,
                    "mailraftd: warning: %s has disappeared, but the node still has its data. To start empty, stop the "
                    "node and delete %s",
-                   path, data_dir);
+                   dump, data_dir);
 }
 
 void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, bool writes_dump,
                              struct outdated_files *files)
 {
-    char *append_data = files->paths[0], *dump = files->paths[1], owner[DISK_PATH_MAX];
+    char *append_data = files->paths[0], *dump = files->paths[1];
     struct redis_dir guessed = {.is_append_only = false};
     if (dir->path[0] == '\0')
         dir = guess_dir(data_dir, &guessed) ? &guessed : NULL;
-    if (dir == NULL || !find_append_data(dir, append_data) ||
-        (may_block(dir, data_dir) && access(dir->path, W_OK) == 0 && !blocker_hides_original(append_data)) ||
-        find_in(dir->path, is_owner_of_our_append_files, dir, owner))
+    bool is_outdated =
+        dir != NULL && (find_append_data(dir, append_data) ? !may_block(dir, data_dir) || access(dir->path, W_OK) != 0
+                                                           : !writes_dump && find_copy(dir, append_data));
+    if (!is_outdated || are_append_files_taken(dir))
         append_data[0] = '\0';
-    bool is_recorded = dump_file_recorded_path(data_dir, dump) && dump_file_is_own(dump, data_dir);
+    bool is_recorded = dump_record_path(data_dir, dump) && dump_record_is_own(dump, data_dir);
     if (writes_dump || (!is_recorded && (dir == NULL || !may_exist(path_in(dump, dir->path, "%s", dir->dump)))))
         dump[0] = '\0';
 }
@@ -480,7 +586,7 @@ static bool check_append_data(const struct redis_dir *dir, const char *append_da
 {
     char dump[DISK_PATH_MAX];
     path_in(dump, dir->path, "%s", dir->dump);
-    return !dump_file_is_from_mailraft(dump) || !is_later(modified_of(dump), latest_of(append_data, modified_of)) ||
+    return !dump_is_from_mailraft(dump) || !is_later(modified_of(dump), latest_of(append_data, modified_of)) ||
            error_raise(err, &LOCKED_ERROR,
                        "%s is older than %s, which mailraft wrote. To import the dump, move the append-only files "
                        "elsewhere. To import the append-only files, move the dump elsewhere",
@@ -514,34 +620,37 @@ static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mail
                        path, strrchr(path, '/') + 1, dir->dump);
 }
 
-static bool is_unused_owner_of_our_append_files(const void *dir, const char *name, char *path)
+/* Refuses a new node if the blockers show that an earlier node has had data which no file here contains. */
+static bool check_blockers(const struct redis_dir *dir, struct mailraft_error *err)
 {
-    return is_owner_of_our_append_files(dir, name, path) && redis_dir_has_node(path) && !is_in_use(path);
+    char dump[DISK_PATH_MAX], path[DISK_PATH_MAX], other[DISK_PATH_MAX];
+    if (dump_is_from_mailraft(path_in(dump, dir->path, "%s", dir->dump)) || are_append_files_taken(dir))
+        return true;
+    if (blocker_hides_original(manifest_of(dir, path)) || blocker_hides_original(single_file_of(dir, path)))
+        return error_raise(
+            err, &LOCKED_ERROR,
+            "%s" BLOCKER_ORIGINAL " is from a Redis whose data was imported earlier. To import it again, "
+            "follow \"Return to the original files\" in redis-server.md in the manual. Otherwise move it "
+            "elsewhere",
+            path);
+    return may_exist(dump) || !(blocker_is_at(manifest_of(dir, path)) || blocker_is_at(single_file_of(dir, path))) ||
+           find_in(dir->path, may_own_our_blockers, dir, other) ||
+           error_raise(err, &LOCKED_ERROR,
+                       "%s only marks the directory of an earlier mailraft node, and there is no data to import. Put "
+                       "back that node's data directory or its %s. To start empty, move %s and %s elsewhere",
+                       path, dir->dump, dir->append_folder, dir->append_file);
 }
 
-/* Refuses a new data directory if Redis would go on with the data of an existing one, or with blocked files. */
-static bool check_predecessors(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
+/* Each dump renews the copy, so they differ after BGREWRITEAOF, or if one of them was restored. */
+static bool check_copy(const struct redis_dir *dir, const char *copy, struct mailraft_error *err)
 {
-    char old[DISK_PATH_MAX], path[DISK_PATH_MAX];
-    if (dir->is_standalone && dir->is_append_only &&
-        find_in(dir->path, is_unused_owner_of_our_append_files, dir, old)) {
-        bool is_first = ends_with(old, "/" REDIS_DIR_FOLDER);
-        return error_raise(err, &LOCKED_ERROR,
-                           "%s has the data of a server with another dbfilename. If this is the same server, write %s "
-                           "on the first line of %s" OWNER "%s%s. For a second server, set its own --appendfilename",
-                           old, dir->dump, basename(old),
-                           is_first ? "" : ", and rename that file and the directory to begin with ",
-                           is_first ? "" : basename((char *)data_dir));
-    }
-    bool has_originals = !find_append_data(dir, path) && (blocker_hides_original(manifest_of(dir, path)) ||
-                                                          blocker_hides_original(single_file_of(dir, path)));
-    return !has_originals || dump_file_is_from_mailraft(path_in(old, dir->path, "%s", dir->dump)) ||
-           find_in(dir->path, is_owner_of_our_append_files, dir, old) ||
+    char dump[DISK_PATH_MAX];
+    return !may_exist(path_in(dump, dir->path, "%s", dir->dump)) ||
+           fingerprints_match(fingerprint_of(dump), fingerprint_of(copy)) ||
            error_raise(err, &LOCKED_ERROR,
-                       "%s" BLOCKER_ORIGINAL " is from a Redis whose data was imported earlier. To import it again, "
-                       "follow \"Return to the original files\" in redis-server.md in the manual. Otherwise move it "
-                       "elsewhere",
-                       path);
+                       "%s differs from %s. To import the dump, move the append-only files elsewhere. To import the "
+                       "append-only files, move the dump elsewhere",
+                       copy, dump);
 }
 
 bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, char source[DISK_PATH_MAX],
@@ -553,13 +662,18 @@ bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, ch
     has_append_data &= !is_taken || dir->is_append_only;
     source[0] = '\0';
     if (redis_dir_has_node(data_dir))
-        return check_beside_node(dir, data_dir, has_append_data && !is_taken ? path : NULL, err);
+        return check_predecessor(dir, data_dir, err) &&
+               check_beside_node(dir, data_dir, has_append_data && !is_taken ? path : NULL, err);
     if (redis_dir_has_node(dir->path))
         return error_raise(err, &LOCKED_ERROR,
                            "%s is itself a node's data directory. Start that node with its JSON config or, if it is a "
                            "standalone node, with the parent directory as --dir",
                            dir->path);
-    if (!check_predecessors(dir, data_dir, err) || (has_append_data && !check_append_data(dir, path, err)))
+    if (!check_predecessor(dir, data_dir, err))
+        return false;
+    if (!has_append_data && find_copy(dir, path))
+        return check_copy(dir, strcpy(source, path), err);
+    if (has_append_data ? !check_append_data(dir, path, err) : !check_blockers(dir, err))
         return false;
     if (has_append_data && !dir->is_append_only)
         return error_raise(
@@ -618,7 +732,7 @@ static void adopt(const struct redis_dir *dir, const char *data_dir)
     struct mailraft_error ignored;
     if (is_in_use(data_dir))
         return;
-    write_owner(dir, data_dir, &ignored);
+    write_owner(dir, data_dir, false, &ignored);
     if (find_in(dir->path, is_other_dump, dir, path) ||
         (!has_usual_dump(dir) && !may_exist(path_in(path, dir->path, "%s", dir->dump))))
         line_print(
@@ -650,7 +764,7 @@ static bool claim(const struct redis_dir *dir, const char *data_dir, struct mail
             first, data_dir);
     if (has_node && !has_owner)
         adopt(dir, data_dir);
-    if (has_node || has_owner || write_owner(dir, data_dir, err) ||
+    if (has_node || has_owner || write_owner(dir, data_dir, false, err) ||
         may_exist(data_dir)) /* only the folder itself may be writable */
         return true;
     if (err->os_errno != ENOSPC && err->os_errno != EDQUOT && err->os_errno != EIO)

@@ -4,13 +4,14 @@
  * Sharing:   several servers may share a dir, and differ in dbfilename. The first one gets the folder mailraft-data.
  *            Each other one gets mailraft-data-NAME. So does a first one with an unusual dbfilename, if other dumps
  *            show that the dir is shared.
- * Owners:    the file FOLDER.owner says whose a folder is. It has three lines: the dbfilename, the path of the
- *            append-only files from `dir` on, and `yes` or `no` for appendonly. It lies beside the folder, so it is
- *            there before a takeover and after a restore. A folder without it belongs to the next node that opens it.
+ * Owners:    the file FOLDER.owner says whose a folder is. Its lines are the dbfilename, the path of the
+ *            append-only files from `dir` on, and `yes` or `no` for whether the node has ever used these. The line
+ *            `blocked` follows once it has placed blockers there. The file lies beside the folder, so it is there
+ *            before a takeover and after a restore. A folder without it belongs to the next node that opens it.
  *            Until the folder has data, the file is valid only while its node runs and keeps it locked. So a start
  *            that fails claims nothing.
- * Source:    the data that a Redis would load with the same directives. If appendonly is set and there are no
- *            append-only files, it is the dump.
+ * Source:    the data that a Redis would load with the same directives. If there are no append-only files of a
+ *            Redis, it is the copy that a node has put among them (blocker.h), or else the dump.
  * Strays:    files of a Redis with other names. They are refused if the user has named no file and the dir is not known
  *            to be shared, because the config of that Redis was probably forgotten. Otherwise they get a warning.
  * Errors:    LOCKED_ERROR, whose message says what to do, and those of base/disk.h. Warnings go to standard error. */
@@ -61,11 +62,19 @@ void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, 
                              struct outdated_files *files);
 void redis_dir_warn_of_outdated(const struct outdated_files *files);
 
-/* Keeps a Redis from starting with old append-only data (blocker.h), and warns if the dump has disappeared. Call it
- * once the node has its data and its addresses. Failures get only a warning. */
+/* Keeps a Redis from starting with old append-only data (blocker.h), opens the record of the dump, and warns if
+ * the dump has disappeared. A standalone node calls it once its data folder is locked. Failures get only a warning. */
 void redis_dir_protect(const struct redis_dir *dir, const char *data_dir);
 
-bool redis_dir_is_dump(const struct redis_dir *dir, const char *path);
+/* Returns whether a standalone node has `appendonly yes`, or still has its blockers from a time when it had. */
+bool redis_dir_uses_append_files(const struct redis_dir *dir, const char *data_dir);
+
+char *redis_dir_copy(const struct redis_dir *dir, char path[DISK_PATH_MAX]); /* writes and returns its path */
+
+bool redis_dir_has_copy(const struct redis_dir *dir); /* there is one, and it is no other server's */
+
+/* Places missing blockers. Fails if a restore of the append-only files would not find this node's copy. */
+bool redis_dir_prepare_copy(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err);
 
 /* Returns whether another program has changed a source since the data folder was made, or there is no such folder. */
 bool redis_dir_is_newer(const char *source, const char *data_dir);

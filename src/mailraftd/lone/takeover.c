@@ -18,7 +18,6 @@
 #include "base/clock.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/lone/daemon.h"
-#include "mailraftd/lone/dump_file.h"
 #include "mailraftd/lone/ports.h"
 #include "mailraftd/lone/work_dir.h"
 #include "mailraftd/lone/redis_dir.h"
@@ -195,9 +194,7 @@ static bool import(struct takeover *takeover, struct mailraft_error *err)
     if (redis_dir_has_node(data_dir)) /* another process has done it */
         return sync_parent(data_dir, err);
     struct timespec changed = redis_dir_changed(source);
-    bool is_dump = redis_dir_is_dump(&takeover->config->take_over, source);
     return make_way(data_dir, err) && work_dir_empty(takeover->folder, err) && fill(takeover, err) &&
-           (!is_dump || dump_file_record_import(source, takeover->folder, err)) &&
            check_unchanged(source, changed, err) && disk_rename(takeover->folder, data_dir, err) &&
            sync_parent(data_dir, err);
 }

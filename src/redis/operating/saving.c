@@ -1,5 +1,6 @@
 /* saving.c - BGSAVE, SAVE, LASTSAVE, BGREWRITEAOF, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in
  * snapshot/ of its data folder. At a lone node, BGSAVE and SAVE go through the dumper, which also writes the dump.
+ * After a BGREWRITEAOF, the dumper may put a copy of the data among the append-only files.
  *
  * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
  * else has to wait.
@@ -158,13 +159,19 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
 static void begin_rewrite(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (session->sessions->status.rewrite.is_asked) {
+    struct dump_state *dump = session->sessions->settings.dump;
+    if (session->sessions->status.rewrite.is_asked || dump_wants_copy(dump)) {
         reply_put_error(session_reply(session), "ERR Background append only file rewriting already in progress");
         return;
     }
     struct letter *letter = letter_new(LETTER_REWRITE_WANTED);
     letter->index = session->saving.index;
     letter_list_add(&session->sessions->letters, letter);
+    if (dump != NULL) {
+        dump->rewrites_before = session->sessions->status.rewrite.ended;
+        dump->wants_copy = true;
+        pile_put(dump->pile, LANE_INNER, letter_new(LETTER_REWRITE_WANTED));
+    }
     reply_put_simple(session_reply(session), "Background append only file rewriting started");
 }
 
@@ -409,6 +416,8 @@ static void begin_rdb(struct session *session)
     struct fetch *fetch = memory_new(sizeof *fetch);
     *fetch = (struct fetch){.asker = session->sessions->pile,
                             .converter = session->saving.wants_only_functions ? &FUNCTIONS_CONVERTER : &RDB_CONVERTER};
+    if (session->sessions->settings.dump != NULL && !session->saving.wants_only_functions)
+        fetch->on_end = session->sessions->settings.dump->note_sent;
     random_bytes(&fetch->transfer, sizeof fetch->transfer);
     ask_keeper(session, fetch);
 }

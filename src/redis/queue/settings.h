@@ -64,7 +64,12 @@ struct dump_state {
     const char *dir, *name;
     struct pile *pile; /* any letter wakes the dumper */
     const struct store *store;
-    _Atomic uint64_t requests; /* both threads add to it */
+    void (*note_sent)(const char *data_dir, uint64_t size, uint64_t checksum); /* a dump that SYNC has sent */
+    _Atomic uint64_t requests;                                                 /* both threads add to it */
+
+    /* BGREWRITEAOF sets the first two, and the dumper clears the second when it has finished its copy of the data. */
+    _Atomic uint64_t rewrites_before; /* how many rewrites of the log had ended */
+    atomic_bool wants_copy;
 
     /* SHUTDOWN SAVE sets this. The dumper stops the node, because the client may have left by then. */
     _Atomic enum stop_wish { STOP_NEVER, STOP_IF_SAVED, STOP_ANYWAY } stop;
@@ -82,16 +87,22 @@ struct dump_state {
     char append_only[sizeof "yes"], append_fsync[sizeof "everysec"];
 
     /* The dumper writes these, and `answers` after the others. */
-    _Atomic uint64_t answers; /* how many of the requests have ended */
-    _Atomic uint64_t parts;   /* grows while a dump advances */
-    _Atomic raft_index index; /* the last entry in the dump. After a start, that in the snapshot stands in for it */
-    _Atomic int64_t saved_us; /* when the dump was written, by the wall clock; 0: there is none */
-    atomic_bool has_failed;   /* there is a dump, and it could not be renewed */
+    _Atomic uint64_t answers;    /* how many of the requests have ended */
+    _Atomic uint64_t parts;      /* grows while a dump advances */
+    _Atomic raft_index index;    /* the last entry in the dump. After a start, that in the snapshot stands in for it */
+    _Atomic int64_t saved_us;    /* when the dump was written, by the wall clock; 0: there is none */
+    atomic_bool has_failed;      /* the last dump could not be written */
+    atomic_bool has_copy_failed; /* likewise for the copy of the last BGREWRITEAOF */
 };
 
 static inline bool dump_is_busy(const struct dump_state *dump)
 {
     return dump != NULL && dump->answers != dump->requests;
+}
+
+static inline bool dump_wants_copy(const struct dump_state *dump)
+{
+    return dump != NULL && dump->wants_copy;
 }
 
 struct sessions_settings {

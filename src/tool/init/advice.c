@@ -128,6 +128,7 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
     tool_say(tool, "Stop the node, then start it with its new config, as the same user:");
     tool_advise(advice->tool, "mailraftd %s/" SETUP_NODE "/" SETUP_CONFIG " &", advice->quoted, id);
     tool_say(tool, "A cluster does not update dump.rdb. Move that file away, and take backups with mailraft backup.");
+    tool_say(tool, "If appendonlydir contains a file that ends in .mailraft.rdb, delete that file.");
     advise_joins(advice, 1);
     tool_say(tool, "\nAfter the restart, node %d has a single client port: %u.", id,
              advice->setup->layout.sites[0].member.client.port);
