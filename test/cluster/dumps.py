@@ -207,9 +207,9 @@ def a_replaced_dump_stops_the_start_and_an_unchanged_one_does_not():
     assert_starts("5")
 
 
-def save_says_whether_a_missing_dump_is_made():
+def save_writes_a_dump_whatever_its_directive_says():
     start("--save", "60", "1", "--save", "")
-    assert client().set("orders", 1) and client().save() and not DUMP.exists() and info("last_save_time")
+    assert client().set("orders", 1) and client().save() and restored() == 1
     assert client().config_get("save") == {"save": ""} and client().config_set("save", "900 1")
     assert client().config_get("save") == {"save": "900 1"} and client().save() and restored() == 1
     assert DUMP.stat().st_mode & 0o777 == 0o600 and not kept()
@@ -250,8 +250,6 @@ def a_new_dump_has_the_readers_of_the_last_one_even_if_that_was_moved_away():
     Path("foreign").write_bytes(USERS)
     Path("foreign").chmod(0o666)
     os.rename("foreign", DUMP)
-    wait_for("the warning", lambda: "another program has changed" in said())
-    DUMP.rename("away")
     assert client().save() and readers() == (0o644, [])
     stop(node)
     DUMP.rename("away")
@@ -314,27 +312,35 @@ def a_dump_is_renewed_after_an_hour():
     stop(node)
     age(7200)
     node = start("--save", "")
-    DUMP.write_bytes(USERS)  # the warning shows that the node has looked at the dump
-    wait_for("the warning", lambda: "another program has changed" in said())
+    DUMP.chmod(0o644)  # the new rights show that the node has looked at the dump
+    wait_for("a look", lambda: Path("mailraft-data/dump.rights").read_bytes()[8:12] == struct.pack("<I", 0o100644))
     assert info("saves") == 0
 
 
 def no_dump_of_the_user_is_lost():
     node = start()
     assert client().set("orders", 1) and client().save()
-    shutil.copy2(DUMP, "backup")
     backup = DUMP.read_bytes()
-    assert client().incr("orders")
+    assert client().incr("orders") and client().save()
     Path("dump.rdb.kept-1").write_bytes(b"taken")
-    os.rename("backup", DUMP)
-    wait_for("the status", lambda: info("last_bgsave_status") == "err")
-    assert_save_fails("another program has changed")
+    DUMP.write_bytes(backup)
+    assert client().save() and kept() == [b"taken", backup] and restored() == 2
+    DUMP.write_bytes(USERS)
+    stop(node)
+    start()
+    assert kept() == [b"taken", backup, USERS] and restored() == 2 and "warn" not in said()
+
+
+def a_dump_that_fails_is_reported_until_one_succeeds():
+    node = start()
+    TEMPORARY.mkdir()
+    assert "the dump could not be written" in error_of(client(), "SAVE")
     assert "The node cannot update its RDB dump file" in findings() and tool("backup", "file.backup")
+    TEMPORARY.rmdir()
+    assert client().save() and info("last_bgsave_status") == "ok"
+    TEMPORARY.mkdir()
     client().shutdown(save=True, force=True)
     assert node.wait(WAIT_S) == 0
-    start()
-    assert "dump.rdb has changed since" in said() and DUMP.read_bytes() == backup
-    assert client().save() and kept() == [b"taken", backup] and restored() == 3
 
 
 # test: NEEDS("namespaces")
@@ -349,10 +355,13 @@ def only_a_regular_file_in_dir_is_written():
         assert_save_fails(words)
         stop(node)
     subprocess.run(["umount", "mounted.rdb"], check=True)
-    for name in "missing/a.rdb", "other/missing.rdb", "own.rdb":
+    for name in "missing/a.rdb", "other/missing.rdb":
         node = start("--dbfilename", name)
-        assert client().save() and info("last_bgsave_status") == "ok" and info("last_save_time")
+        assert_save_fails("not a regular")
         stop(node)
+    node = start("--dbfilename", "own.rdb")
+    assert client().save() and info("last_bgsave_status") == "ok" and info("last_save_time")
+    stop(node)
     assert Path("link.rdb").is_symlink() and Path("link.rdb").read_bytes() == USERS
     assert os.listdir("other") == ["a.rdb"] and Path("own.rdb").exists() and not DUMP.exists()
 

@@ -305,6 +305,9 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
         ("maxmemory 1x", "maxmemory: "), ("maxclients 0", "maxclients: "), ("loglevel loud", "loglevel"),
         ("notify-keyspace-events Q", "notify-keyspace-events: "), ("dir missing", 'dir "missing": No such file'),
         ("include missing.conf", 'include "missing.conf"'), ("tls-port 7000", 'tls-port "7000": needs tls-cert-file'),
+        ("preload-file rdb:/a.rdb", 'preload-file "rdb:/a.rdb": is not supported'), ("tls-groups X25519", "tls-groups"),
+        ("tls-expected-peer-name a b", "tls-expected-peer-name"), ("tls-alt-cert-file a.crt", "tls-alt-cert-file"),
+        ("tls-alt-key-file a.key", "tls-alt-key-file"), ("tls-alt-key-file-pass sesame", "tls-alt-key-file-pass: is"),
         ("include my.conf", 'include "my.conf": more than 200 files')):
         Path("my.conf").write_text("# first line\n" + line)
         refused(2, "my.conf:2: " + words, "my.conf")
@@ -319,6 +322,31 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
     refused(2, "input:1: user: is not supported", "-", text='user default on >sesame\naclfile ""')
     refused(2, "--save: expected only numbers", "--save 60 1 --requirepass sesame")
     refused(2, "--save: expected only numbers", "--save", "", "settings")
+
+
+def an_error_names_an_invisible_character_in_its_line() -> None:
+    for line, words in (("requirepass\u00a0sesame".encode(), "U+00A0 in column 12): unknown directive"),
+                        ("  \u200bport 7000".encode(), "U+200B in column 3): unknown directive"),
+                        ("loglevel notice\u2060".encode(), "U+2060 in column 16): loglevel"),
+                        ("dir é\u00a0".encode("latin-1"), "U+00A0 in column 6): dir")):
+        Path("my.conf").write_bytes(line)
+        refused(2, "my.conf:1 (invisible character " + words, "my.conf")
+    refused(2, "input:1: dir", "-", text="dir\t€uro")
+
+
+def the_directives_of_newer_servers_are_accepted() -> None:
+    lines = """backupdirname "backupdir"|backup-sealed-ttl 0|hash-min-template-entries 0|hash-max-template-entries 0
+        hash-rdb-load-min-template-entries 0|hash-rdb-load-max-template-entries 0|off-cpu-tracking yes
+        hash-rdb-load-template-disassembly-threshold 0|repl-compression no|repl-throttling-enabled no|stream-stats no
+        cluster-bus-port-protected-mode yes|bitmap-default-roaring no|config-rewrite-source-aware no|preload-file ""
+        io-threads-client-types all|repl-compression-max-latency 100|tls-groups ""|tls-expected-peer-name ""
+        forkless-infrastructure-enabled yes|forkless-policy require-fork|priority-subnets 10.0.0.0/8 ::1/128
+        priority-preemptive-poll-interval-us 2000|hotkeys-sampling-percentage 1|hotkeys-top-k 0|maxmemory-scripts 0
+        hotkeys-window-seconds 1|maxclients-reserved 0|cluster-replica-priority 0|tls-alt-cert-file ""
+        tls-alt-key-file ""|tls-alt-key-file-pass ''"""
+    result = run("--print-config", "-", text=lines.replace("|", "\n"))
+    assert result.returncode == 0 and not result.stderr, result
+    assert "maxclients-reserved is ignored" in run("--print-config", "--maxclients-reserved", "8").stderr
 
 
 def a_missing_or_broken_json_config_starts_no_lone_node() -> None:

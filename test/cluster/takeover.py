@@ -165,7 +165,8 @@ def append_only_data_is_taken_over_if_the_node_is_told_so() -> None:
     assert_redis_refuses(REDIS_7, "--appendonly", "yes")
     shutil.rmtree("appendonlydir")
     write_append_file("appendonly.aof", "Redis 6")
-    assert owner_with("--appendonly", "yes", "--save", "") == "the dump" and "aof has changed since" in said()
+    assert "appendonly.aof is not the append-only data" in run("--appendonly", "yes").stderr
+    assert owner_with("--save", "") == "the dump" and "aof has changed since" in said()
     shutil.rmtree("mailraft-data")
     Path("appendonlydir").mkdir()
     write_append_file("appendonlydir/appendonly.aof.1.incr.aof", "a part without its manifest")

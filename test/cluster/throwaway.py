@@ -70,6 +70,18 @@ def an_ephemeral_node_removes_only_the_files_of_killed_ones() -> None:
     assert set(tmp.iterdir()) == foreign and Path("other/file").exists()
 
 
+def a_leftover_directory_stays_once_an_ordinary_node_has_used_it() -> None:
+    tmp = use_own_tmpdir()
+    end(start(*EPHEMERAL))
+    leftover, = tmp.iterdir()
+    for count in 1, 2:
+        ordinary = start("--dir", str(leftover), "--port", str(port_of(7000)))
+        stop(start(*EPHEMERAL))
+        assert client(7000).incr("starts") == count
+        stop(ordinary)
+        stop(start(*EPHEMERAL))
+
+
 # test: NEEDS("namespaces")
 def an_ephemeral_node_in_the_background_leaves_no_log() -> None:
     tmp = use_own_tmpdir()

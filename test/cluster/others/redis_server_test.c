@@ -37,4 +37,5 @@ static void need_newer_servers(void)
 #include "stubs/cluster/lone.py"
 #include "stubs/cluster/takeover.py"
 #include "stubs/cluster/dumps.py"
+#include "stubs/cluster/backup_jobs.py"
 #include "stubs/cluster/throwaway.py"

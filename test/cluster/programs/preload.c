@@ -14,6 +14,7 @@
  *     bad_block    a read of one block fails with EIO, until that block is written. The file names the inode and the
  *                  block's offset
  *     hang_space   a question about free space never returns
+ *     nfs          each file is on NFS, which denies every lease
  *     hang_names   a name is resolved only when the file is gone
  *     old_names    every name has the address 127.0.0.2
  *     crash        the process crashes when it hashes a key that begins with "fatal", as with a bug in the store. The
@@ -24,10 +25,12 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <malloc.h>
 #include <netdb.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,6 +40,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -116,6 +120,27 @@ int statvfs(const char *restrict path, struct statvfs *restrict space)
         hang();
     *(void **)&real = dlsym(RTLD_NEXT, "statvfs");
     return real(path, space);
+}
+
+int fstatfs(int fd, struct statfs *system)
+{
+    int result = (int)syscall(SYS_fstatfs, fd, system);
+    if (result == 0 && hit("nfs"))
+        system->f_type = NFS_SUPER_MAGIC;
+    return result;
+}
+
+int fcntl(int fd, int command, ...)
+{
+    va_list rest;
+    va_start(rest, command);
+    void *argument = va_arg(rest, void *);
+    va_end(rest);
+    if (command == F_SETLEASE && hit("nfs")) {
+        errno = EAGAIN;
+        return -1;
+    }
+    return (int)syscall(SYS_fcntl, fd, command, argument);
 }
 
 /* Returns the offset of the bad block, if it lies in this part of this file. Otherwise returns -1. */
