@@ -78,9 +78,12 @@ def a_download_is_the_nodes_own_only_if_it_appears_while_that_process_runs():
         await_next_tick()
         DUMP.rename("own")
         os.rename("backup", DUMP)
+        subprocess.run(["chown", "-R", str(os.getuid()), "."], check=True)
         assert_refused("dump.rdb is not the dump that this node")
         os.rename("own", DUMP)
     start()
+    with DUMP.open("wb") as file:  # redis-cli cannot cut the end mark off
+        subprocess.run(["redis-cli", "-h", "127.0.0.1", "-p", str(port_of(6379)), "--rdb", "-"], stdout=file, check=True)
     assert client().save() and not kept()
 
 
@@ -108,6 +111,18 @@ def a_copied_directory_keeps_no_second_dump():
     assert not kept() and "warn" not in said()
 
 
+def a_directory_that_was_copied_during_a_dump_starts():
+    start(*APPEND_ONLY)
+    assert client().set("orders", 1) and rewrite() == "ok"
+    shutil.copytree(FOLDER, "copy/appendonlydir")
+    assert client().incr("orders") and client().save()
+    shutil.copytree(".", "copy", ignore=shutil.ignore_patterns("copy", "append*", "redis-server"), dirs_exist_ok=True)
+    for _ in range(2):
+        node = start(*APPEND_ONLY, "--dir", "copy", "--save", "", "--port", str(port_of(7000)))
+        assert client(7000).get("orders") == "2"
+        stop(node)
+
+
 def a_dump_in_place_of_none_is_refused_and_the_last_one_gets_a_warning():
     node = start()
     assert client().set("orders", 1) and client().save() and client().incr("orders")
@@ -116,6 +131,8 @@ def a_dump_in_place_of_none_is_refused_and_the_last_one_gets_a_warning():
     DUMP.write_bytes(DUMP.read_bytes())
     node = start("--save", "")
     wait_for("the warning", lambda: "Ignored a dump that may be older" in said())
+    before = DUMP.read_bytes()
+    assert client().save() and Path("dump.rdb.kept-1").read_bytes() == before
     stop(node)
     Path("other").mkdir()
     assert orders_with("--dir", "other") is None
@@ -139,6 +156,11 @@ def the_copy_is_a_file_of_its_own_that_each_dump_renews():
     assert client().incr("orders") and rewrite() == "ok" and sorted(os.listdir(FOLDER)) == sorted(os.listdir("archive"))
     stop(node)
 
+    await_next_tick()
+    COPY.write_bytes(COPY.read_bytes())
+    node = start(*APPEND_ONLY)
+    wait_for("the warning", lambda: "Ignored a dump that may be older" in said())
+    stop(node)
     FOLDER.rename("newer")
     shutil.copytree("archive", FOLDER)
     assert_refused("mailraft.rdb is not the append-only data", *APPEND_ONLY)
@@ -178,7 +200,7 @@ def a_rewrite_fails_if_a_restore_would_not_find_its_copy():
         assert client(7000).incr("orders", 5) == 5 and client(7000).save() and rewrite(7000) == status
         stop(other)
     assert COPY.read_bytes() == before and "another server uses the append-only files" in said()
-    shutil.rmtree("mailraft-data-queue")
+    assert client().incr("orders") and client().save() and COPY.read_bytes() == DUMP.read_bytes()
     (FOLDER / f"temp-{COPY.name}").mkdir()
     assert rewrite() == "err" and "could not be written" in error_of(client(), "SAVE")
     (FOLDER / f"temp-{COPY.name}").rmdir()

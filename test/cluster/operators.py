@@ -100,10 +100,12 @@ class Operator:
         self.saved = 0                            # the version that an archive of the append-only files must have
         self.least = None                         # the same for an archive that was just restored
         self.has_rewritten = False                # an archive of the append-only files must be usable
-        self.placed, self.sent = None, set()      # a dump that was put in place, and those that this process has sent
+        self.placed = None                        # a dump that was put in place
+        self.own, self.sent = set(), set()        # dumps that the node may take for its own, and those that it has sent
         self.users_files = set()                  # contents that mailraft must keep
         self.is_disturbed = False                 # something has happened since the last start that allows a refusal
         self.was_disturbed = False                # earlier. Then a change of appendonly may bring other files into play
+        self.is_copied = False                    # since the last start of mailraft, so the times of files say nothing
         self.started_with = None
 
     def is_mailraft(self):
@@ -221,8 +223,9 @@ class Operator:
         is_in_place = self.placed is not None and self.subject.files().get(self.dump(self.subject)) == self.placed
         if is_in_place and not self.is_append_only() and version_in(found) != version_of_dump(self.placed):
             assert self.is_mailraft()
-            wait_for("a warning that the dump is ignored", lambda: "Ignored a dump" in self.subject.log.read_text())
-        if not (is_in_place and self.is_append_only()):
+            if not (self.is_copied and self.placed in self.own):
+                wait_for("a warning", lambda: re.search("Ignored a dump|has changed since", self.subject.log.read_text()))
+        if not (is_in_place and self.is_append_only()) or self.placed in self.own:
             self.placed = None
 
     def start(self):
@@ -236,8 +239,10 @@ class Operator:
         if found != expected:
             self.reference.store(found)
         self.saved = min(self.saved, version_in(found))
-        self.data, self.least, self.sent, self.is_running = found, None, set(), True
+        self.data, self.least, self.is_running = found, None, True
+        self.own, self.sent = {self.subject.files().get(self.dump(self.subject))}, set()
         self.was_disturbed |= self.is_disturbed
+        self.is_copied &= not self.is_mailraft()
         self.is_disturbed, self.started_with = False, self.config["appendonly"]
 
     # ---- Steps while the server runs ----
@@ -259,6 +264,8 @@ class Operator:
         for site in self.sites:
             site.stop(how)
         self.is_running = False
+        if (dump := self.subject.files().get(self.dump(self.subject))) != self.placed:
+            self.own.add(dump)
 
     def kill(self):
         self.stop(signal.SIGKILL)
@@ -277,6 +284,7 @@ class Operator:
             self.saved = version_in(self.data)
         if self.is_mailraft():
             self.check_erasure()
+        self.own = self.sent | {self.dump(self.subject).read_bytes()}
 
     def save(self):
         assert all(site.user.save() for site in self.sites)
@@ -302,6 +310,7 @@ class Operator:
                            check=True, capture_output=True, timeout=WAIT_S)
             wait_for("the end", lambda site=site: not site.user.info("persistence")["rdb_bgsave_in_progress"])
         self.sent.add(self.dump(self.subject).read_bytes())
+        self.own |= self.sent
 
     # ---- Steps at any time ----
 
@@ -330,12 +339,12 @@ class Operator:
             return
         sources, flag = self.random.choice(dumps), self.copy_flag()
         contents, present = sources[0].read_bytes(), self.subject.files().get(self.dump(self.subject))
-        if self.is_running and (contents in self.sent or contents == present):
-            return  # the node takes such a file for the result of a backup job
+        if self.is_running and contents in self.own:
+            return  # the node cannot tell this from a backup job
         for site, source in zip(self.sites, sources, strict=True):
             subprocess.run(["cp", flag, source, self.dump(site)], check=True)
         self.users_files.discard(present)
-        if contents != present and contents not in self.sent:
+        if contents not in self.own:
             self.users_files.add(contents)
         self.placed, self.is_disturbed = contents, True
 
@@ -366,6 +375,7 @@ class Operator:
             subprocess.run(["cp", flag, "-T", site.dir, new], check=True)
             shutil.rmtree(site.dir)
             site.dir = new
+        self.is_copied = True
 
     def restore(self):
         if not self.archives:

@@ -2,6 +2,7 @@
 
 others/redis_server_test.c runs them."""
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -70,16 +71,21 @@ def an_ephemeral_node_removes_only_the_files_of_killed_ones() -> None:
     assert set(tmp.iterdir()) == foreign and Path("other/file").exists()
 
 
+# test: IS_SLOW
 def a_leftover_directory_stays_once_an_ordinary_node_has_used_it() -> None:
     tmp = use_own_tmpdir()
-    end(start(*EPHEMERAL))
-    leftover, = tmp.iterdir()
-    for count in 1, 2:
-        ordinary = start("--dir", str(leftover), "--port", str(port_of(7000)))
-        stop(start(*EPHEMERAL))
-        assert client(7000).incr("starts") == count
-        stop(ordinary)
-        stop(start(*EPHEMERAL))
+    for has_data in True, False:
+        end(start(*EPHEMERAL))
+        leftover, = tmp.iterdir()
+        if not has_data:
+            shutil.rmtree(leftover / "mailraft-data")
+        for count in 1, 2:
+            ordinary = start("--dir", str(leftover), "--port", str(port_of(7000)))
+            stop(start(*EPHEMERAL))
+            assert client(7000).incr("starts") == count
+            stop(ordinary)
+            stop(start(*EPHEMERAL))
+        shutil.rmtree(leftover)
 
 
 # test: NEEDS("namespaces")

@@ -82,7 +82,7 @@ void dump_file_choose(struct dump_file *file, const char *copy)
         join(file->temporary, file->data_dir, TEMPORARY);
         return;
     }
-    const char *name = strrchr(copy, '/') + 1;
+    const char *slash = strrchr(copy, '/'), *name = slash != NULL ? slash + 1 : copy;
     snprintf(file->temporary, sizeof file->temporary, "%.*stemp-%s", (int)(name - copy), copy, name);
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,13 +19,15 @@
 #define LOSS   "dump.gone" /* an empty file: the node has warned that the recorded dump is gone */
 
 #define SLOT_BYTES 96
-#define RECORD_MAX (SLOT_BYTES + DISK_PATH_MAX + sizeof(uint64_t))
+#define RECORD_MAX (SLOT_BYTES + DISK_PATH_MAX + 2 * sizeof(uint64_t))
+#define MARK_BYTES 40 /* SYNC ends with a mark, which redis-cli cannot cut off if it writes to standard output */
 
 struct dump_record {
     bool exists;
     struct fingerprint dump;
     char path[DISK_PATH_MAX];
     uint64_t index;
+    bool is_from_copy; /* the data directory was copied since, or an older version wrote the record */
 };
 
 static char *path_of(const char *data_dir, const char *name, char path[DISK_PATH_MAX])
@@ -46,16 +49,21 @@ static void read_at(const char *path, uint64_t offset, void *bytes, size_t size)
     disk_close(file);
 }
 
+static uint64_t checksum_before(const char *path, uint64_t end)
+{
+    uint8_t checksum[8] = {0};
+    if (end >= sizeof checksum)
+        read_at(path, end - sizeof checksum, checksum, sizeof checksum);
+    return bytes_get_u64(checksum);
+}
+
 struct fingerprint fingerprint_of(const char *path)
 {
     struct stat status;
-    uint8_t checksum[8] = {0};
     if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode))
         return (struct fingerprint){0};
-    if ((uint64_t)status.st_size >= sizeof checksum)
-        read_at(path, (uint64_t)status.st_size - sizeof checksum, checksum, sizeof checksum);
     return (struct fingerprint){status.st_ino, (uint64_t)status.st_size, (uint64_t)status.st_mtime,
-                                bytes_get_u64(checksum)};
+                                checksum_before(path, (uint64_t)status.st_size)};
 }
 
 /* Redis writes the checksum 0 with `rdbchecksum no`. Such a dump is read at each start, until it is replaced. */
@@ -106,14 +114,22 @@ bool dump_is_from_mailraft(const char *path)
 
 /* ---- The two files ---- */
 
+static uint64_t inode_of_identity(const char *data_dir)
+{
+    return fingerprint_of(path_of(data_dir, "identity", (char[DISK_PATH_MAX]){""})).inode;
+}
+
 static struct dump_record read_record(const char *data_dir)
 {
     char path[DISK_PATH_MAX], text[RECORD_MAX + 1] = "";
-    read_at(path_of(data_dir, RECORD, path), 0, text, RECORD_MAX - sizeof(uint64_t));
+    read_at(path_of(data_dir, RECORD, path), 0, text, RECORD_MAX - 2 * sizeof(uint64_t));
     const char *line_end = strchr(text, '\n');
+    const uint8_t *numbers = (const uint8_t *)text + strlen(text) + 1;
     struct dump_record record = {.exists = line_end != NULL,
                                  .dump = parse_fingerprint(text),
-                                 .index = bytes_get_u64((const uint8_t *)text + strlen(text) + 1)};
+                                 .index = bytes_get_u64(numbers),
+                                 .is_from_copy =
+                                     bytes_get_u64(numbers + sizeof(uint64_t)) != inode_of_identity(data_dir)};
     snprintf(record.path, sizeof record.path, "%s", record.exists ? line_end + 1 : "");
     return record;
 }
@@ -134,8 +150,10 @@ bool dump_record_write(const char *dump, struct fingerprint fingerprint, uint64_
     print_fingerprint(fingerprint, text);
     size_t size = strlen(strcat(text, fingerprint.size != 0 ? dump : "")) + 1;
     bytes_put_u64((uint8_t *)text + size, index);
-    unlink(path_of(data_dir, LOSS, path));
-    return write_at(path_of(data_dir, RECORD ".tmp", temporary), DISK_REPLACE, 0, text, size + sizeof index, err) &&
+    bytes_put_u64((uint8_t *)text + size + sizeof index, inode_of_identity(data_dir));
+    if (access(dump, F_OK) == 0)
+        unlink(path_of(data_dir, LOSS, path));
+    return write_at(path_of(data_dir, RECORD ".tmp", temporary), DISK_REPLACE, 0, text, size + 2 * sizeof index, err) &&
            disk_rename(temporary, path_of(data_dir, RECORD, path), err) && disk_sync_folder(data_dir, err);
 }
 
@@ -169,9 +187,14 @@ static bool is_new_dump(struct fingerprint dump, const char *data_dir)
 }
 
 /* Returns when the node last sent this file, or 0 if it has not. */
-static uint64_t sent_us_of(struct fingerprint dump, const char *data_dir)
+static uint64_t sent_us_of(const char *dump, const char *data_dir)
 {
-    return find_in_slots(dump, SLOT_SENT, SLOT_COUNT - 1, data_dir).time;
+    struct fingerprint whole = fingerprint_of(dump), unmarked = {0};
+    if (whole.size > MARK_BYTES)
+        unmarked = (struct fingerprint){.size = whole.size - MARK_BYTES,
+                                        .checksum = checksum_before(dump, whole.size - MARK_BYTES)};
+    return MAX(find_in_slots(whole, SLOT_SENT, SLOT_COUNT - 1, data_dir).time,
+               find_in_slots(unmarked, SLOT_SENT, SLOT_COUNT - 1, data_dir).time);
 }
 
 void dump_record_note_sent(const char *data_dir, uint64_t size, uint64_t checksum)
@@ -184,22 +207,32 @@ void dump_record_note_sent(const char *data_dir, uint64_t size, uint64_t checksu
 
 /* ---- Before the node starts ---- */
 
-/* Returns when a file's contents or attributes last changed, or 0 if it is missing. */
-static uint64_t changed_us_of(const char *path)
+static uint64_t us_of(struct timespec time)
 {
-    struct stat status;
-    return stat(path, &status) == 0 ? (uint64_t)status.st_ctime * 1000000 + (uint64_t)status.st_ctim.tv_nsec / 1000 : 0;
+    return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000;
 }
 
-/* Returns whether a file that a killed process had sent was put in place after the kill. Nothing records the time of a
- * kill, but each write to the log changes the end mark. Without a write since the transfer, the file has the node's
- * data anyway. If the identity has changed, the whole directory was copied, and the times say nothing. */
-static bool came_after_kill(const char *dump, uint64_t sent_us, const char *data_dir)
+static uint64_t written_us_of(const char *data_dir, const char *name)
 {
-    char path[DISK_PATH_MAX];
-    uint64_t written_us = changed_us_of(path_of(data_dir, "end_mark", path));
-    return changed_us_of(path_of(data_dir, "identity", path)) < sent_us && sent_us < written_us &&
-           written_us < changed_us_of(dump);
+    struct stat status;
+    return stat(path_of(data_dir, name, (char[DISK_PATH_MAX]){""}), &status) == 0 ? us_of(status.st_mtim) : 0;
+}
+
+/* Returns whether a file was written, moved or given new attributes after the node last wrote one of its own. */
+static bool has_changed_after(const char *path, const char *data_dir, const char *name)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && us_of(status.st_ctim) > written_us_of(data_dir, name);
+}
+
+/* Returns whether a killed process has sent this file, and was still running when it appeared. Nothing records the time
+ * of a kill, but each write to the log changes the end mark. Without a write since the transfer, the file has the
+ * node's data anyway. In a copy of the directory, the times say nothing. */
+static bool is_download(const char *dump, const char *data_dir)
+{
+    uint64_t sent_us = sent_us_of(dump, data_dir);
+    return sent_us != 0 && (read_record(data_dir).is_from_copy || written_us_of(data_dir, "end_mark") <= sent_us ||
+                            !has_changed_after(dump, data_dir, "end_mark"));
 }
 
 /* An interrupted redis-cli --rdb leaves a file without the byte that comes before the checksum. */
@@ -216,10 +249,9 @@ enum dump_origin dump_record_origin(const char *dump, const char *data_dir)
 {
     struct dump_record record = read_record(data_dir);
     struct fingerprint present = hashed_fingerprint_of(dump);
-    uint64_t sent_us = sent_us_of(present, data_dir);
     if (fingerprints_match(present, record.dump))
         return record.dump.inode != 0 ? DUMP_OWN : DUMP_OTHER;
-    if (is_new_dump(present, data_dir) || (sent_us != 0 && !came_after_kill(dump, sent_us, data_dir)))
+    if (is_new_dump(present, data_dir) || is_download(dump, data_dir))
         return DUMP_OWN;
     return record.exists && present.size != 0 && !is_interrupted_download(dump, present.size) ? DUMP_FOREIGN
                                                                                               : DUMP_OTHER;
@@ -227,16 +259,27 @@ enum dump_origin dump_record_origin(const char *dump, const char *data_dir)
 
 bool dump_record_was_put_back(const char *dump, const char *data_dir)
 {
-    char path[DISK_PATH_MAX];
-    return changed_us_of(dump) > changed_us_of(path_of(data_dir, RECORD, path)) &&
-           dump_record_origin(dump, data_dir) == DUMP_OWN;
+    return dump_record_is_own(dump, data_dir) && !read_record(data_dir).is_from_copy &&
+           has_changed_after(dump, data_dir, RECORD) && !is_download(dump, data_dir);
 }
 
-bool dump_record_is_copy_foreign(const char *copy, const char *data_dir)
+static bool is_unknown_copy(const char *copy, const char *data_dir)
 {
     struct fingerprint present = fingerprint_of(copy);
-    return present.size != 0 && read_record(data_dir).exists &&
-           find_in_slots(present, SLOT_NEW_COPY, SLOT_COPY, data_dir).size == 0;
+    return present.size != 0 && find_in_slots(present, SLOT_NEW_COPY, SLOT_COPY, data_dir).size == 0;
+}
+
+/* If the directory was copied while the node ran, the copy may be from another moment than the slots. */
+bool dump_record_is_copy_foreign(const char *copy, const char *data_dir)
+{
+    return !read_record(data_dir).is_from_copy && is_unknown_copy(copy, data_dir);
+}
+
+bool dump_record_was_copy_put_back(const char *copy, const char *data_dir)
+{
+    struct dump_record record = read_record(data_dir);
+    return record.is_from_copy ? record.exists && is_unknown_copy(copy, data_dir)
+                               : has_changed_after(copy, data_dir, SLOTS);
 }
 
 bool dump_record_path(const char *data_dir, char path[DISK_PATH_MAX])
@@ -261,27 +304,40 @@ void dump_record_open(const char *dump, const char *copy, const char *data_dir)
 {
     struct mailraft_error ignored;
     struct dump_record record = read_record(data_dir);
+    if (record.is_from_copy && !dump_record_fill(SLOT_COPY, fingerprint_of(copy), data_dir, &ignored))
+        return;
     if (dump_record_origin(dump, data_dir) == DUMP_OWN) {
-        struct fingerprint present = fingerprint_of(dump);
-        if (!dump_record_write(dump, present, fingerprints_match(present, record.dump) ? record.index : 0, data_dir,
-                               &ignored))
-            return;
+        record.index = fingerprints_match(fingerprint_of(dump), record.dump) ? record.index : 0;
+        record.dump = fingerprint_of(dump);
+        snprintf(record.path, sizeof record.path, "%s", dump);
     } else if (!record.exists) {
-        struct fingerprint present = hashed_fingerprint_of(dump);
-        present.inode = 0;
-        if (dump_record_fill(SLOT_COPY, fingerprint_of(copy), data_dir, &ignored))
-            dump_record_write(dump, present, 0, data_dir, &ignored);
+        record.dump = hashed_fingerprint_of(dump);
+        record.dump.inode = 0;
+        snprintf(record.path, sizeof record.path, "%s", dump);
     }
-    forget_sent(data_dir);
+    if (dump_record_write(record.path, record.dump, record.index, data_dir, &ignored))
+        forget_sent(data_dir);
 }
 
+/* A change of the recorded dump while the node runs is noted, too, so that it does not look like a restore later. */
 void dump_record_adopt(const char *dump, const char *data_dir)
 {
     struct mailraft_error ignored;
+    struct dump_record record = read_record(data_dir);
     struct fingerprint present = fingerprint_of(dump);
-    if (!fingerprints_match(present, read_record(data_dir).dump) &&
-        (is_new_dump(present, data_dir) || sent_us_of(present, data_dir) != 0))
+    bool is_recorded = fingerprints_match(present, record.dump);
+    if (is_recorded && has_changed_after(dump, data_dir, RECORD))
+        dump_record_write(dump, record.dump, record.index, data_dir, &ignored);
+    else if (!is_recorded && (is_new_dump(present, data_dir) || sent_us_of(dump, data_dir) != 0))
         dump_record_write(dump, present, 0, data_dir, &ignored);
+}
+
+void dump_record_disown(const char *dump, const char *data_dir)
+{
+    struct mailraft_error ignored;
+    struct fingerprint present = fingerprint_of(dump);
+    present.inode = 0;
+    dump_record_write(dump, present, 0, data_dir, &ignored);
 }
 
 void dump_record_close(const char *dump, const char *data_dir)

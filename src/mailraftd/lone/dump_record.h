@@ -4,9 +4,9 @@
  * checksum of RDB. Only the size and the checksum identify a file, so copying the directory changes nothing.
  *
  * Record:    the file `dump` in the data directory has the fingerprint of the node's dump, then the dump's path, a zero
- *            byte, and the dump's last log index as a u64. The inode 0 means that the node has imported the dump, or
- *            found it at its first start, so it belongs to the user. If such a dump has no checksum, a hash of the file
- *            takes its place. The size 0 means that the node has had no dump yet.
+ *            byte, and two u64: the dump's last log index, and the inode of the identity file, which shows whether the
+ *            directory was copied. A dump with the inode 0 belongs to the user, usually because it was imported. If it
+ *            has no checksum, a hash of the file takes its place. The size 0 means that there was no dump yet.
  * Slots:     the file `dump.new` has further fingerprints, each padded with zeros to 96 bytes (enum dump_slot). The
  *            node fills a slot before the file can appear, so it recognizes that file after a crash at any point.
  * SYNC:      redis-cli --rdb may replace the dump with a file that the node has sent. The node adopts such a file if it
@@ -43,9 +43,11 @@ bool dump_is_from_mailraft(const char *path);                              /* an
 /* ---- Before the node starts ---- */
 
 enum dump_origin dump_record_origin(const char *dump, const char *data_dir);
-bool dump_record_was_put_back(const char *dump,
-                              const char *data_dir); /* the node's own, but changed since its record */
 bool dump_record_is_copy_foreign(const char *copy, const char *data_dir);
+
+/* These return whether the file may have been restored although it is not foreign. A chown looks the same. */
+bool dump_record_was_put_back(const char *dump, const char *data_dir);
+bool dump_record_was_copy_put_back(const char *copy, const char *data_dir);
 
 /* Writes the path that the record names. Returns false if there is none. */
 bool dump_record_path(const char *data_dir, char path[DISK_PATH_MAX]);
@@ -58,7 +60,8 @@ void dump_record_open(const char *dump, const char *copy, const char *data_dir);
 /* Records the dump as the node's own if a slot has its fingerprint. Ignores failures. */
 void dump_record_adopt(const char *dump, const char *data_dir);
 
-void dump_record_close(const char *dump, const char *data_dir); /* adopts, and forgets what this process has sent */
+void dump_record_disown(const char *dump, const char *data_dir); /* records it as the user's; ignores failures */
+void dump_record_close(const char *dump, const char *data_dir);  /* adopts, and forgets what this process has sent */
 
 bool dump_record_write(const char *dump, struct fingerprint fingerprint, uint64_t index, const char *data_dir,
                        struct mailraft_error *err);

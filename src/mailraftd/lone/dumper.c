@@ -29,13 +29,13 @@ struct dumper {
     /* Only its own thread uses the rest. */
     struct dump_file file;
     char copy[DISK_PATH_MAX]; /* its path among the append-only files */
-    bool was_put_back;        /* the dump had changed before the start, but is the node's own. It may need a warning */
-    bool had_dump;            /* at the last look */
-    struct status status;     /* the node's newest */
-    int64_t renewed_us;       /* the hour counts from this time of the wall clock */
-    bool has_written;         /* since the start */
-    bool has_last_dump;       /* the dump was current when the drain had ended. Keys may still expire afterwards */
-    bool has_signalled;       /* the node to stop. A second signal would cut its drain short */
+    const char *put_back; /* the dump or the copy, until the node knows whether that needs a warning; NULL: neither */
+    bool had_dump;        /* at the last look */
+    struct status status; /* the node's newest */
+    int64_t renewed_us;   /* the hour counts from this time of the wall clock */
+    bool has_written;     /* since the start */
+    bool has_last_dump;   /* the dump was current when the drain had ended. Keys may still expire afterwards */
+    bool has_signalled;   /* the node to stop. A second signal would cut its drain short */
 };
 
 /* ---- The node ---- */
@@ -175,7 +175,8 @@ static bool write_dump(struct dumper *dumper, struct mailraft_error *err)
         return false;
     dumper->has_written = dumper->had_dump = true;
     dumper->state.index = index;
-    return !redis_dir_has_copy(&dumper->config->take_over) || !uses_append_files(dumper) || write_copy(dumper, err);
+    return !redis_dir_has_copy(&dumper->config->take_over, dumper->file.data_dir) || !uses_append_files(dumper) ||
+           write_copy(dumper, err);
 }
 
 /* ---- When ---- */
@@ -259,16 +260,20 @@ static void copy_after_rewrite(struct dumper *dumper)
     dumper->state.wants_copy = false;
 }
 
-/* Redis would have loaded that dump. The node cannot refuse it, because a copied directory looks the same. */
+/* Redis would have loaded that file. The node cannot refuse to start, because a chown after a crash looks the same. */
 static void warn_if_put_back(struct dumper *dumper)
 {
     char shown[LINE_MAX_BYTES / 2];
-    if (!dumper->was_put_back || dumper->config->service.sessions.stats->is_loading)
+    const char *path = dumper->put_back;
+    if (path == NULL || dumper->config->service.sessions.stats->is_loading)
         return;
-    dumper->was_put_back = false;
-    if (!is_current(dumper))
-        log_warn(dumper->log, "Ignored a dump that may be older than the node's data path=\"%s\"",
-                 line_escape(dumper->file.path, shown, sizeof shown));
+    dumper->put_back = NULL;
+    if (path != dumper->copy && is_current(dumper))
+        return;
+    if (path != dumper->copy)
+        dump_record_disown(path, dumper->file.data_dir);
+    log_warn(dumper->log, "Ignored a dump that may be older than the node's data path=\"%s\"",
+             line_escape(path, shown, sizeof shown));
 }
 
 static void watch(struct dumper *dumper)
@@ -313,7 +318,7 @@ static void dumper_main(void *context)
         else if (dumper->state.wants_copy)
             copy_after_rewrite(dumper);
         else
-            take_letter(dumper, dumper->was_put_back ? POLL_US : WATCH_US);
+            take_letter(dumper, dumper->put_back != NULL ? POLL_US : WATCH_US);
     }
     if (has_lock) {
         dump_record_close(dumper->file.path, dumper->file.data_dir);
@@ -336,13 +341,18 @@ static void protect_files(void *context)
 struct dumper *dumper_new(struct config *config)
 {
     const struct redis_dir *dir = &config->take_over;
+    const char *data_dir = config->node.data_dir;
     if (!config->writes_dump)
         return NULL;
     struct dumper *dumper = memory_new(sizeof *dumper);
     dumper->config = config;
-    dump_file_init(&dumper->file, dir->path, dir->dump, config->node.data_dir);
+    dump_file_init(&dumper->file, dir->path, dir->dump, data_dir);
     redis_dir_copy(dir, dumper->copy);
-    dumper->was_put_back = !dir->is_append_only && dump_record_was_put_back(dumper->file.path, config->node.data_dir);
+    if (!dir->is_append_only && dump_record_was_put_back(dumper->file.path, data_dir))
+        dumper->put_back = dumper->file.path;
+    if (dir->is_append_only && redis_dir_has_copy(dir, data_dir) &&
+        dump_record_was_copy_put_back(dumper->copy, data_dir))
+        dumper->put_back = dumper->copy;
     dumper->state = (struct dump_state){.dir = dir->path,
                                         .name = dir->dump,
                                         .pile = pile_new(),
@@ -354,7 +364,7 @@ struct dumper *dumper_new(struct config *config)
     /* A dump that is being taken over, or that a user has put there, stays for an hour whatever its date. */
     if (config->source[0] != '\0')
         dumper->renewed_us = clock_wall_us();
-    else if (redis_dir_is_newer(dumper->file.path, config->node.data_dir))
+    else if (redis_dir_is_newer(dumper->file.path, data_dir))
         dumper->renewed_us = (int64_t)redis_dir_changed(dumper->file.path).tv_sec * 1000000;
     else
         dumper->renewed_us = dumper->state.saved_us;

@@ -86,10 +86,9 @@ bool ephemeral_create(struct config *config, struct mailraft_error *err)
 
 void ephemeral_keep(const struct config *config)
 {
-    char path[DISK_PATH_MAX], marker[DISK_PATH_MAX];
-    if (config->is_ephemeral || realpath(config->node.data_dir, path) == NULL)
+    char data_dir[DISK_PATH_MAX], dir[PATH_MAX], marker[DISK_PATH_MAX];
+    if (config->is_ephemeral || realpath(dirname(strcpy(data_dir, config->node.data_dir)), dir) == NULL)
         return;
-    const char *dir = dirname(path);
     if (strncmp(strrchr(dir, '/') + 1, PREFIX, strlen(PREFIX)) == 0 && strlen(dir) < CONFIG_PATH_MAX)
         unlink(marker_of(dir, marker));
 }

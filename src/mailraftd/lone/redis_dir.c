@@ -18,8 +18,8 @@
 
 #define MANIFEST  ".manifest"
 #define OWNER     ".owner"
-#define BLOCKED   "yes\nblocked\n"    /* ends such a file once the node has placed its blockers */
-#define OWNER_MAX (4 * DISK_PATH_MAX) /* bytes of such a file */
+#define BLOCKED   "yes\nblocked\n"                     /* ends such a file once the node has placed its blockers */
+#define OWNER_MAX (3 * DISK_PATH_MAX + sizeof BLOCKED) /* bytes of such a file */
 
 #define PREDECESSOR_MS 1000 /* how long a lone node waits for a folder that is in use */
 #define LOOK_MS        10
@@ -234,9 +234,17 @@ static bool names_our_dump(const char *owner, const struct redis_dir *dir)
 /* end: what must follow their line. */
 static bool names_our_append_files(const char *owner, const struct redis_dir *dir, const char *end)
 {
-    char line[OWNER_MAX];
-    snprintf(line, sizeof line, "\n%s/%s\n%s", dir->append_folder, dir->append_file, end);
-    return strstr(owner, line) != NULL;
+    const char *parts[] = {"\n", dir->append_folder, "/", dir->append_file, "\n", end}, *at = strchrnul(owner, '\n');
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; at += strlen(parts[i++]))
+        if (!begins_with(at, parts[i]))
+            return false;
+    return true;
+}
+
+/* Does the same with a folder's owner file. Inlining would add up the large buffers on the stack. */
+[[gnu::noinline]] static bool owner_says(const struct redis_dir *dir, const char *data_dir, const char *end)
+{
+    return names_our_append_files(read_owner(data_dir, (char[OWNER_MAX]){""}), dir, end);
 }
 
 /* Reads the file, if it names another server as an owner. Cuts the path, so that it names that server's folder. */
@@ -266,9 +274,11 @@ static bool may_own_our_blockers(const void *dir, const char *name, char *path)
     return read_other_owner(dir, name, path, text) && names_our_append_files(text, dir, "");
 }
 
-static bool are_append_files_taken(const struct redis_dir *dir)
+/* If several servers name the same append-only files, these belong to the one that has placed the blockers. */
+static bool are_append_files_taken(const struct redis_dir *dir, const char *data_dir)
 {
-    return find_in(dir->path, is_owner_of_our_append_files, dir, (char[DISK_PATH_MAX]){""});
+    return !owner_says(dir, data_dir, BLOCKED) &&
+           find_in(dir->path, is_owner_of_our_append_files, dir, (char[DISK_PATH_MAX]){""});
 }
 
 /* ---- The files of a Redis ---- */
@@ -314,14 +324,14 @@ char *redis_dir_copy(const struct redis_dir *dir, char path[DISK_PATH_MAX])
 }
 
 /* Writes the path of the copy, and returns whether it exists and is no other server's. */
-static bool find_copy(const struct redis_dir *dir, char path[DISK_PATH_MAX])
+static bool find_copy(const struct redis_dir *dir, const char *data_dir, char path[DISK_PATH_MAX])
 {
-    return access(redis_dir_copy(dir, path), F_OK) == 0 && !are_append_files_taken(dir);
+    return access(redis_dir_copy(dir, path), F_OK) == 0 && !are_append_files_taken(dir, data_dir);
 }
 
-bool redis_dir_has_copy(const struct redis_dir *dir)
+bool redis_dir_has_copy(const struct redis_dir *dir, const char *data_dir)
 {
-    return find_copy(dir, (char[DISK_PATH_MAX]){""});
+    return find_copy(dir, data_dir, (char[DISK_PATH_MAX]){""});
 }
 
 static char *single_file_of(const struct redis_dir *dir, char path[DISK_PATH_MAX])
@@ -415,9 +425,9 @@ static bool is_unused_owner_of_our_append_files(const void *dir, const char *nam
 /* Refuses a node that would begin to use append-only files with which Redis would load the data of a stopped node. */
 static bool check_predecessor(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
 {
-    char old[DISK_PATH_MAX], owner[OWNER_MAX];
+    char old[DISK_PATH_MAX];
     if (!dir->is_standalone || !dir->is_append_only ||
-        (redis_dir_has_node(data_dir) && !names_our_append_files(read_owner(data_dir, owner), dir, "no\n")) ||
+        (redis_dir_has_node(data_dir) && !owner_says(dir, data_dir, "no\n")) ||
         !find_in(dir->path, is_unused_owner_of_our_append_files, dir, old))
         return true;
     if (redis_dir_has_node(data_dir))
@@ -435,13 +445,19 @@ static bool check_predecessor(const struct redis_dir *dir, const char *data_dir,
                        is_first ? "" : basename((char *)data_dir));
 }
 
+static bool is_written_after_import(const char *append_data, const char *data_dir)
+{
+    char identity[DISK_PATH_MAX];
+    return is_later(latest_of(append_data, modified_of), modified_of(path_in(identity, data_dir, "identity")));
+}
+
 /* Returns whether append-only data has appeared after any import: the node began without appendonly, or has placed its
  * blockers since. Otherwise it may be the imported data, which the node was unable to block. */
-static bool is_past_import(const struct redis_dir *dir, const char *data_dir)
+static bool is_past_import(const struct redis_dir *dir, const char *data_dir, const char *append_data)
 {
-    char owner[OWNER_MAX], path[DISK_PATH_MAX];
-    return names_our_append_files(read_owner(data_dir, owner), dir, "no\n") ||
-           names_our_append_files(owner, dir, BLOCKED) || blocker_is_at(single_file_of(dir, path));
+    char path[DISK_PATH_MAX];
+    return owner_says(dir, data_dir, "no\n") || owner_says(dir, data_dir, BLOCKED) ||
+           (blocker_is_at(single_file_of(dir, path)) && is_written_after_import(append_data, data_dir));
 }
 
 /* Returns the path of a file that Redis would load, and that somebody has put there for that purpose, or NULL. */
@@ -451,8 +467,8 @@ static const char *find_restored(const struct redis_dir *dir, const char *data_d
     if (!dir->is_append_only)
         return dump_record_origin(path_in(path, dir->path, "%s", dir->dump), data_dir) == DUMP_FOREIGN ? path : NULL;
     if (append_data != NULL)
-        return is_past_import(dir, data_dir) ? append_data : NULL;
-    return find_copy(dir, path) && dump_record_is_copy_foreign(path, data_dir) ? path : NULL;
+        return is_past_import(dir, data_dir, append_data) ? append_data : NULL;
+    return find_copy(dir, data_dir, path) && dump_record_is_copy_foreign(path, data_dir) ? path : NULL;
 }
 
 /* append_data: NULL if there is none. */
@@ -497,37 +513,41 @@ static bool is_being_written(const void *beginning, const char *name, char *path
 
 bool redis_dir_uses_append_files(const struct redis_dir *dir, const char *data_dir)
 {
-    char path[DISK_PATH_MAX], owner[OWNER_MAX];
+    char path[DISK_PATH_MAX];
     if (!dir->is_standalone || dir->is_append_only)
         return dir->is_standalone;
-    return blocker_is_at(manifest_of(dir, path)) && !are_append_files_taken(dir) &&
-           (find_copy(dir, path) || names_our_append_files(read_owner(data_dir, owner), dir, "yes\n"));
+    return blocker_is_at(manifest_of(dir, path)) && !are_append_files_taken(dir, data_dir) &&
+           (find_copy(dir, data_dir, path) || owner_says(dir, data_dir, "yes\n"));
 }
 
 /* Returns whether the node may put blockers in the place of its append-only files. It may if there are none, or if it
  * has imported them, and no Redis has written them since or still has them open. */
 static bool may_block(const struct redis_dir *dir, const char *data_dir)
 {
-    char path[DISK_PATH_MAX], other[DISK_PATH_MAX], owner[OWNER_MAX];
+    char path[DISK_PATH_MAX], other[DISK_PATH_MAX];
     if (!redis_dir_uses_append_files(dir, data_dir) || blocker_finds_writer(single_file_of(dir, path)) ||
         find_in(path_in(other, dir->path, "%s", dir->append_folder), is_being_written, dir->append_file, path))
         return false;
     return !find_append_data(dir, path) ||
-           (names_our_append_files(read_owner(data_dir, owner), dir, "yes\n") && !are_append_files_taken(dir) &&
-            (!redis_dir_has_node(data_dir) ||
-             !is_later(latest_of(path, modified_of), modified_of(path_in(other, data_dir, "identity")))));
+           (owner_says(dir, data_dir, "yes\n") && !are_append_files_taken(dir, data_dir) &&
+            (!redis_dir_has_node(data_dir) || !is_written_after_import(path, data_dir)));
 }
 
+/* The owner file stays as it is if `dir` itself is read-only. */
 static bool block(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
 {
-    char manifest[DISK_PATH_MAX], single_file[DISK_PATH_MAX], owner[OWNER_MAX];
-    return blocker_place(manifest_of(dir, manifest), single_file_of(dir, single_file), err) &&
-           (names_our_append_files(read_owner(data_dir, owner), dir, BLOCKED) || write_owner(dir, data_dir, true, err));
+    char manifest[DISK_PATH_MAX], single_file[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    if (!blocker_place(manifest_of(dir, manifest), single_file_of(dir, single_file), err))
+        return false;
+    if (!owner_says(dir, data_dir, BLOCKED) && !are_append_files_taken(dir, data_dir))
+        write_owner(dir, data_dir, true, &ignored);
+    return true;
 }
 
 bool redis_dir_prepare_copy(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
 {
-    if (are_append_files_taken(dir) || !may_block(dir, data_dir))
+    if (are_append_files_taken(dir, data_dir) || !may_block(dir, data_dir))
         return error_raise(err, &STORAGE_ERROR,
                            "another server uses the append-only files in %s. Move them elsewhere, or set another "
                            "appendfilename",
@@ -561,8 +581,8 @@ void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, 
         dir = guess_dir(data_dir, &guessed) ? &guessed : NULL;
     bool is_outdated =
         dir != NULL && (find_append_data(dir, append_data) ? !may_block(dir, data_dir) || access(dir->path, W_OK) != 0
-                                                           : !writes_dump && find_copy(dir, append_data));
-    if (!is_outdated || are_append_files_taken(dir))
+                                                           : !writes_dump && find_copy(dir, data_dir, append_data));
+    if (!is_outdated || are_append_files_taken(dir, data_dir))
         append_data[0] = '\0';
     bool is_recorded = dump_record_path(data_dir, dump) && dump_record_is_own(dump, data_dir);
     if (writes_dump || (!is_recorded && (dir == NULL || !may_exist(path_in(dump, dir->path, "%s", dir->dump)))))
@@ -621,10 +641,10 @@ static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mail
 }
 
 /* Refuses a new node if the blockers show that an earlier node has had data which no file here contains. */
-static bool check_blockers(const struct redis_dir *dir, struct mailraft_error *err)
+static bool check_blockers(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err)
 {
     char dump[DISK_PATH_MAX], path[DISK_PATH_MAX], other[DISK_PATH_MAX];
-    if (dump_is_from_mailraft(path_in(dump, dir->path, "%s", dir->dump)) || are_append_files_taken(dir))
+    if (dump_is_from_mailraft(path_in(dump, dir->path, "%s", dir->dump)) || are_append_files_taken(dir, data_dir))
         return true;
     if (blocker_hides_original(manifest_of(dir, path)) || blocker_hides_original(single_file_of(dir, path)))
         return error_raise(
@@ -671,9 +691,9 @@ bool redis_dir_find_source(const struct redis_dir *dir, const char *data_dir, ch
                            dir->path);
     if (!check_predecessor(dir, data_dir, err))
         return false;
-    if (!has_append_data && find_copy(dir, path))
+    if (!has_append_data && find_copy(dir, data_dir, path))
         return check_copy(dir, strcpy(source, path), err);
-    if (has_append_data ? !check_append_data(dir, path, err) : !check_blockers(dir, err))
+    if (has_append_data ? !check_append_data(dir, path, err) : !check_blockers(dir, data_dir, err))
         return false;
     if (has_append_data && !dir->is_append_only)
         return error_raise(

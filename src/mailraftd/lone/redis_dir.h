@@ -71,7 +71,7 @@ bool redis_dir_uses_append_files(const struct redis_dir *dir, const char *data_d
 
 char *redis_dir_copy(const struct redis_dir *dir, char path[DISK_PATH_MAX]); /* writes and returns its path */
 
-bool redis_dir_has_copy(const struct redis_dir *dir); /* there is one, and it is no other server's */
+bool redis_dir_has_copy(const struct redis_dir *dir, const char *data_dir); /* one that is no other server's */
 
 /* Places missing blockers. Fails if a restore of the append-only files would not find this node's copy. */
 bool redis_dir_prepare_copy(const struct redis_dir *dir, const char *data_dir, struct mailraft_error *err);
