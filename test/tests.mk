@@ -208,7 +208,7 @@ test-clients:
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
 	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
 
-WORKER_TESTS := restarts lone example_user outages faults flush
+WORKER_TESTS := restarts lone example_user outages stops faults flush
 
 test-workers:
 	@bin/install-packages $(TEST_PACKAGES)

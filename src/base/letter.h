@@ -36,6 +36,7 @@ enum letter_kind {
     /* To the server, in the control lane. */
     LETTER_STOP,             /* a signal has asked the process to end */
     LETTER_DRAINING,         /* the watcher could not drain its clients at once [number: a later deadline, or 0] */
+    LETTER_SETTLED,          /* the watcher has settled its pops [number: when it was told to] */
     LETTER_DRAINED,          /* the watcher has drained its clients [number: the deadline] */
     LETTER_STORAGE_OPENED,   /* the scribe has opened the data folder, and tells what is in it [opened] */
     LETTER_BALLOT_SAVED,     /* the answer to LETTER_SAVE_BALLOT: term and vote are durable [number, ballot, took_us] */

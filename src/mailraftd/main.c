@@ -351,8 +351,9 @@ static int check(const struct config *config, const char *path)
         address_format(&self->client, client, sizeof client);
     owner_warn(config);
     credentials_print_warnings(config);
-    if (redelivery_has_comma(text_from(config->service.sessions.first.patterns)))
-        fputs("mailraftd: warning: " REDELIVERY_COMMA "\n", stderr);
+    const char *warning = redelivery_warning(text_from(config->service.sessions.first.patterns));
+    if (warning != NULL)
+        line_print(stderr, "mailraftd: warning: %s", warning);
     line_print(stdout, "%s: good id=%d cluster=%s members=%d peer=%s client=%s data_dir=%s", path, config->node.id,
                config->node.cluster_name, members->count, address_format(&self->peer, peer, sizeof peer), client,
                config->node.data_dir);

@@ -6,6 +6,7 @@
 #include "raft/inbox.h"
 
 #define QUICK_COMMIT_US_MAX 250000
+#define HURRY_US            100000
 
 bool departure_needs_drain(const struct server *server)
 {
@@ -49,7 +50,12 @@ void departure_stop(struct server *server)
 {
     log_info(server->log, "Stopping cause=\"%s\"", server->departure.stops ? "told to, again" : "told to");
     if (server->departure.stops) {
-        server->stop_phase = STOPPED;
+        bool waits = !server->departure.hurries && server->stop_phase == RUNNING && departure_needs_drain(server);
+        server->departure.hurries = true;
+        if (waits)
+            settling_begin(server);
+        else
+            server->stop_phase = STOPPED;
         return;
     }
     server->departure.stops = true;
@@ -126,18 +132,30 @@ bool departure_delays_removal(struct server *server)
 
 /* ---- Between two letters ---- */
 
+static int64_t hurry(struct server *server)
+{
+    int64_t deadline_us = server->settling.began_us + HURRY_US;
+    if (server->settling.is_settled || server->now_us >= deadline_us)
+        server->stop_phase = STOPPED;
+    return deadline_us;
+}
+
 int64_t departure_go_on(struct server *server)
 {
     const struct departure_state *departure = &server->departure;
+    if (departure->hurries)
+        return hurry(server);
+    int64_t settling_us = settling_go_on(server);
     if (!departure->stops && is_leaving(server) != (departure->deadline_us != 0))
         set_deadline(server, departure->deadline_us == 0 ? server->now_us + DRAIN_US : 0);
     if (!departure->stops || server->stop_phase != RUNNING)
-        return CLOCK_NEVER;
+        return settling_us;
     if (departure->timed_index != 0 && !departure->is_drained) /* our own disk may have completed the commit */
         departure_answered(server);
     int64_t deadline_us = MAX(departure->deadline_us, departure->overtime_us);
-    if (!departure->is_drained && server->now_us < deadline_us && may_reach_leader(server))
-        return deadline_us;
+    bool must_wait = settling_delays_stop(server) || !departure->is_drained;
+    if (must_wait && server->now_us < deadline_us && may_reach_leader(server))
+        return clock_earlier(clock_earlier(deadline_us, settling_us), server->settling.ask_us);
     begin_stop(server);
-    return CLOCK_NEVER;
+    return settling_us;
 }

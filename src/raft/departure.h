@@ -3,7 +3,9 @@
  * Meanwhile the node works as usual, and its status has the deadline of the drain (redis/drain.h). The watcher reports
  * the end with a LETTER_DRAINED. Without settings.drains, as in the library, there is no drain.
  *
- * Stop:      the phases of server.h begin after the drain, at its deadline, or when a majority has gone.
+ * Stop:      the phases of server.h begin after the drain, at its deadline, or when a majority has gone. If the
+ *            stop would end the quorum, the other members settle their pops first (settling.h).
+ * Hurry:     a second LETTER_STOP skips all that, but gives our own watcher 100 ms to settle. A third ends that.
  * Leading:   a leader hands over during the drain, and goes on as a follower. But it first times one commit, and keeps
  *            the lead while that or its own disk is slow. Otherwise an election's syncs would use up the drain's time.
  * Removal:   a member says in each answer to the leader whether it needs a drain. The leader removes it only after that
@@ -21,6 +23,7 @@ struct departure_state {
     int64_t deadline_us; /* of the drain; 0: there is none */
     int64_t overtime_us; /* a later deadline, while a standalone node writes its last dump; 0: none */
     bool is_drained;
+    bool hurries; /* we were told to stop again */
 
     /* Only for a leader. */
     raft_index timed_index;   /* the entry whose commit is timed; 0: none ... */
@@ -30,7 +33,7 @@ struct departure_state {
     int64_t removal_us;       /* ... and since when we wait for that member */
 };
 
-void departure_stop(struct server *server);     /* for a LETTER_STOP. A second one stops the node at once */
+void departure_stop(struct server *server);     /* for a LETTER_STOP */
 void departure_draining(struct server *server); /* for a LETTER_DRAINING */
 void departure_drained(struct server *server);  /* for a LETTER_DRAINED */
 

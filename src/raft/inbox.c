@@ -143,6 +143,8 @@ static const struct handler {
     [RESPONSE_CREDENTIAL_CHECK] = {credential_check_take, WITHOUT_TERM},
     [REQUEST_DISK_CHECK] = {disk_check_take_request, IN_ANY_TERM}, /* a voter may not have heard of that leader */
     [RESPONSE_DISK_CHECK] = {disk_check_take_response, IN_ANY_TERM},
+    [REQUEST_STOP] = {settling_take_request, WITHOUT_TERM},
+    [RESPONSE_STOP] = {settling_take_response, WITHOUT_TERM},
 };
 
 /* Returns whether a rule lets the present message pass without sort_by_term(). */
@@ -313,6 +315,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_DRAINING:
         departure_draining(server);
         break;
+    case LETTER_SETTLED:
+        settling_ended(server);
+        break;
     case LETTER_DRAINED:
         departure_drained(server);
         break;
@@ -436,6 +441,8 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     raft_id successor_id = server->handover.successor_id;
     int64_t drain_us = departure_go_on(server);
     if (server->role != role || server->handover.successor_id != successor_id) /* the role's deadline is out of date */
+        return MAIL_CHANGED;
+    if (server->stop_phase == STOPPED)
         return MAIL_CHANGED;
     int64_t wake_us = clock_earlier(drain_us, housekeeping_before_wait(server));
     if (has_finished(server)) {

@@ -17,6 +17,7 @@
 #define SERVING_US   3000000  /* the longest DRAIN_SERVING; it leaves time for two commits of two seconds */
 #define PAUSE_US     50000    /* a client is taken to pause if it sends no write for this long after the last one */
 #define PAUSING_US   300000   /* the longest DRAIN_PAUSING */
+#define SCRIPTS_US   150000   /* no script begins this close to its end */
 #define FINISHING_US 200000   /* the longest DRAIN_FINISHING, if there is a leader */
 #define PATIENCE_US  5000000  /* a drain waits this long for a leader that it has lost, because that may only be slow */
 #define DUMPING_US   30000000 /* the last dump is given up if it makes no progress for this long */
@@ -72,13 +73,21 @@ static bool is_writing(const struct session *session)
     return written_us != 0 && session->sessions->drain.checked_us < written_us + PAUSE_US;
 }
 
+static bool is_late_script(const struct session *session, const struct command *command, struct text name)
+{
+    const struct drain *drain = &session->sessions->drain;
+    return store_op_is_script(command->op) && drain->checked_us >= drain->phase_end_us - SCRIPTS_US &&
+           !transaction_takes(session, name);
+}
+
 static bool may_begin(const struct session *session, const struct text *words, size_t count)
 {
     const struct sessions *sessions = session->sessions;
     const struct command *command = command_named(words, count);
     if (command == NULL || session->is_sentinel)
         return true;
-    if (sessions->drain.phase == DRAIN_SERVING || (sessions->drain.phase == DRAIN_PAUSING && is_writing(session)))
+    if (sessions->drain.phase == DRAIN_SERVING ||
+        (sessions->drain.phase == DRAIN_PAUSING && is_writing(session) && !is_late_script(session, command, words[0])))
         return !blocked_takes(command->op, words + 1, count - 1) || transaction_takes(session, words[0]);
     bool is_removal = !sessions->status.stops;
     return is_removal && command->op == 0 && command->run != run_exec;
@@ -100,11 +109,15 @@ bool drain_refuses(const struct sessions *sessions)
 
 /* ---- Requests under way ---- */
 
+static bool has_busy_worker(const struct sessions *sessions, int64_t now_us)
+{
+    return sessions->count > 0 && sessions->drain.delivered_us != 0 && now_us < sessions->drain.delivered_us + GRACE_US;
+}
+
 static bool must_serve(const struct sessions *sessions, int64_t now_us)
 {
-    const struct drain *drain = &sessions->drain;
-    bool has_busy_worker = sessions->count > 0 && drain->delivered_us != 0 && now_us < drain->delivered_us + GRACE_US;
-    return (has_busy_worker || blocked_count(sessions) > 0) && now_us < began_us(drain) + SERVING_US;
+    return (has_busy_worker(sessions, now_us) || blocked_count(sessions) > 0) &&
+           now_us < began_us(&sessions->drain) + SERVING_US;
 }
 
 static bool has_writer(const struct sessions *sessions)
@@ -225,9 +238,32 @@ static void advance(struct sessions *sessions, int64_t now_us)
     }
 }
 
+static bool is_settling(const struct sessions *sessions)
+{
+    return sessions->status.settling_us != 0 && sessions->status.settling_us != sessions->drain.settled_us &&
+           !sessions->stopped;
+}
+
+static void settle(struct sessions *sessions, int64_t now_us)
+{
+    const struct status *status = &sessions->status;
+    bool is_hopeless = sessions->outage.lasts || sessions->ended || (status->hurries && !status->open);
+    bool has_grace = !status->hurries && has_busy_worker(sessions, now_us) && now_us < status->settling_us + SERVING_US;
+    sessions->drain.looked_us = now_us;
+    if (receipts_are_pending(sessions))
+        receipts_want_errand(sessions, false);
+    if (!is_hopeless && (has_grace || receipts_are_pending(sessions) || blocked_are_fetching(sessions)))
+        return;
+    struct letter *letter = letter_new(LETTER_SETTLED);
+    letter->number = (uint64_t)(sessions->drain.settled_us = status->settling_us);
+    queue_ask_alone(sessions, letter);
+}
+
 void drain_go_on(struct sessions *sessions)
 {
     struct drain *drain = &sessions->drain;
+    if (is_settling(sessions))
+        settle(sessions, clock_now_us());
     if (drain->phase == DRAIN_NONE || sessions->stopped)
         return;
     int64_t now_us = clock_now_us();
@@ -245,6 +281,8 @@ void drain_go_on(struct sessions *sessions)
 
 int64_t drain_due_us(const struct sessions *sessions)
 {
+    if (is_settling(sessions))
+        return sessions->drain.looked_us + POLL_US;
     return sessions->drain.phase == DRAIN_NONE || sessions->stopped ? CLOCK_NEVER
                                                                     : sessions->drain.checked_us + POLL_US;
 }

@@ -5,6 +5,7 @@
  *             while a worker has just got a job, because it may lose the job if its next commands fail.
  * PAUSING:    a command begins only if it closely follows a write of its session. So each connection ends in a pause
  *             of its client, and not between two commands that move a job. This lasts until all clients pause.
+ *             If some do not, scripts end earlier than other writes, because a script may take a job for a later push.
  * FINISHING:  no command begins. Those that were read go on, so that most pipelines end whole.
  * CUTTING:    only the writes that were sent go on, and all that came before them. The rest of each pipeline is
  *             dropped, because it could take many more commits.
@@ -19,6 +20,9 @@
  *            would repeat what may have been executed. A blocking command that has slept gets none (queue_give_up).
  * Removal:   commands that need no store still begin, so that an operator can follow or cancel it. If it is cancelled
  *            or stuck, the node disconnects the held clients, and serves again.
+ * Settling:  before another voter ends the quorum, and at a second signal, no pop begins or is fetched
+ *            (raft/settling.h). The server is told when all receipts are logged. Unless it hurries, busy workers also
+ *            get their grace.
  * Threads:   the clients' thread. */
 #ifndef REDIS_DRAIN_H
 #define REDIS_DRAIN_H

@@ -419,6 +419,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
     *wanted = 0;
     session->active_us = clock_now_us();
     doubt_note_input(session);
+    receipts_note_input(session, false);
     resp_limit(session->reader, session->sessions->settings.request_bytes_max);
     while (state != RESP_MORE && done < size && may_read(session, (struct text){bytes + done, size - done})) {
         if (session->took_shortcut && done >= prefetched)

@@ -240,6 +240,7 @@ static void ended(void *context)
 {
     struct session *session = context;
     abandoned_note_hang_up(session);
+    receipts_note_input(session, true);
     quit(session);
 }
 
@@ -247,6 +248,7 @@ static void hung_up(void *context)
 {
     struct session *session = context;
     abandoned_note_hang_up(session);
+    receipts_note_input(session, true);
     queue_flush(session);
 }
 

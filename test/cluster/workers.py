@@ -150,6 +150,27 @@ def outages():
     print(applications)
 
 
+def stops():
+    """The whole cluster stops, node by node or all at once. Its producers pause just before it loses its majority,
+    because they would repeat a push whose reply is missing. The workers of RQ and Celery still have a backlog then."""
+    applications = start_cluster("--queues", with_debian=True)
+    for round in range(ROUNDS):
+        applications.make_busy()
+        first, *others = leader_last()
+        if round % 2 == 0:
+            assert end(nodes[first], signal.SIGTERM) == 0
+        applications.pause_producers()
+        for id in first, *others:
+            nodes[id].terminate()
+            assert round % 2 == 1 or nodes[id].wait() == 0
+        assert [nodes[id].wait() for id in IDS] == [0] * len(IDS)
+        run_nodes(*IDS)
+    applications.make_busy()
+    applications.await_all_jobs()
+    print(applications)
+    assert not any(each.repeated() for each in applications)
+
+
 def faults():
     """The leader fails, at which the Sentinels have put the workers. Planned restarts before that repeat no job."""
     applications = start_cluster(with_debian=True)

@@ -410,6 +410,11 @@ static void make_peers(void)
     put_message(&(struct message){.type_of_message = RESPONSE_DISK_CHECK, .round = 1, .has_synced = true});
     save("peer", "disk_check");
     put_u8(1);
+    put_hello(CHANNEL_URGENT, 1, "test");
+    put_message(&(struct message){.type_of_message = REQUEST_STOP, .ends_quorum = true, .time_us = 8000000});
+    put_message(&(struct message){.type_of_message = RESPONSE_STOP, .stops = true, .is_settled = true});
+    save("peer", "stop");
+    put_u8(1);
     put_hello(CHANNEL_CLIENTS, 1, "test");
     put_body_message(FORWARD, 0);
     put_body_message(FORWARDED, 0);

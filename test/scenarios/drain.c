@@ -569,7 +569,7 @@ Test(drain, gives_up_at_a_second_signal_and_without_a_leader)
         struct caller *writer = wait_at(follower, "INCR n"), *popper = wait_at(follower, "BRPOP q 0");
         for (int i = 0; i < signals; i++)
             sim_stop(sim, follower);
-        await_end(follower, signals == 1 ? 5700 * MS : 50 * MS);
+        await_end(follower, signals == 1 ? 5700 * MS : 150 * MS);
         cr_assert(is_uncertain(caller_wait(writer)));
         assert_next(popper, "lost");
         assert_next(idle, "lost");
@@ -586,7 +586,7 @@ Test(drain, waits_for_no_leader_if_all_nodes_stop)
         cr_assert_str_eq(caller_ask(call(last), "BRPOP q 0"), JOB);
         for (raft_id id = 1; id <= 3; id++)
             sim_stop(sim, id);
-        await_end(last, 1100 * MS);
+        await_end(last, 2100 * MS); /* the others stay for the worker's grace */
         assert_next(idle, "lost");
         finish();
     }

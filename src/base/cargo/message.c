@@ -202,6 +202,12 @@ const char *message_describe(const struct message *message, char *text, size_t s
     case RESPONSE_DISK_CHECK:
         add_disk_check(&description, message);
         break;
+    case REQUEST_STOP:
+        add(&description, " ends_quorum=%d time_us=%" PRId64, message->ends_quorum, message->time_us);
+        break;
+    case RESPONSE_STOP:
+        add(&description, " stops=%d is_settled=%d", message->stops, message->is_settled);
+        break;
     case HELLO:
     case TIMEOUT_NOW:
     case REQUEST_DIARY:

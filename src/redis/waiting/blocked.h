@@ -44,6 +44,7 @@ void blocked_wake_all(struct sessions *sessions);
  * except a pop for which time is short. The others get none before their timeout, and their sessions are held. */
 void blocked_withdraw_all(struct sessions *sessions);
 
+bool blocked_are_fetching(const struct sessions *sessions); /* the store may be about to answer one with an element */
 size_t blocked_count(const struct sessions *sessions);
 
 #endif

@@ -19,6 +19,7 @@
 
 #define POLL_US        6000
 #define DRAIN_STALL_US 2000000 /* replaces client_stall_us in a drain, which keeps all other clients waiting */
+#define RECORDING_US   1500000 /* Celery has recorded a job by then */
 
 /* A poll skips receipts below this age. A quick worker's next pop takes their place, so they need no entry. */
 #define FRESH_US 3000
@@ -35,6 +36,12 @@ struct open_receipt {
     STAILQ_ENTRY(open_receipt) in_list;
     struct receipt receipt;
     uint64_t end; /* the answer ends at this byte of the connection's output; UINT64_MAX: it is not sent yet */
+    int64_t sent_us;
+    enum {
+        JOB_KEPT,
+        JOB_UNRECORDED,
+        JOB_DROPPED
+    } job; /* what the client does with the answer; see Celery in receipts.h */
 };
 
 /* The open receipts of one session. There is at least one. */
@@ -80,7 +87,8 @@ bool receipts_are_pending(const struct sessions *sessions)
 
 void receipts_want_errand(struct sessions *sessions, bool is_urgent)
 {
-    is_urgent |= sessions->drain.phase != DRAIN_NONE && has_some_to_log(sessions->receipts);
+    is_urgent |= (sessions->drain.phase != DRAIN_NONE || sessions->status.settling_us != 0) &&
+                 has_some_to_log(sessions->receipts);
     errand_want(&sessions->errands[ERRAND_WAITERS], is_urgent ? 0 : clock_now_us() + ERRAND_RENEWAL_US);
 }
 
@@ -147,13 +155,15 @@ static struct open_receipts *new_open_receipts(struct session *session)
     return open;
 }
 
-void receipts_open(const struct exchange *exchange)
+void receipts_open(const struct exchange *exchange, bool is_celery)
 {
     struct session *session = exchange->session;
     if (session->open_receipts == NULL)
         session->open_receipts = new_open_receipts(session);
     struct open_receipt *added = memory_new(sizeof *added);
-    *added = (struct open_receipt){.receipt = {session->waiter_number, exchange->number, false}, .end = UINT64_MAX};
+    *added = (struct open_receipt){.receipt = {session->waiter_number, exchange->number, false},
+                                   .end = UINT64_MAX,
+                                   .job = is_celery ? JOB_UNRECORDED : JOB_KEPT};
     STAILQ_INSERT_TAIL(&session->open_receipts->list, added, in_list);
     session->open_receipts->newest = added;
 }
@@ -163,6 +173,31 @@ void receipts_note_sent(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
     session->open_receipts->newest->end = session->sessions->connection.load(session->connection).given_bytes;
+    session->open_receipts->newest->sent_us = clock_now_us();
+}
+
+/* Celery also closes its connections after a command has failed, which is likely if there is no leader. */
+void receipts_note_input(struct session *session, bool is_close)
+{
+    struct open_receipt *open;
+    if (session->open_receipts == NULL)
+        return;
+    STAILQ_FOREACH (open, &session->open_receipts->list, in_list)
+        if (open->job == JOB_UNRECORDED && open->end != UINT64_MAX)
+            open->job = is_close && !session->sessions->status.open ? JOB_DROPPED : JOB_KEPT;
+}
+
+/* Returns whether it is known what has become of a job that has reached the client's machine. */
+static bool decide_job(const struct sessions *sessions, struct open_receipt *open)
+{
+    if (open->job != JOB_UNRECORDED)
+        return true;
+    if (sessions->outage.lasts)
+        open->job = JOB_DROPPED;
+    else if (sessions->drain.phase != DRAIN_NONE ||
+             (sessions->status.open && clock_now_us() >= open->sent_us + RECORDING_US))
+        open->job = JOB_KEPT;
+    return open->job != JOB_UNRECORDED;
 }
 
 static void complete_oldest(struct session *session, bool is_delivered, bool is_urgent)
@@ -191,8 +226,14 @@ bool receipts_settle(struct session *session, bool is_urgent)
         open->acknowledged = acknowledged;
         open->progress_us = clock_now_us();
     }
-    while (session->open_receipts != NULL && STAILQ_FIRST(&session->open_receipts->list)->end <= acknowledged)
-        complete_oldest(session, true, is_urgent);
+    while (session->open_receipts != NULL) {
+        struct open_receipt *oldest = STAILQ_FIRST(&open->list);
+        if (oldest->end > acknowledged || !decide_job(session->sessions, oldest))
+            break;
+        if (oldest->job == JOB_DROPPED && oldest->receipt.number == session->waiter_number)
+            session->waiter_number = 0; /* the next command must not count as this receipt */
+        complete_oldest(session, oldest->job == JOB_KEPT, is_urgent);
+    }
     return session->open_receipts == NULL;
 }
 
@@ -209,7 +250,8 @@ static void poll_session(struct session *session, int64_t now_us)
     int64_t stall_us = sessions->drain.phase > DRAIN_SERVING ? DRAIN_STALL_US : sessions->settings.client_stall_us;
     if (receipts_settle(session, true))
         queue_flush(session); /* it may be closing */
-    else if (now_us >= session->open_receipts->progress_us + stall_us)
+    else if (now_us >= session->open_receipts->progress_us + stall_us &&
+             STAILQ_FIRST(&session->open_receipts->list)->end > session->open_receipts->acknowledged)
         sessions->connection.reset(session->connection, "it does not acknowledge an element of redeliver-pops");
 }
 

@@ -5,6 +5,9 @@
  * (store/waiting/waiters.h) stays *open* until the client's machine has acknowledged the answer's last byte. If the
  * connection ends before that, the receipt says "not delivered".
  *
+ * Celery:    drops a job unless it can record it over another connection. So its receipt also waits for the next
+ *            command on this one, for an orderly close, or for 1.5 seconds. If an outage begins first, the receipt says
+ *            "not delivered". In a drain, the acknowledgement is enough, because the worker is served for that long.
  * Polling:   no event reports a TCP acknowledgement. So open receipts are polled, and leave within 10 ms of it.
  * Closing:   a closing session keeps its connection while receipts are open. Otherwise a pop with a QUIT behind it
  *            would repeat its element.
@@ -38,8 +41,11 @@ bool receipts_are_pending(const struct sessions *sessions);
 
 /* ---- Open receipts ---- */
 
-void receipts_open(const struct exchange *exchange);      /* for the session's present waiter */
+void receipts_open(const struct exchange *exchange, bool is_celery); /* for the session's present waiter */
 void receipts_note_sent(const struct exchange *exchange); /* its answer is the last output of the connection now */
+
+/* Notes that the client has sent more input, or has closed its connection in order. */
+void receipts_note_input(struct session *session, bool is_close);
 
 /* Completes the session's receipts that are acknowledged. Returns false if any stays open. is_urgent: false if the
  * waiter's next command follows. */

@@ -1,6 +1,7 @@
 /* lists.c - operations on lists: LPUSH, LRANGE, BLMOVE and their like. The left end has rank 0. */
 #include "base/buffer.h"
 #include "store/call.h"
+#include "store/waiting/redelivery.h"
 
 #define LOOK_ELEMENTS     4096 /* a search looks this often whether it must give way */
 #define BYTES_PER_WORK    256  /* moving this many bytes counts as one item for store_may_work() */
@@ -142,6 +143,10 @@ static void move(struct store_call *call, struct collection *source, enum end fr
     store_keep(call, names[1], target, PUSH_EVENTS[to]);
     store_keep(call, names[0], source, POP_EVENTS[from]);
     store_put_bulk(call, element);
+    if (call->blocking != NULL && redelivery_undoes_move(call, names[0], names[1])) {
+        store_undo_with(call, from == LEFT ? STORE_LPUSH : STORE_RPUSH, element);
+        store_undo_with(call, from == LEFT ? STORE_LPUSH : STORE_RPUSH, names[0]);
+    }
 }
 
 /* LMOVE, RPOPLPUSH, BLMOVE and BRPOPLPUSH. */

@@ -11,7 +11,8 @@
 #include "store/settings.h"
 
 #define CELERY_SEPARATOR "\x06\x16" /* between the name of a queue and a priority */
-#define STEPS_MAX        100000     /* for matching one key against all patterns */
+#define QUEUE_INFIX      ":queue:"
+#define STEPS_MAX        100000 /* for matching one key against all patterns */
 
 struct redelivery {
     uint64_t count, declared;
@@ -50,7 +51,8 @@ const char *redelivery_check(struct text patterns)
     return NULL;
 }
 
-bool redelivery_has_comma(struct text patterns)
+/* Looks for a comma outside of brackets, and without a backslash. The user has probably meant two patterns. */
+static bool has_comma(struct text patterns)
 {
     bool is_in_brackets = false;
     for (size_t i = 0; i < patterns.size; i += patterns.bytes[i] == '\\' ? 2 : 1) {
@@ -59,6 +61,27 @@ bool redelivery_has_comma(struct text patterns)
         is_in_brackets = patterns.bytes[i] == '[' || (is_in_brackets && patterns.bytes[i] != ']');
     }
     return false;
+}
+
+bool redelivery_misspells_default(struct text patterns)
+{
+    const size_t size = strlen(REDELIVERY_DEFAULT);
+    while (patterns.size > 0) {
+        struct text word = text_take_until(&patterns, ' ');
+        for (size_t i = 0; i + size <= word.size && !text_equals_string(word, REDELIVERY_DEFAULT); i++)
+            if (text_is((struct text){word.bytes + i, size}, REDELIVERY_DEFAULT))
+                return true;
+    }
+    return false;
+}
+
+const char *redelivery_warning(struct text patterns)
+{
+    if (redelivery_misspells_default(patterns))
+        return "redeliver-pops has a misspelled @default: " REDELIVERY_MISSPELT;
+    return has_comma(patterns)
+               ? "redeliver-pops has a comma, which only matches a comma: write spaces between the patterns"
+               : NULL;
 }
 
 struct text redelivery_patterns(const struct store_call *call)
@@ -77,12 +100,55 @@ static bool is_priority_of(struct text key, struct text queue)
            key.bytes[key.size - 1] <= '9';
 }
 
-/* Returns whether a pop has taken a job of Sidekiq, RQ or Celery. */
-static bool is_job(struct blocking_pop pop)
+bool redelivery_names_priority(const struct text *keys, size_t count)
 {
+    for (const struct text *key = keys; key < keys + count; key++)
+        if (key->size >= sizeof CELERY_SEPARATOR &&
+            is_priority_of(*key, (struct text){key->bytes, key->size - sizeof CELERY_SEPARATOR}))
+            return true;
+    return false;
+}
+
+bool redelivery_is_rq_move(struct text source, struct text target)
+{
+    return target.size == source.size + strlen(RQ_INTERMEDIATE) &&
+           text_equals((struct text){target.bytes, source.size}, source) &&
+           text_equals_string(text_behind(target, source.size), RQ_INTERMEDIATE);
+}
+
+bool redelivery_undoes_move(const struct store_call *call, struct text source, struct text target)
+{
+    if (call->feature_level < FEATURE_JOB_RULES || !redelivery_is_rq_move(source, target))
+        return false;
+    for (struct text rest = redelivery_patterns(call); rest.size > 0;)
+        if (text_equals_string(text_take_until(&rest, ' '), REDELIVERY_DEFAULT))
+            return true;
+    return false;
+}
+
+/* Returns whether the key is PREFIX:queue:NAME, and the hash PREFIX:job:ELEMENT exists. The prefix ends at the first
+ * infix, so that the work does not grow with the square of the key's size. */
+static bool has_rq_job(struct blocking_pop pop)
+{
+    const uint8_t *infix = memmem(pop.key.bytes, pop.key.size, QUEUE_INFIX, strlen(QUEUE_INFIX));
+    struct mailraft_buffer name = {.bytes = NULL};
+    mailraft_buffer_put(&name, pop.key.bytes, (size_t)(infix - pop.key.bytes));
+    buffer_print(&name, ":job:");
+    mailraft_buffer_put(&name, pop.element.bytes, pop.element.size);
+    const struct key *job = keyspace_peek(pop.keyspace, text_from_buffer(&name));
+    buffer_fini(&name);
+    return job != NULL && key_type(job) == TYPE_HASH;
+}
+
+/* Returns whether a pop has taken a job of Sidekiq, RQ or Celery. A move has an undo only if it is RQ's. */
+static bool is_job(const struct store_call *call, struct blocking_pop pop)
+{
+    bool has_new_rules = call->feature_level >= FEATURE_JOB_RULES, has_infix = text_contains(pop.key, QUEUE_INFIX);
+    if (pop.op == STORE_BLPOP)
+        return text_contains(pop.key, "rq:queue:") || (has_new_rules && has_infix && has_rq_job(pop));
     if (pop.op != STORE_BRPOP)
-        return pop.op == STORE_BLPOP && text_contains(pop.key, "rq:queue:");
-    if (text_begins(pop.key, "queue:") || text_contains(pop.key, ":queue:"))
+        return store_op_moves((enum store_op)pop.op);
+    if (text_begins(pop.key, "queue:") || (has_infix && (!has_new_rules || text_begins(pop.element, "{"))))
         return true;
     struct tree_reader reader = {.tree = &pop.arguments->items};
     for (size_t i = 0; i + 1 < collection_count(pop.arguments); i++) { /* the last one is the timeout */
@@ -99,7 +165,7 @@ bool redelivery_covers(const struct store_call *call, struct blocking_pop pop)
     for (struct text rest = redelivery_patterns(call); rest.size > 0 && steps > 0;) {
         struct text pattern = text_take_until(&rest, ' ');
         bool is_rule = call->feature_level >= FEATURE_SAFE_JOBS && text_equals_string(pattern, REDELIVERY_DEFAULT);
-        if (is_rule ? is_job(pop) : pattern.size > 0 && glob_match(pattern, pop.key, &steps))
+        if (is_rule ? is_job(call, pop) : pattern.size > 0 && glob_match(pattern, pop.key, &steps))
             return true;
     }
     return false;

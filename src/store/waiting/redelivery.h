@@ -4,7 +4,8 @@
  * Patterns:  are those of resp/glob.h, with spaces between them. They hold in all databases. If matching a key takes
  *            too long, it does not match. So a doubt never repeats an element.
  * Default:   from FEATURE_SAFE_JOBS on, the word @default stands for the pops of Sidekiq, RQ and Celery, by their
- *            commands and keys. It covers no other list, because a semaphore must not get a token twice.
+ *            commands and keys. It covers no other list, because a semaphore must not get a token twice. From
+ *            FEATURE_JOB_RULES on, it also covers RQ's blocking moves, which are undone like pops.
  * Format:    the key "redeliver-pops" in KEYSPACE_SETTINGS has two u64, little-endian: the count of returned elements,
  *            and the checksum of the last declaration. The patterns follow. Only the count stays in use once the
  *            setting has a record of store/settings.h.
@@ -25,11 +26,19 @@
 
 const char *redelivery_check(struct text patterns); /* returns NULL, or why they are invalid */
 
-/* Returns whether a pattern has a comma outside of brackets, and without a backslash. That is valid, but the user has
- * probably meant two patterns. */
-bool redelivery_has_comma(struct text patterns);
+/* Returns whether a word contains @default in any case, but is not that word. Only the client's node may check this,
+ * because earlier versions have logged such patterns. */
+bool redelivery_misspells_default(struct text patterns);
 
-#define REDELIVERY_COMMA "redeliver-pops has a comma, which only matches a comma: write spaces between the patterns"
+#define REDELIVERY_MISSPELT "write @default in lower case, as a word of its own, or job queues are not protected"
+
+/* Returns NULL, or a warning about valid patterns that probably do not mean what the user wants. */
+const char *redelivery_warning(struct text patterns);
+
+#define RQ_INTERMEDIATE ":intermediate" /* follows the source in the target of RQ's move */
+
+bool redelivery_is_rq_move(struct text source, struct text target);
+bool redelivery_names_priority(const struct text *keys, size_t count); /* one of them is a priority key of Celery */
 
 struct store_call;
 struct text redelivery_patterns(const struct store_call *call); /* valid until the data change */
@@ -37,10 +46,13 @@ struct text redelivery_patterns(const struct store_call *call); /* valid until t
 struct blocking_pop {
     uint64_t op;
     const struct collection *arguments;
-    struct text key; /* from which it has taken elements */
+    struct text key;     /* from which it has taken elements ... */
+    struct text element; /* ... and the first of them, if the key is a list */
+    const struct keyspace *keyspace;
 };
 
 bool redelivery_covers(const struct store_call *call, struct blocking_pop pop);
+bool redelivery_undoes_move(const struct store_call *call, struct text source, struct text target);
 
 uint64_t redelivery_count(const struct databases *databases);
 void redelivery_add(struct databases *databases, uint64_t elements, uint64_t index); /* to that count */

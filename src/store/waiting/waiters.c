@@ -216,6 +216,16 @@ static void set_state(struct waiter *waiter, enum state state)
 
 /* ---- Running commands ---- */
 
+static struct keyspace *database_of(const struct waiter *waiter)
+{
+    return databases_at(waiter->call->databases, waiter->fields[DATABASE] % DATABASE_COUNT);
+}
+
+static bool is_move(const struct waiter *waiter)
+{
+    return store_op_moves((enum store_op)waiter->fields[OP]);
+}
+
 /* Runs an operation in the waiter's database, and puts its reply into waiter->answer. Without `blocking`, the operation
  * is an undo, and must not fail for lack of memory. A reader's reply is complete only if this node waits for it, or if
  * it is for a report. */
@@ -227,7 +237,7 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     for (call.count = 0; call.count < collection_count(arguments); call.count++)
         texts[call.count] = tree_read(&reader, call.count).name;
     call.arguments = texts;
-    call.keyspace = databases_at(call.databases, waiter->fields[DATABASE] % DATABASE_COUNT);
+    call.keyspace = database_of(waiter);
     call.resp3 = waiter->fields[IS_RESP3] != 0;
     call.out = &waiter->answer;
     bool is_for_report = is_reader(waiter) && waiter->fields[STATE] == WAITING;
@@ -239,7 +249,7 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
         store_lift_limit(&call);
     call.blocking = blocking;
     if (blocking != NULL ? store_op_blocks((enum store_op)op)
-                         : op == STORE_LPUSH || op == STORE_RPUSH || op == STORE_ZADD)
+                         : op == STORE_LPUSH || op == STORE_RPUSH || op == STORE_ZADD || op == STORE_LREM)
         store_run((enum store_op)op, &call);
     store_bound_answer(&call, 0);
     memory_free(texts);
@@ -251,7 +261,8 @@ static bool is_redelivered(const struct waiter *waiter)
 {
     if (waiter->fields[UNDO_OP] == 0 || waiter->fields[STATE] == ANSWERED)
         return false;
-    struct blocking_pop pop = {waiter->fields[OP], &waiter->arguments, tree_at(&waiter->undo.items, 0).name};
+    struct blocking_pop pop = {waiter->fields[OP], &waiter->arguments, tree_at(&waiter->undo.items, 0).name,
+                               tree_at(&waiter->undo.items, 1).name, database_of(waiter)};
     return waiter->fields[STATE] == UNACKED || redelivery_covers(waiter->call, pop);
 }
 
@@ -274,8 +285,37 @@ static void report_discarded(const struct waiter *waiter)
     }
 }
 
-static void give_back(struct waiter *waiter)
+/* Takes the element of an RQ move out of its target. Returns false, and changes nothing, if the move must stay. */
+static bool leave_target(struct waiter *waiter)
 {
+    struct text source = tree_at(&waiter->undo.items, 0).name;
+    const struct key *key = keyspace_peek(database_of(waiter), source);
+    if (!undo_is_pending(waiter->fields[UNDO_OP]) || (key != NULL && key_type(key) != TYPE_LIST))
+        return false;
+    struct mailraft_buffer target = {.bytes = NULL}, answer = waiter->answer;
+    mailraft_buffer_put(&target, source.bytes, source.size);
+    buffer_print(&target, RQ_INTERMEDIATE);
+    struct collection arguments = collection_copy(&waiter->undo);
+    collection_splice(&arguments, 0, 1, &(struct item){.name = text_from("-1")});
+    collection_splice(&arguments, 0, 0, &(struct item){.name = text_from_buffer(&target)});
+    waiter->answer = (struct mailraft_buffer){.bytes = NULL};
+    run(waiter, STORE_LREM, &arguments, NULL);
+    bool has_left = text_begins(text_from_buffer(&waiter->answer), ":1");
+    buffer_fini(&waiter->answer);
+    waiter->answer = answer;
+    collection_clear(&arguments);
+    buffer_fini(&target);
+    return has_left;
+}
+
+/* Returns false for a move that stays. That keeps its answer. */
+static bool give_back(struct waiter *waiter)
+{
+    if (is_move(waiter) && waiter->fields[UNDO_OP] != 0 && !leave_target(waiter)) {
+        waiter->fields[UNDO_OP] = 0;
+        collection_clear(&waiter->undo);
+        return false;
+    }
     report_discarded(waiter);
     buffer_clear(&waiter->answer);
     run(waiter, waiter->fields[UNDO_OP], &waiter->undo, NULL);
@@ -284,6 +324,7 @@ static void give_back(struct waiter *waiter)
         redelivery_add(waiter->call->databases, count, waiter->call->index);
     }
     forget_result(waiter);
+    return true;
 }
 
 /* Runs the waiter's command. Returns false if it has to wait. ready: as in struct blocking. */
@@ -640,9 +681,8 @@ static void lapse(struct store_call *call, struct text id)
 {
     struct waiter waiter = load(call, id);
     if (waiter.fields[STATE] == WAITING || (waiter.fields[STATE] == SERVED && waiter.fields[UNDO_OP] != 0)) {
-        give_back(&waiter);
-        set_state(&waiter, LAPSED);
-    } else if (waiter.fields[STATE] == SERVED) { /* as with BLMOVE: the effect stays, so it must not run again */
+        set_state(&waiter, give_back(&waiter) ? LAPSED : ANSWERED);
+    } else if (waiter.fields[STATE] == SERVED) { /* as with most moves: the effect stays, so it must not run again */
         set_state(&waiter, ANSWERED);
     } else if (waiter.fields[STATE] == UNACKED) {
         redeliver(&waiter);

@@ -23,6 +23,9 @@
  *            is always in its key, in a lease, or at the client's machine. It comes twice if its receipt was lost.
  * CLOSED:    a late AWAIT does nothing.
  *
+ * Moves:     a blocking move is given back only if it is RQ's (redelivery.h), and its element is still in the target.
+ *            Any other move stays, and never runs again.
+ *
  * Holding:   from FEATURE_SAFE_JOBS on, an ANSWERED waiter that can still give an element back is kept for a day,
  *            because its node may be cut off. After its usual time, it gives way to new waiters that need the room.
  *            DEL, UNLINK and the flushes cancel the undo of such waiters, and of SERVED and UNACKED ones.

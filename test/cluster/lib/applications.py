@@ -129,11 +129,15 @@ class Applications(list):
             each.is_busy = True
         self.await_all("must take jobs", lambda each: each.name == but or min(each.newest) > before[each])
 
-    def make_idle(self):
+    def pause_producers(self):
         with self.ordering:
             for each in self:
                 each.is_busy = False
-        self.await_all("must catch up", lambda each: not each.is_sending() and each.backlog() == 0)
+        self.await_all("must send its job", lambda each: not each.is_sending())
+
+    def make_idle(self):
+        self.pause_producers()
+        self.await_all("must catch up", lambda each: each.backlog() == 0)
 
     def await_all_jobs(self):
         self.make_idle()

@@ -98,7 +98,7 @@ Test(hello, each_process_has_another_incarnation)
 Test(hello, the_hello_of_a_member_is_accepted)
 {
     cr_assert(hello_check(&hello, &self, &version, &err), "%s", err.message);
-    cr_assert_eq(version, 6u);
+    cr_assert_eq(version, 7u);
 }
 
 Test(hello, the_highest_version_that_both_know_is_used)
@@ -116,11 +116,11 @@ Test(hello, an_unknown_version_is_refused_whatever_else_the_hello_says)
     hello.channel = 99;
     hello.version_lowest = VERSION_HIGHEST + 1;
     hello.version_highest = VERSION_HIGHEST + 2;
-    assert_refused("it speaks protocol versions 7 to 8, this node speaks 6 to 6");
+    assert_refused("it speaks protocol versions 8 to 9, this node speaks 6 to 7");
     hello.version_lowest = hello.version_highest = VERSION_LOWEST - 1;
-    assert_refused("it speaks protocol versions 5 to 5, this node speaks 6 to 6" AT_ONCE);
+    assert_refused("it speaks protocol versions 5 to 5, this node speaks 6 to 7" AT_ONCE);
     hello.version_lowest = 1;
-    assert_refused("it speaks protocol versions 1 to 5, this node speaks 6 to 6" AT_ONCE);
+    assert_refused("it speaks protocol versions 1 to 5, this node speaks 6 to 7" AT_ONCE);
 }
 
 Test(hello, another_cluster_is_refused)

@@ -43,7 +43,7 @@ Test(reader, refuses_wrong_hellos)
     post_start(1);
     struct hello hello = post_hello(1);
     hello.version_lowest = hello.version_highest = 9;
-    post_assert_refused(&hello, "it speaks protocol versions 9 to 9, this node speaks 6 to 6 level=warn");
+    post_assert_refused(&hello, "it speaks protocol versions 9 to 9, this node speaks 6 to 7 level=warn");
     hello = post_hello(1);
     strcpy(hello.cluster_name, "away");
     post_assert_refused(&hello, "it belongs to cluster \"away\", this node to \"home\" level=warn");
