@@ -247,7 +247,7 @@ static bool is_settling(const struct sessions *sessions)
 static void settle(struct sessions *sessions, int64_t now_us)
 {
     const struct status *status = &sessions->status;
-    bool is_hopeless = sessions->outage.lasts || sessions->ended || (status->hurries && !status->open);
+    bool is_hopeless = sessions->outage.lasts || sessions->ended;
     bool has_grace = !status->hurries && has_busy_worker(sessions, now_us) && now_us < status->settling_us + SERVING_US;
     sessions->drain.looked_us = now_us;
     if (receipts_are_pending(sessions))

@@ -100,6 +100,7 @@ Test(job_rules, put_back_only_what_a_library_has_taken, IS_SLOW)
         {"PING", "q", "id", "BLMOVE q q:active LEFT RIGHT 0", false, false},
         {"CONFIG SET redeliver-pops q*", "q", "id", RQ_MOVE, false, false},
         {"HSET shop:job:id status queued", "shop:queue:a", "id", "BLPOP shop:queue:a 0", false, true},
+        {"HSET a:queue:job:id status queued", "a:queue:queue:b", "id", "BLPOP a:queue:queue:b 0", false, true},
         {"SET shop:job:id queued", "shop:queue:a", "id", "BLPOP shop:queue:a 0", false, false},
         {"HSET blog:job:id status queued", "shop:queue:a", "id", "BLPOP shop:queue:a 0", false, false},
         {"PING", "shop:queue:a", "{}", "BRPOP shop:queue:a 0", true, true},
@@ -236,6 +237,19 @@ Test(job_rules, a_failover_or_a_planned_stop_repeats_no_job_of_celery)
     }
 }
 
+Test(job_rules, a_close_of_celery_during_a_handover_repeats_no_job)
+{
+    give_celery_a_job();
+    producer = call(other);
+    sim_stop(sim, leader);
+    while (sim_server(sim, node)->routing.route.open)
+        cr_assert(sim_step(sim));
+    caller_shut(worker);
+    sim_run_us(sim, LAPSED_US);
+    assert_answer("LLEN celery", "0");
+    finish();
+}
+
 /* ---- Planned stops ---- */
 
 static void restart_all(void)
@@ -287,10 +301,33 @@ static void stop_second_voter(void)
     cr_assert(sim_lives(sim, node) && !caller_has_answer(worker));
 }
 
-Test(job_rules, a_voter_waits_for_the_others_only_until_its_deadline)
+Test(job_rules, a_voter_waits_only_briefly_for_a_silent_worker_and_at_most_until_its_deadline)
 {
     stop_second_voter();
+    await_end(node, SECOND);
+    finish();
+
+    stop_second_voter();
+    sim_disk_hang(sim, leader, true);
     await_end(node, 7500 * MS);
+    finish();
+}
+
+Test(job_rules, a_move_that_would_stay_is_delivered_while_the_node_settles)
+{
+    begin(FEATURE_JOB_RULES);
+    assert_answer("CONFIG SET redeliver-pops tasks", "OK");
+    sim_kill(sim, other);
+    caller_ask(producer, "LPUSH tasks task");
+    caller_ask(worker, "BRPOP tasks 0"); /* so the drain lasts */
+    worker = call(leader);
+    caller_say(worker, RQ_MOVE);
+    sim_run_us(sim, 100 * MS);
+    sim_stop(sim, node);
+    sim_run_us(sim, 100 * MS);
+    assert_answer("RPUSH q a", "1");
+    sim_run_us(sim, 100 * MS);
+    cr_assert(sim_lives(sim, node) && caller_has_answer(worker));
     finish();
 }
 
@@ -298,7 +335,7 @@ Test(job_rules, pops_go_on_when_the_stop_no_longer_ends_the_quorum)
 {
     stop_second_voter();
     sim_restart(sim, other);
-    await_end(node, SECOND);
+    await_end(node, 500 * MS);
     cr_assert_str_eq(caller_wait(worker), SIDEKIQ_JOB);
     finish();
 }
@@ -366,6 +403,22 @@ Test(job_rules, a_second_signal_waits_briefly_for_the_receipts)
         assert_answer("LLEN queue:default", is_late ? "1" : "0");
         finish();
     }
+}
+
+Test(job_rules, a_second_signal_during_a_handover_also_waits_for_the_receipts)
+{
+    begin(FEATURE_JOB_RULES);
+    assert_answer("LPUSH queue:default job", "1");
+    producer = call(other);
+    worker = call(leader);
+    ask_slowly(SIDEKIQ_POP, 160 * MS);
+    sim_stop(sim, leader);
+    while (sim_server(sim, leader)->routing.route.open)
+        cr_assert(sim_step(sim));
+    sim_stop(sim, leader);
+    sim_run_us(sim, LAPSED_US);
+    assert_answer("LLEN queue:default", "0");
+    finish();
 }
 
 /* Each scheduler takes a job with a script, pushes it 30 ms later, and never pauses. */

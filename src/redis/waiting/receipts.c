@@ -35,8 +35,8 @@ struct receipts {
 struct open_receipt {
     STAILQ_ENTRY(open_receipt) in_list;
     struct receipt receipt;
-    uint64_t end; /* the answer ends at this byte of the connection's output; UINT64_MAX: it is not sent yet */
-    int64_t sent_us;
+    uint64_t end;        /* the answer ends at this byte of the connection's output; UINT64_MAX: it is not sent yet */
+    int64_t recorded_us; /* when Celery is taken to have recorded the job */
     enum {
         JOB_KEPT,
         JOB_UNRECORDED,
@@ -173,18 +173,23 @@ void receipts_note_sent(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
     session->open_receipts->newest->end = session->sessions->connection.load(session->connection).given_bytes;
-    session->open_receipts->newest->sent_us = clock_now_us();
+    session->open_receipts->newest->recorded_us = clock_now_us() + RECORDING_US;
 }
 
-/* Celery also closes its connections after a command has failed, which is likely if there is no leader. */
+/* Celery also closes its connections after a command has failed. So a close only ends the wait if a leader answers. */
 void receipts_note_input(struct session *session, bool is_close)
 {
     struct open_receipt *open;
     if (session->open_receipts == NULL)
         return;
-    STAILQ_FOREACH (open, &session->open_receipts->list, in_list)
-        if (open->job == JOB_UNRECORDED && open->end != UINT64_MAX)
-            open->job = is_close && !session->sessions->status.open ? JOB_DROPPED : JOB_KEPT;
+    STAILQ_FOREACH (open, &session->open_receipts->list, in_list) {
+        if (open->job != JOB_UNRECORDED || open->end == UINT64_MAX)
+            continue;
+        if (is_close)
+            open->recorded_us = 0;
+        else
+            open->job = JOB_KEPT;
+    }
 }
 
 /* Returns whether it is known what has become of a job that has reached the client's machine. */
@@ -194,8 +199,7 @@ static bool decide_job(const struct sessions *sessions, struct open_receipt *ope
         return true;
     if (sessions->outage.lasts)
         open->job = JOB_DROPPED;
-    else if (sessions->drain.phase != DRAIN_NONE ||
-             (sessions->status.open && clock_now_us() >= open->sent_us + RECORDING_US))
+    else if (sessions->drain.phase != DRAIN_NONE || (sessions->status.open && clock_now_us() >= open->recorded_us))
         open->job = JOB_KEPT;
     return open->job != JOB_UNRECORDED;
 }
@@ -247,7 +251,8 @@ void receipts_end_session(struct session *session)
 static void poll_session(struct session *session, int64_t now_us)
 {
     const struct sessions *sessions = session->sessions;
-    int64_t stall_us = sessions->drain.phase > DRAIN_SERVING ? DRAIN_STALL_US : sessions->settings.client_stall_us;
+    bool holds_others = sessions->drain.phase > DRAIN_SERVING || sessions->status.settling_us != 0;
+    int64_t stall_us = holds_others ? DRAIN_STALL_US : sessions->settings.client_stall_us;
     if (receipts_settle(session, true))
         queue_flush(session); /* it may be closing */
     else if (now_us >= session->open_receipts->progress_us + stall_us &&

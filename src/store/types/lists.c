@@ -143,7 +143,8 @@ static void move(struct store_call *call, struct collection *source, enum end fr
     store_keep(call, names[1], target, PUSH_EVENTS[to]);
     store_keep(call, names[0], source, POP_EVENTS[from]);
     store_put_bulk(call, element);
-    if (call->blocking != NULL && redelivery_undoes_move(call, names[0], names[1])) {
+    if (call->blocking != NULL && redelivery_is_rq_move(names[0], names[1]) &&
+        redelivery_has_job_rules(call->databases, call->feature_level)) {
         store_undo_with(call, from == LEFT ? STORE_LPUSH : STORE_RPUSH, element);
         store_undo_with(call, from == LEFT ? STORE_LPUSH : STORE_RPUSH, names[0]);
     }

@@ -12,6 +12,7 @@
 
 #define CELERY_SEPARATOR "\x06\x16" /* between the name of a queue and a priority */
 #define QUEUE_INFIX      ":queue:"
+#define PREFIXES_MAX     4      /* that are tried for one key, because it may contain that infix many times */
 #define STEPS_MAX        100000 /* for matching one key against all patterns */
 
 struct redelivery {
@@ -84,11 +85,16 @@ const char *redelivery_warning(struct text patterns)
                : NULL;
 }
 
+static struct text patterns_of(const struct databases *databases, uint32_t feature_level)
+{
+    struct setting setting = setting_load(databases, REDELIVERY_SETTING);
+    bool is_default = setting.origin == ORIGIN_DEFAULT && feature_level >= FEATURE_SAFE_JOBS;
+    return is_default ? text_from(REDELIVERY_DEFAULT) : setting.value;
+}
+
 struct text redelivery_patterns(const struct store_call *call)
 {
-    struct setting setting = setting_load(call->databases, REDELIVERY_SETTING);
-    bool is_default = setting.origin == ORIGIN_DEFAULT && call->feature_level >= FEATURE_SAFE_JOBS;
-    return is_default ? text_from(REDELIVERY_DEFAULT) : setting.value;
+    return patterns_of(call->databases, call->feature_level);
 }
 
 /* Returns whether a key holds one priority of a Celery queue. */
@@ -116,28 +122,32 @@ bool redelivery_is_rq_move(struct text source, struct text target)
            text_equals_string(text_behind(target, source.size), RQ_INTERMEDIATE);
 }
 
-bool redelivery_undoes_move(const struct store_call *call, struct text source, struct text target)
+bool redelivery_has_job_rules(const struct databases *databases, uint32_t feature_level)
 {
-    if (call->feature_level < FEATURE_JOB_RULES || !redelivery_is_rq_move(source, target))
-        return false;
-    for (struct text rest = redelivery_patterns(call); rest.size > 0;)
+    for (struct text rest = patterns_of(databases, feature_level); rest.size > 0;)
         if (text_equals_string(text_take_until(&rest, ' '), REDELIVERY_DEFAULT))
-            return true;
+            return feature_level >= FEATURE_JOB_RULES;
     return false;
 }
 
-/* Returns whether the key is PREFIX:queue:NAME, and the hash PREFIX:job:ELEMENT exists. The prefix ends at the first
- * infix, so that the work does not grow with the square of the key's size. */
+/* Returns whether the key is PREFIX:queue:NAME, and the hash PREFIX:job:ELEMENT exists. */
 static bool has_rq_job(struct blocking_pop pop)
 {
-    const uint8_t *infix = memmem(pop.key.bytes, pop.key.size, QUEUE_INFIX, strlen(QUEUE_INFIX));
     struct mailraft_buffer name = {.bytes = NULL};
-    mailraft_buffer_put(&name, pop.key.bytes, (size_t)(infix - pop.key.bytes));
-    buffer_print(&name, ":job:");
-    mailraft_buffer_put(&name, pop.element.bytes, pop.element.size);
-    const struct key *job = keyspace_peek(pop.keyspace, text_from_buffer(&name));
+    const uint8_t *infix = pop.key.bytes, *end = pop.key.bytes + pop.key.size;
+    bool has_job = false;
+    for (int i = 0; i < PREFIXES_MAX && !has_job &&
+                    (infix = memmem(infix, (size_t)(end - infix), QUEUE_INFIX, strlen(QUEUE_INFIX))) != NULL;
+         i++, infix++) {
+        buffer_clear(&name);
+        mailraft_buffer_put(&name, pop.key.bytes, (size_t)(infix - pop.key.bytes));
+        buffer_print(&name, ":job:");
+        mailraft_buffer_put(&name, pop.element.bytes, pop.element.size);
+        const struct key *job = keyspace_peek(pop.keyspace, text_from_buffer(&name));
+        has_job = job != NULL && key_type(job) == TYPE_HASH;
+    }
     buffer_fini(&name);
-    return job != NULL && key_type(job) == TYPE_HASH;
+    return has_job;
 }
 
 /* Returns whether a pop has taken a job of Sidekiq, RQ or Celery. A move has an undo only if it is RQ's. */

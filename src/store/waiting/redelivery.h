@@ -52,7 +52,9 @@ struct blocking_pop {
 };
 
 bool redelivery_covers(const struct store_call *call, struct blocking_pop pop);
-bool redelivery_undoes_move(const struct store_call *call, struct text source, struct text target);
+
+/* Returns whether @default is in effect, with the rules of FEATURE_JOB_RULES. */
+bool redelivery_has_job_rules(const struct databases *databases, uint32_t feature_level);
 
 uint64_t redelivery_count(const struct databases *databases);
 void redelivery_add(struct databases *databases, uint64_t elements, uint64_t index); /* to that count */
