@@ -76,7 +76,7 @@ backup:
 # Recovery from a single surviving volume, after a majority of the volumes have been lost.
 survivor:
   id: 0 # the number of the pod whose volume survived. Setting this stops all pods and prints a recovery plan.
-  confirmed: false # set to true to apply that plan
+  confirmed: false # to apply that plan, set this to the cluster_uuid that the plan prints
 
 autoRejoin: true # a pod that starts with an empty volume rejoins the cluster automatically
 rejoinEmpty: false # if autoRejoin is false, set this temporarily to let such a pod rejoin

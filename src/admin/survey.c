@@ -247,6 +247,8 @@ static void put_figures(const void *context, const struct status *status, struct
     }
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
     add_flag(figures, "contradicted", status->is_contradicted);
+    add_number(figures, "successor", (uint64_t)status->vitals.successor_id);
+    add_flag(figures, "holds_back", status->holds_back);
     add_number(figures, "level_holder", (uint64_t)status->level_holder_id);
     if (status->vitals.duplicate.id != 0)
         add_duplicate(add_object(figures, "duplicate"), &status->vitals.duplicate);

@@ -30,6 +30,11 @@ bool cluster_uuid_is_none(const struct cluster_uuid *uuid);
  * none until it learns that the cluster is born (raft/members/membership.h). */
 bool cluster_uuid_fits(const struct cluster_uuid *left, const struct cluster_uuid *right);
 
+/* Makes a random uuid that of a *successor*, which is a cluster that was forced on a survivor of another one. Its last
+ * 6 bytes stay those of the former uuid, and the 2 before them count the generations. */
+void cluster_uuid_make_successor(struct cluster_uuid *uuid, const struct cluster_uuid *former);
+bool cluster_uuid_succeeds(const struct cluster_uuid *later, const struct cluster_uuid *former); /* also indirectly */
+
 #define ID_TEXT_MAX 33 /* bytes, with the final zero */
 
 /* Writes an id as 32 hexadecimal digits, and returns text, which has ID_TEXT_MAX bytes. */

@@ -94,18 +94,19 @@ enum letter_kind {
     LETTER_STALL,   /* the commands behind it came after another stall (raft/machine/trials.h) */
 
     /* To the scribe, in the inner lane. */
-    LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */
-    LETTER_SAVE_ENTRIES, /* make entries durable. They replace all from their first index on [number, entries,
+    LETTER_SAVE_BALLOT,    /* make a term and a vote durable [number, ballot] */
+    LETTER_SAVE_ENTRIES,   /* make entries durable. They replace all from their first index on [number, entries,
                           * standing: only its commit_index] */
-    LETTER_STANDING,     /* write this into the next frames, or into a witness [standing] */
-    LETTER_SPARE,        /* leave this much of the disk to the next snapshot [spare_bytes] */
-    LETTER_SAVE_OFFSET,  /* make the offset of our wall clock durable [clock_offset] */
-    LETTER_CONTRADICTED, /* mark the folder (raft/repair/rollback.h) */
-    LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
-    LETTER_TEST_SYNC,    /* write and sync something, to show that the disk works */
-    LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
-    LETTER_BEGIN_FILE,   /* continue in the next file of the log */
-    LETTER_NO_MORE,      /* the last letter: finish your work and end. Other threads get it in the control lane */
+    LETTER_STANDING,       /* write this into the next frames, or into a witness [standing] */
+    LETTER_SPARE,          /* leave this much of the disk to the next snapshot [spare_bytes] */
+    LETTER_SAVE_OFFSET,    /* make the offset of our wall clock durable [clock_offset] */
+    LETTER_NOTE_ADDRESSES, /* record those of the config (storage/addresses.h) */
+    LETTER_CONTRADICTED,   /* mark the folder (raft/repair/rollback.h) */
+    LETTER_SAVE_UUID,      /* write the cluster's uuid into the data folder [cluster_uuid] */
+    LETTER_TEST_SYNC,      /* write and sync something, to show that the disk works */
+    LETTER_BEGIN_ANEW,     /* the next entry follows one that only a snapshot holds [part: index, term] */
+    LETTER_BEGIN_FILE,     /* continue in the next file of the log */
+    LETTER_NO_MORE,        /* the last letter: finish your work and end. Other threads get it in the control lane */
 
     /* Between the scribe and the file maker, in the control lane. */
     LETTER_MAKE_FILE,        /* make a file of the log [number: the file's, data_id, entry_bytes, spare_bytes,

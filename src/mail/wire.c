@@ -90,6 +90,11 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
 #undef PLAIN
 #undef BOUNDED
     packet.digest = message->digest.value;
+    uint8_t near_terms[NEAR_TERMS_MAX * TERM_START_BYTES];
+    packet.near_terms.data = near_terms;
+    for (int i = 0; i < NEAR_TERMS_MAX && message->near_terms[i].term != 0;
+         i++, packet.near_terms.len += TERM_START_BYTES)
+        term_start_put(near_terms + packet.near_terms.len, message->near_terms[i]);
     if (!data_id_is_none(&data_id))
         packet.data_id = (ProtobufCBinaryData){DATA_ID_SIZE, data_id.bytes};
     if (!cluster_uuid_is_none(&uuid))
@@ -300,6 +305,8 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
     message->stuck_channels %= 1U << CHANNEL_COUNT; /* a later version may have more channels */
     message->still_channels %= 1U << CHANNEL_COUNT;
     message->proven_channels %= 1U << CHANNEL_COUNT;
+    for (size_t i = 0; i < NEAR_TERMS_MAX && i < packet->near_terms.len / TERM_START_BYTES; i++)
+        message->near_terms[i] = term_start_get(packet->near_terms.data + i * TERM_START_BYTES);
     if (packet->data_id.len == DATA_ID_SIZE)
         memcpy(message->data_id.bytes, packet->data_id.data, DATA_ID_SIZE);
     if (packet->cluster_uuid.len == CLUSTER_UUID_SIZE)

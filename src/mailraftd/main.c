@@ -551,6 +551,7 @@ int main(int count, char **arguments)
     config_place(&config, &options.placement);
     if (options.restore != NULL || options.force_new_cluster) {
         complete_config(&config);
+        config.node.confirmed_uuid = options.confirmed_uuid;
         bool only_plans = options.force_new_cluster && !options.yes;
         return new_cluster(&config, options.restore, only_plans, &err) ? end_of_answer() : die_of(&err);
     }

@@ -138,6 +138,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
         server->commit_index = snapshot->index;
     note_format(server);
     membership_end_rejoin(server);
+    server->recent_terms = snapshot->recent_terms;
     server->handed_index = snapshot->index;
     server->applied_index = 0;
     server->handing.read_number = 0;

@@ -187,6 +187,9 @@ static enum mail open_message(struct server *server)
     const struct handler *handler = &HANDLERS[message->type_of_message];
     if (server->is_contradicted && handler->rule != WITHOUT_TERM && handler->take != reports_pass_on)
         return MAIL_CHANGED; /* such a node only reports how it is */
+    if ((message->type_of_message == REQUEST_PRE_VOTE || message->type_of_message == REQUEST_VOTE) &&
+        namesakes_forbid_voting(server))
+        return MAIL_CHANGED;
     if (handler->rule != WITHOUT_TERM)
         evidence_message(server);
     if (handler->take == NULL)

@@ -157,6 +157,7 @@ void raft_log_append(struct raft_log *log, struct entry *entry)
         cut_unsaved(log, entry->index);
     }
     terms_add(&log->terms, entry->index, entry->term);
+    terms_note_time(&log->terms, entry->time_us);
     if (window_count(log) > log->window_room)
         grow(log);
     enter_window(log, entry);

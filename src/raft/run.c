@@ -69,6 +69,8 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     server->campaign.round = (uint64_t)random_between(1, INT64_MAX / 2);
     server->now_us = server->started_us = clock_now_us();
     housekeeping_init(server);
+    server->membership.has_moved = opened->has_moved;
+    server->namesakes.is_restored = opened->is_restored;
     raft_log_init(&server->raft_log, opened, settings->log_cache_bytes);
     if (!read_log(server, &opened->snapshot, err)) {
         raft_log_fini(&server->raft_log);

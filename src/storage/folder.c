@@ -33,7 +33,8 @@ static bool has(const struct folder *folder, const char *name, bool *exists, str
 static bool is_our_name(const char *name)
 {
     static const char *const OURS[] = {"identity", "identity.tmp", "ballot", "ballot.tmp", "lock", "log", "snapshot",
-                                       ARCHIVE_NAME, END_MARK_NAME, "memory", "memory.tmp",
+                                       ARCHIVE_NAME, END_MARK_NAME, "memory", "memory.tmp", "addresses",
+                                       "addresses.tmp",
                                        /* mailraftd writes these: */
                                        "known-users", "known-users.tmp", "dump", "dump.new", "dump.rights"};
     for (size_t i = 0; i < sizeof OURS / sizeof *OURS; i++)
@@ -331,17 +332,36 @@ static bool replace_identity(struct folder *folder, const struct identity *ident
     return true;
 }
 
+const char *folder_read_text(const char *data_dir, const char *name, char *text, size_t size)
+{
+    char path[PATH_MAX_BYTES];
+    struct mailraft_error ignored;
+    size_t got = 0;
+    snprintf(path, sizeof path, "%s/%s", data_dir, name);
+    struct disk_file *file = disk_open(path, DISK_READ, &ignored);
+    bool is_read = file != NULL && disk_read(file, 0, text, size - 1, &got, &ignored);
+    disk_close(file);
+    text[is_read ? got : 0] = '\0';
+    return text;
+}
+
+bool folder_write_text(const struct folder *folder, const char *name, const char *text, struct mailraft_error *err)
+{
+    char path[PATH_MAX_BYTES], temporary[PATH_MAX_BYTES + 4];
+    snprintf(temporary, sizeof temporary, "%s.tmp", path_of(folder, name, path));
+    struct disk_file *file = disk_open(temporary, DISK_REPLACE, err);
+    bool is_written = file != NULL && disk_write(file, 0, text, strlen(text), err) && disk_sync(file, err);
+    disk_close(file);
+    if (!is_written || !disk_rename(temporary, path, err))
+        return error_is(err, &FULL_ERROR);
+    return disk_sync_folder(folder->path, err);
+}
+
 uint64_t folder_read_memory(const char *data_dir)
 {
-    char path[PATH_MAX_BYTES], text[20] = "", *end;
-    struct mailraft_error ignored;
-    size_t got;
-    snprintf(path, sizeof path, "%s/memory", data_dir);
-    struct disk_file *file = disk_open(path, DISK_READ, &ignored);
-    bool is_read = file != NULL && disk_read(file, 0, text, sizeof text - 2, &got, &ignored);
-    disk_close(file);
-    long long bytes = strtoll(text, &end, 10);
-    return is_read && bytes > 0 && *end == '\n' ? (uint64_t)bytes : 0;
+    char text[19], *end;
+    long long bytes = strtoll(folder_read_text(data_dir, "memory", text, sizeof text), &end, 10);
+    return bytes > 0 && *end == '\n' ? (uint64_t)bytes : 0;
 }
 
 bool folder_has_other_members(const char *data_dir)
@@ -357,31 +377,23 @@ bool folder_has_other_members(const char *data_dir)
 
 bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err)
 {
-    char path[PATH_MAX_BYTES], temporary[PATH_MAX_BYTES], text[24];
-    if (bytes == 0 || bytes == folder_read_memory(folder->path))
-        return true;
-    size_t length = (size_t)snprintf(text, sizeof text, "%" PRIu64 "\n", bytes);
-    struct disk_file *file = disk_open(path_of(folder, "memory.tmp", temporary), DISK_REPLACE, err);
-    bool is_written = file != NULL && disk_write(file, 0, text, length, err) && disk_sync(file, err);
-    disk_close(file);
-    if (!is_written || !disk_rename(temporary, path_of(folder, "memory", path), err))
-        return error_is(err, &FULL_ERROR);
-    return disk_sync_folder(folder->path, err);
+    char text[24];
+    snprintf(text, sizeof text, "%" PRIu64 "\n", bytes);
+    return bytes == 0 || bytes == folder_read_memory(folder->path) || folder_write_text(folder, "memory", text, err);
 }
 
-bool folder_mark_contradicted(const struct folder *folder, struct mailraft_error *err)
+bool folder_mark(const struct folder *folder, const char *mark, struct mailraft_error *err)
 {
     char path[PATH_MAX_BYTES];
-    struct disk_file *file = disk_open(path_of(folder, "contradicted", path), DISK_CREATE, err);
+    struct disk_file *file = disk_open(path_of(folder, mark, path), DISK_CREATE, err);
     bool is_made = file != NULL && disk_sync(file, err);
     disk_close(file);
     return is_made && disk_sync_folder(folder->path, err);
 }
 
-bool folder_is_contradicted(const struct folder *folder, bool *is_marked, struct mailraft_error *err)
+bool folder_is_marked(const struct folder *folder, const char *mark, bool *is_marked, struct mailraft_error *err)
 {
-    char path[PATH_MAX_BYTES];
-    return disk_exists(path_of(folder, "contradicted", path), is_marked, err);
+    return has(folder, mark, is_marked, err);
 }
 
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err)
@@ -402,11 +414,15 @@ bool folder_note_format(struct folder *folder, uint32_t format, struct mailraft_
 
 /* ---- Founding a new cluster ---- */
 
-bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err)
+bool folder_begin_founding(struct folder *folder, const struct identity *next, bool awaits_peers,
+                           struct mailraft_error *err)
 {
     char path[PATH_MAX_BYTES];
+    struct mailraft_error ignored;
     folder->next_identity = *next;
-    return identity_write(path_of(folder, "founding", path), next, err) && disk_sync_folder(folder->path, err);
+    disk_unlink(path_of(folder, FOLDER_RESTORED, path), &ignored);
+    return identity_write(path_of(folder, "founding", path), next, err) && disk_sync_folder(folder->path, err) &&
+           (!awaits_peers || folder_mark(folder, FOLDER_RESTORED, err));
 }
 
 static bool remove_log(const struct folder *folder, struct mailraft_error *err)
@@ -430,7 +446,7 @@ bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment
     struct mailraft_error ignored;
     /* After a power cut in a rename, the temporary name may be a second name of the identity itself. */
     disk_unlink(path_of(folder, "identity.tmp", path), &ignored);
-    disk_unlink(path_of(folder, "contradicted", path), &ignored);
+    disk_unlink(path_of(folder, FOLDER_CONTRADICTED, path), &ignored);
     folder->identity = folder->next_identity;
     archive_clear(folder->path); /* the new log uses the same names again */
     return make_subfolders(folder, err) && remove_log(folder, err) &&

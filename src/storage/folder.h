@@ -8,6 +8,8 @@
  *     snapshot/   the newest snapshot (snapshot.h)
  *     history/    older snapshots and segments, if the settings ask for them (archive.h)
  *     memory      the most bytes of memory at any start, as a line of text (mailraftd/sizing.h); may be missing
+ *     addresses   the peer addresses of the config (addresses.h); may be missing
+ *     restored    an empty file: the founder of this cluster waits for its peers (raft/members/namesakes.h)
  *     founding    marks a folder in which a new cluster is being founded; contains the next identity
  *     contradicted  an empty file: other members were rolled back (raft/repair/rollback.h)
  *     *.tmp       files that are being made
@@ -71,9 +73,18 @@ bool folder_has_other_members(const char *data_dir);
 /* Saves that number. Does nothing if it is 0, or if the disk is full. */
 bool folder_note_memory(struct folder *folder, uint64_t bytes, struct mailraft_error *err);
 
-/* These make the file `contradicted` durable, and look for it. */
-bool folder_mark_contradicted(const struct folder *folder, struct mailraft_error *err);
-bool folder_is_contradicted(const struct folder *folder, bool *is_marked, struct mailraft_error *err);
+/* Reads the beginning of a small file, and returns it. It is empty after a failure. Any thread may call this. */
+const char *folder_read_text(const char *data_dir, const char *name, char *text, size_t size);
+
+/* Replaces a small file durably. Does nothing if the disk is full. */
+bool folder_write_text(const struct folder *folder, const char *name, const char *text, struct mailraft_error *err);
+
+#define FOLDER_CONTRADICTED "contradicted"
+#define FOLDER_RESTORED     "restored"
+
+/* These make one of those two files durable, and look for it. */
+bool folder_mark(const struct folder *folder, const char *mark, struct mailraft_error *err);
+bool folder_is_marked(const struct folder *folder, const char *mark, bool *is_marked, struct mailraft_error *err);
 
 /* Makes the cluster's uuid durable, by replacing the identity file. */
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err);
@@ -82,8 +93,9 @@ bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, st
  * read the log. Otherwise they would repair the log by their own rules, and only then refuse its format. */
 bool folder_note_format(struct folder *folder, uint32_t format, struct mailraft_error *err);
 
-/* Makes the mark `founding` durable. */
-bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err);
+/* Makes the mark `founding` durable. awaits_peers: likewise `restored`, which is removed otherwise. */
+bool folder_begin_founding(struct folder *folder, const struct identity *next, bool awaits_peers,
+                           struct mailraft_error *err);
 
 /* Empties the log and the archive, raises the term, replaces the identity by that of the mark, and removes the mark,
  * all durably. A crash leaves the mark and a mix of old and new files. The call can then be repeated. */

@@ -55,6 +55,7 @@ static void begin_anew(struct storage_opened *opened, struct entry_id base)
 static void add_entry(struct storage_opened *opened, struct entry *entry)
 {
     terms_add(&opened->terms, entry->index, entry->term);
+    terms_note_time(&opened->terms, entry->time_us);
     if (entry_wall_offset(entry, &opened->wall_offset_us))
         opened->wall_offset_index = entry->index;
     if (entry->kind != ENTRY_CONFIG)

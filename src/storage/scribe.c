@@ -1,3 +1,4 @@
+#include "storage/addresses.h"
 #include "storage/scribe.h"
 
 #include <assert.h>
@@ -337,7 +338,9 @@ static bool open_folder(struct scribe *scribe, struct storage_opened *opened, st
                                       .damaged = folder->ballot.damaged,
                                       .standing.has_others = folder->ballot.has_others,
                                       .standing.format = folder->identity.format};
-    return folder_is_contradicted(folder, &opened->is_contradicted, err);
+    opened->has_moved = settings->members != NULL && addresses_have_changed(folder, settings->members);
+    return folder_is_marked(folder, FOLDER_CONTRADICTED, &opened->is_contradicted, err) &&
+           folder_is_marked(folder, FOLDER_RESTORED, &opened->is_restored, err);
 }
 
 /* Turns an error of recovery_run() into DAMAGED_ERROR if the system refused to open or remove a file of the log. Then
@@ -609,7 +612,9 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
     case LETTER_TEST_SYNC:
         return test_sync(scribe, err);
     case LETTER_CONTRADICTED:
-        return folder_mark_contradicted(&scribe->folder, err);
+        return folder_mark(&scribe->folder, FOLDER_CONTRADICTED, err);
+    case LETTER_NOTE_ADDRESSES:
+        return scribe->settings.members == NULL || addresses_note(&scribe->folder, scribe->settings.members, err);
     case LETTER_SPARE:
         scribe->spare_bytes = request->spare_bytes;
         return true;
@@ -788,6 +793,11 @@ void scribe_test_sync(struct scribe *scribe)
 void scribe_mark_contradicted(struct scribe *scribe)
 {
     pile_put(scribe->pile, LANE_INNER, letter_new(LETTER_CONTRADICTED));
+}
+
+void scribe_note_addresses(struct scribe *scribe)
+{
+    pile_put(scribe->pile, LANE_INNER, letter_new(LETTER_NOTE_ADDRESSES));
 }
 
 void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries, raft_index commit_index)

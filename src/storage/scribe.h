@@ -48,12 +48,13 @@ struct scribe_settings {
     char data_dir[DISK_PATH_MAX]; /* absolute */
     raft_id id;
     char cluster_name[CLUSTER_NAME_MAX];
-    uint64_t memory_bytes;      /* for folder_note_memory() */
-    int32_t pid;                /* of this process; shown to others that find the folder locked */
-    uint64_t segment_bytes;     /* the largest size of a segment, unless an entry needs more */
-    size_t entry_bytes_max;     /* each segment but the first has room for an entry of this size */
-    uint64_t segment_bytes_min; /* a lack of space makes no segment smaller than this */
-    size_t cache_bytes;         /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
+    uint64_t memory_bytes;         /* for folder_note_memory() */
+    const struct members *members; /* of the config, for addresses.h; borrowed. NULL: none are noted */
+    int32_t pid;                   /* of this process; shown to others that find the folder locked */
+    uint64_t segment_bytes;        /* the largest size of a segment, unless an entry needs more */
+    size_t entry_bytes_max;        /* each segment but the first has room for an entry of this size */
+    uint64_t segment_bytes_min;    /* a lack of space makes no segment smaller than this */
+    size_t cache_bytes;            /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
     struct healers healers;
     struct archive_limits archive;
 };
@@ -77,6 +78,8 @@ void scribe_test_sync(struct scribe *scribe);
 
 /* Asks for the mark `contradicted` (folder.h). There is no answer. */
 void scribe_mark_contradicted(struct scribe *scribe);
+
+void scribe_note_addresses(struct scribe *scribe); /* those of the settings (addresses.h). There is no answer */
 
 /* Asks for entries to be made durable. Takes over the batch, which is not empty. If N is the last index asked for so
  * far, the batch begins with N+1. A smaller index means that it replaces the entry with that index and all after it.

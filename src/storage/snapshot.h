@@ -11,7 +11,7 @@
  * All numbers are little-endian. The file begins with a head:
  *
  *                 0  u32  magic: the bytes "SNAP"
- *                 4  u32  version: 1
+ *                 4  u32  version: 2 if the head has recent terms, otherwise 1
  *                 8  16   the cluster's uuid
  *                24  u64  index of the last entry that the snapshot holds
  *                32  u64  term of that entry
@@ -19,9 +19,10 @@
  *                48  i64  how far the wall clock was ahead of the cluster's time, in microseconds
  *                56  i64  when the snapshot was begun, by the wall clock, in microseconds since 1970
  *                64  u32  length of the CONFIG entry
- *                68  u32  0
+ *                68  u32  how many recent terms follow that entry: at most 64, and none below Raft's format 9
  *                72       the newest CONFIG entry up to that entry, as it was logged (base/cargo/entry.h).
  *                         It was committed
+ *                    24   for each recent term: the term, and the index and time of its first entry
  *                    u64  XXH3-64 of all bytes before it
  *
  * Portions follow, as the state machine has written them (mailraft/machine.h):

@@ -666,8 +666,8 @@ Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_momen
 {
     struct sim *sim = open_cluster(1, HOUR, (uint64_t)44 * SEGMENT);
     store_segments(sim, 8);
-    raft_index large = flush(sim, 0), flushes[30];
-    for (int i = 0; i < 30; i++) {
+    raft_index large = flush(sim, 0), flushes[40];
+    for (int i = 0; i < 40; i++) { /* more than fit, even after their padding has gone */
         flood_cache(sim, 6);
         flushes[i] = flush(sim, 2);
     }
@@ -678,7 +678,7 @@ Test(archives, routine_flushes_push_out_neither_a_large_one_nor_the_latest_momen
     sim_run_us(sim, 22 * SECOND);
     cr_assert(can_undo(sim, large), "the large flush is gone");
     cr_assert(can_undo(sim, recent), "the latest moments are gone");
-    cr_assert(can_undo(sim, flushes[29]) && can_undo(sim, flushes[28]) && !can_undo(sim, flushes[1]));
+    cr_assert(can_undo(sim, flushes[39]) && can_undo(sim, flushes[38]) && !can_undo(sim, flushes[1]));
     cr_assert_leq(kill_and_survey(sim, 1).retired_bytes, (uint64_t)44 * SEGMENT);
     sim_free(sim);
 }

@@ -349,7 +349,8 @@ Test(links, a_leader_whose_links_lose_packets_hands_over_and_names_them, IS_SLOW
         cr_assert(sim_log_has(sim, scene.leader, text));
         snprintf(text, sizeof text, "finds that the link from node %d to node %d loses packets", scene.leader,
                  scene.third);
-        assert_says(sim, scene.follower, "RAFT WHY", text);
+        /* The old leader's diary for the new one may wait behind the upload, which it forwards over a lossy link. */
+        assert_says(sim, sim_leader(sim) == scene.follower ? scene.third : scene.follower, "RAFT WHY", text);
         sim_run_us(sim, 4 * RECOVERY_US);
         cr_assert_eq(newest_term(&scene), scene.term + 1);
 

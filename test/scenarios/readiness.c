@@ -340,3 +340,143 @@ Test(namesakes, an_old_leader_that_has_just_lost_its_majority_raises_no_alarm)
     cr_assert(is_ready(sim, 1) && !sim_log_has(sim, 1, "Another cluster"));
     hands_close(sim);
 }
+
+/* ---- A founder that mailraftd --restore has made ---- */
+
+static struct sim *refound_with_waiting(int founders)
+{
+    struct sim *sim = refound(1, 0);
+    for (raft_id id = 1; id <= founders; id++) {
+        sim_machine(sim, id)->settings.founder_awaits_peers = true;
+        cr_assert(sim_run_on(sim, id, refound_main, sim_machine(sim, id)));
+    }
+    return sim;
+}
+
+Test(namesakes, a_restored_founder_waits_for_a_majority_of_empty_nodes_and_only_once)
+{
+    struct sim *sim = refound_with_waiting(1);
+    sim_restart(sim, 1);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 30 * SECOND);
+    cr_assert_not(leads(sim, 1), "node 2 has old data");
+    cr_assert_eq(sim_log_count(sim, 1, "Waiting for other nodes with an empty or restored data_dir"), 1);
+    sim_disk_empty(sim, 3);
+    sim_restart(sim, 3);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(is_ready(sim, 1));
+    for (raft_id id = 1; id <= 3; id++)
+        sim_kill(sim, id);
+    sim_restart(sim, 1);
+    sim_run_us(sim, SECOND);
+    cr_assert(is_ready(sim, 1));
+    hands_close(sim);
+}
+
+Test(namesakes, one_of_two_restored_founders_serves)
+{
+    struct sim *sim = refound_with_waiting(2);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 5 * SECOND);
+    sim_restart(sim, 1);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert(is_ready(sim, 1) && !leads(sim, 2));
+    hands_close(sim);
+}
+
+/* ---- A learner that is promoted ---- */
+
+/* Starts three voters and the learner 4, and stops that. */
+static struct sim *lose_learner(void)
+{
+    struct sim *sim = hands_open(1, 3);
+    struct node_settings settings;
+    sim_configure(&settings, 4, 4);
+    sim_add_node(sim, &settings);
+    sim_run_us(sim, SECOND);
+    sim_order(sim, sim_leader(sim), &(struct admin){ADMIN_ADD_LEARNER, ADMIN_CHECKED, 4, 0, 0});
+    sim_run_us(sim, 2 * SECOND);
+    write_many(sim);
+    sim_run_us(sim, SECOND);
+    sim_kill(sim, 4);
+    return sim;
+}
+
+static void promote_learner(struct sim *sim)
+{
+    sim->refounded = true;
+    cr_assert(sim_run_on(sim, 4, refound_main, sim_machine(sim, 4)));
+    sim_restart(sim, 4);
+    sim_run_us(sim, 3 * SECOND);
+}
+
+static void for_voters(struct sim *sim, void (*act)(struct sim *sim, raft_id id))
+{
+    for (raft_id id = 1; id <= 3; id++)
+        act(sim, id);
+}
+
+static bool has_ready_voter(struct sim *sim)
+{
+    return is_ready(sim, 1) || is_ready(sim, 2) || is_ready(sim, 3);
+}
+
+Test(namesakes, old_voters_hold_back_beside_their_successor_until_they_restart_without_it)
+{
+    struct sim *sim = lose_learner();
+    for_voters(sim, sim_kill);
+    promote_learner(sim);
+    for_voters(sim, sim_restart);
+    sim_run_us(sim, 10 * SECOND);
+    cr_assert(is_ready(sim, 4) && !sim_server(sim, 4)->namesakes.is_alarmed);
+    sim_kill(sim, 4);
+    sim_run_us(sim, 20 * SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        cr_assert_eq(sim_server(sim, id)->leader_id, NO_ONE);
+        cr_assert_eq(namesakes_successor(sim_server(sim, id)), 4);
+    }
+    sim_kill(sim, 1);
+    sim_restart(sim, 1);
+    sim_run_us(sim, 5 * SECOND);
+    cr_assert_not(has_ready_voter(sim), "the other two must not vote");
+    sim_kill(sim, 2);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 5 * SECOND);
+    cr_assert(is_ready(sim, 3) && sim_log_has(sim, 3, "No longer holding back: our cluster has a leader"));
+    hands_close(sim);
+}
+
+Test(namesakes, a_running_cluster_outlasts_a_rehearsal_of_the_promotion)
+{
+    struct sim *sim = lose_learner();
+    sim_isolate(sim, 4);
+    promote_learner(sim);
+    sim_heal(sim);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(namesakes_successor(sim_server(sim, 1)), 4);
+    for (raft_id id = 1; id <= 3; id++) {
+        sim_kill(sim, id);
+        sim_run_us(sim, SECOND);
+        sim_restart(sim, id);
+        sim_run_us(sim, SECOND);
+        cr_assert(is_ready(sim, 1) && is_ready(sim, 2) && is_ready(sim, 3));
+    }
+    hands_close(sim);
+}
+
+Test(namesakes, a_start_waits_only_for_a_learner_that_is_down_and_only_briefly)
+{
+    struct sim *sim = lose_learner();
+    for_voters(sim, sim_kill);
+    for_voters(sim, sim_restart);
+    sim_run_us(sim, NAMESAKES_LEARNERS_US - 100 * US);
+    cr_assert_not(has_ready_voter(sim));
+    sim_run_us(sim, SECOND);
+    cr_assert(has_ready_voter(sim));
+    for_voters(sim, sim_kill);
+    sim_restart(sim, 4);
+    for_voters(sim, sim_restart);
+    sim_run_us(sim, SECOND);
+    cr_assert(has_ready_voter(sim));
+    hands_close(sim);
+}

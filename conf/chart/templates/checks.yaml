@@ -95,6 +95,11 @@
 {{- fail "A rolling update would cause a loss of quorum. Wait until all pods are ready, or set allowOutage=true." }}
 {{- end }}
 
+{{- with (.Values.survivor).confirmed }}
+{{- if not (regexMatch "^[0-9a-f]{32}$" (toString .)) }}
+{{- fail "Set survivor.confirmed to the cluster_uuid that the plan of survivor.id prints, or to false." }}
+{{- end }}
+{{- end }}
 {{- $survivor := (.Values.survivor).id | default 0 | int }}
 {{- if or (gt $survivor $replicas) (and (.Values.survivor).confirmed (not $survivor)) }}
 {{- fail (printf "survivor.id must be 1 to %d, or else 0 with survivor.confirmed=false." $replicas) }}

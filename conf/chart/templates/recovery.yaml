@@ -9,7 +9,7 @@
 {{- $options = list "--restore" (print "/backup/" $restore) }}
 {{- else if (.Values.survivor).confirmed }}
 {{- $task = "survivor" }}
-{{- $options = list "--force-new-cluster" "--yes" }}
+{{- $options = list "--force-new-cluster" (print "--yes=" .Values.survivor.confirmed) }}
 {{- else if (.Values.survivor).id }}
 {{- $task = print "plan-" $id }}
 {{- $options = list "--force-new-cluster" }}
@@ -43,28 +43,6 @@ spec:
         - {name: data, persistentVolumeClaim: {claimName: data-{{ $name }}-{{ $id }}}}
       containers:
         - name: {{ $task }}
-          {{- if not $restore }}
-          {{- /* A rollback or a value left in place may bring the job back. A mark in the volume lets it run once. */}}
-          command:
-            - sh
-            - -ec
-            - |
-              mark=/var/lib/mailraft/has-survived
-              {{- if .Values.survivor.confirmed }}
-              if [ -e $mark ]; then
-                  echo "This pod has founded a cluster before, so nothing was changed." \
-                      "To do it again, delete this job, and make a plan with survivor.confirmed=false."
-                  exit 1
-              fi
-              mailraftd /etc/mailraft/mailraft.json "$@"
-              touch $mark
-              sync /var/lib/mailraft
-              {{- else }}
-              mailraftd /etc/mailraft/mailraft.json "$@"
-              rm -f $mark
-              {{- end }}
-            - {{ $task }}
-          {{- end }}
           args: {{ concat (list "--id" (toString $id)) $options | toJson }}
           {{- include "mailraft.container" . | nindent 10 }}
             {{- if $restore }}

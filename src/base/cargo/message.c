@@ -4,6 +4,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/bytes.h"
+
 const char *const CHANNEL_NAMES[CHANNEL_COUNT] = {"urgent", "bulk", "clients"};
 
 #define URGENT  (1U << CHANNEL_URGENT)
@@ -256,4 +258,16 @@ const char *message_refusal_describe(const struct message *message, char *text, 
         break;
     }
     return text;
+}
+
+void term_start_put(uint8_t bytes[TERM_START_BYTES], struct term_start start)
+{
+    bytes_put_u64(bytes, start.term);
+    bytes_put_u64(bytes + 8, start.first);
+    bytes_put_u64(bytes + 16, (uint64_t)start.time_us);
+}
+
+struct term_start term_start_get(const uint8_t bytes[TERM_START_BYTES])
+{
+    return (struct term_start){bytes_get_u64(bytes), bytes_get_u64(bytes + 8), (int64_t)bytes_get_u64(bytes + 16)};
 }

@@ -55,6 +55,8 @@ struct storage_opened {
     struct log_standing standing;
 
     bool is_contradicted; /* the folder has the mark of raft/repair/rollback.h */
+    bool is_restored;     /* it has the mark of a founder that waits for its peers (raft/members/namesakes.h) */
+    bool has_moved;       /* the config has changed all peer addresses (storage/addresses.h) */
 
     /* Damage that the node can heal. */
     struct mailraft_error damage;      /* the first that was found; class NULL: none */

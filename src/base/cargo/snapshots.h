@@ -21,18 +21,27 @@ struct machine_pins {
     _Atomic uint64_t largest_bytes; /* the applier clears this when a snapshot begins */
 };
 
+#define RECENT_TERMS_MAX 64
+
+/* The beginnings of the last terms up to a committed entry, the oldest first. Any of them may be missing. */
+struct recent_terms {
+    uint32_t count;
+    struct term_start list[RECENT_TERMS_MAX];
+};
+
 /* The description of a snapshot, which its file begins with (storage/snapshot.h). */
 struct snapshot {
     raft_index index; /* of the last entry that it holds; 0: there is no snapshot */
     raft_term term;   /* of that entry */
     struct cluster_uuid cluster_uuid;
-    int64_t time_us;        /* the cluster's time of that entry */
-    int64_t wall_offset_us; /* how far the wall clock was ahead of that */
-    int64_t written_us;     /* when it was begun, by the wall clock of the node that wrote it */
-    uint64_t file_bytes;    /* the size of its file; 0: it is not written yet */
-    raft_index pin;         /* the newest entry to pin before it is published; 0: none */
-    struct pin largest_pin; /* the largest one since the snapshot before */
-    struct entry *config;   /* the newest CONFIG entry up to that one */
+    int64_t time_us;                  /* the cluster's time of that entry */
+    int64_t wall_offset_us;           /* how far the wall clock was ahead of that */
+    int64_t written_us;               /* when it was begun, by the wall clock of the node that wrote it */
+    uint64_t file_bytes;              /* the size of its file; 0: it is not written yet */
+    raft_index pin;                   /* the newest entry to pin before it is published; 0: none */
+    struct pin largest_pin;           /* the largest one since the snapshot before */
+    struct recent_terms recent_terms; /* see raft/repair/rollback.h */
+    struct entry *config;             /* the newest CONFIG entry up to that one */
     struct disk_file *file; /* open, so that it can be read even if a newer one replaces it; NULL: it is not open */
 };
 

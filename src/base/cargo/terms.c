@@ -36,7 +36,16 @@ void terms_add(struct terms *terms, raft_index index, raft_term term)
         terms->room = terms->room == 0 ? 8 : 2 * terms->room;
         terms->list = memory_resize(terms->list, terms->room * sizeof *terms->list);
     }
-    terms->list[terms->count++] = (struct term_start){term, index};
+    terms->list[terms->count++] = (struct term_start){term, index, 0};
+}
+
+void terms_note_time(struct terms *terms, int64_t time_us)
+{
+    struct term_start *last = &terms->list[terms->count - 1];
+    bool follows_base = last->first == terms->base_index + 1 && terms->base_index > 0;
+    if (last->first == terms->last_index &&
+        (!follows_base || (terms->base_term != 0 && terms->base_term != last->term)))
+        last->time_us = time_us;
 }
 
 void terms_extend(struct terms *terms, struct entry_id last)
@@ -67,7 +76,7 @@ void terms_drop(struct terms *terms, raft_index base_index)
     if (gone > 0)
         memmove(terms->list, terms->list + gone, terms->count * sizeof *terms->list);
     if (terms->count > 0 && terms->list[0].first <= base_index)
-        terms->list[0].first = base_index + 1;
+        terms->list[0] = (struct term_start){terms->list[0].term, base_index + 1, 0};
 }
 
 void terms_cut(struct terms *terms, raft_index last_index)

@@ -21,11 +21,6 @@ static inline bool entry_id_is_behind(struct entry_id left, struct entry_id righ
     return left.term != right.term ? left.term < right.term : left.index < right.index;
 }
 
-struct term_start {
-    raft_term term;
-    raft_index first; /* the first entry of this term */
-};
-
 struct terms {
     size_t count, room;
     struct term_start *list; /* sorted by term, and so by index, too */
@@ -40,6 +35,9 @@ void terms_copy(struct terms *to, const struct terms *from); /* `to` is not in u
 
 /* Adds the entry behind the last one. Its term must not be lower than that of the last entry. */
 void terms_add(struct terms *terms, raft_index index, raft_term term);
+
+/* Notes the time of the last entry, if that is known to be the first of its term. */
+void terms_note_time(struct terms *terms, int64_t time_us);
 
 /* Adds entries of one term, up to `last`. Does nothing if the log ends with that index already. */
 void terms_extend(struct terms *terms, struct entry_id last);

@@ -61,6 +61,10 @@ static void print_report(const struct node_settings *node, const char *backup, b
                "elsewhere first.\n",
                node->data_dir);
         return;
+    case REFOUND_DONE:
+        printf("Nothing was changed, because an earlier run has made node %d the only member of a new cluster.\n",
+               node->id);
+        return;
     case REFOUND_INTERRUPTED:
         printf("An earlier --restore or --force-new-cluster was interrupted. The new cluster gets the data from that "
                "earlier run.\n");
@@ -77,7 +81,8 @@ static void print_report(const struct node_settings *node, const char *backup, b
                "last_index.\n"
                "If machines were rolled back, use the node whose writes you want to keep instead.\n"
                "Nothing was changed. To make node %d the only member of a new cluster, run the command again with "
-               "--yes.\n",
+               "--yes.\n"
+               "In a script, use --yes=UUID with the cluster_uuid above, which applies to no other cluster.\n",
                node->id);
     else
         printf("Node %d is now the only member of a new cluster: cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 "\n"
@@ -124,9 +129,12 @@ static bool restore(struct config *config, const char *backup, struct refound_re
     struct snapshot_source source;
     if (!verify_open_source(backup, &source, err))
         return false;
+    config->node.founder_awaits_peers = true;
     bool good = new_cluster_restore(config, backup, &source, report, err);
     if (good)
         print_report(&config->node, source.path, false, report);
+    if (good && report->source != REFOUND_NOTHING && config->node.members.count > 1)
+        printf("This node serves clients only once a majority of the nodes in its config are running.\n");
     verify_close_source(&source);
     return good;
 }

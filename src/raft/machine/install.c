@@ -166,7 +166,7 @@ void install_read(struct server *server)
                               .file_bytes = part->file_bytes,
                               .data_id = quorum_data_id(server, (int)(peer - server->peers))};
     struct mailraft_buffer none = {.bytes = NULL};
-    rollback_put_evidence(server, &request);
+    rollback_put_evidence(server, &request, peer->progress.next_index - 1);
     server_forward(server, peer->id, &request, &none, &part->bytes);
 }
 

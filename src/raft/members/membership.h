@@ -36,13 +36,14 @@ struct membership {
     bool was_voter;            /* the CONFIG entry before the newest one lists our folder as a voter's */
     raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */
     raft_term excluded_term;   /* of that entry */
-    struct cluster_uuid excluded_from;  /* the cluster whose entry that is */
-    bool excluded;                      /* no entry of our log after excluded_index has added us */
-    enum outsider_kind outsider_logged; /* what we have logged about our data folder */
-    peer_set founders_missing;          /* those for whom we last waited (membership_obstacle) */
-    int64_t sweep_us;                   /* when to look again for peers that can be forgotten (roster.h) */
-    bool awaits_majority;               /* we lead, and take a lost folder out as soon as a majority answers */
-    uint64_t replaced_folders;          /* of other members, while this process has led */
+    struct cluster_uuid excluded_from;   /* the cluster whose entry that is */
+    bool excluded;                       /* no entry of our log after excluded_index has added us */
+    enum outsider_kind outsider_logged;  /* what we have logged about our data folder */
+    peer_set founders_missing;           /* those for whom we last waited (membership_obstacle) */
+    int64_t sweep_us;                    /* when to look again for peers that can be forgotten (roster.h) */
+    bool has_moved, has_noted_addresses; /* see Clones in roster.h */
+    bool awaits_majority;                /* we lead, and take a lost folder out as soon as a majority answers */
+    uint64_t replaced_folders;           /* of other members, while this process has led */
 };
 
 /* Returns whether this node knows that the cluster is born, from this life or an earlier one. */

@@ -33,8 +33,15 @@ static bool has_given_up(const struct server *server)
     return server->namesakes.holds_back && server->namesakes.serving.id != 0;
 }
 
+bool namesakes_have_replaced_us(const struct server *server)
+{
+    return !server->namesakes.has_had_leader && server->namesakes.successor.id != 0;
+}
+
 static enum stance own_stance(const struct server *server)
 {
+    if (namesakes_have_replaced_us(server))
+        return STANCE_IDLE;
     if (is_waiting_founder(server))
         return has_given_up(server) ? STANCE_IDLE : STANCE_FOUNDS;
     if (is_only_voter(server))
@@ -83,14 +90,18 @@ void namesakes_note(struct server *server)
 {
     struct namesakes *namesakes = &server->namesakes;
     int position = server_find(server, server->letter->link.peer);
-    if (position >= 0)
-        server->peers[position].namesake_until_us = server->letter->put_us + NAMESAKES_MEMORY_US;
     uint32_t stance = server->letter->hello.stance;
+    if (position >= 0) {
+        server->peers[position].namesake_until_us = server->letter->put_us + NAMESAKES_MEMORY_US;
+        server->peers[position].namesake_stance = stance;
+    }
     bool serves = stance == STANCE_SERVES || stance == STANCE_SERVES_ALONE;
     if (serves || (stance == STANCE_FOUNDS && goes_first(server)))
         sight(server, &namesakes->ahead);
     if (serves)
         sight(server, &namesakes->serving);
+    if (serves && cluster_uuid_succeeds(&server->letter->hello.cluster_uuid, &server->configuration.uuid))
+        sight(server, &namesakes->successor);
     if (stance == STANCE_SERVES)
         sight(server, &namesakes->majority);
 }
@@ -99,13 +110,52 @@ void namesakes_note(struct server *server)
 
 static bool must_hold_back(const struct server *server)
 {
-    return is_waiting_founder(server) && (has_given_up(server) || is_recent(server, &server->namesakes.ahead));
+    return namesakes_have_replaced_us(server) ||
+           (is_waiting_founder(server) && (has_given_up(server) || is_recent(server, &server->namesakes.ahead)));
+}
+
+/* Returns how many more members of the config a restored founder must hear from. */
+static int count_awaited_peers(const struct server *server)
+{
+    const struct members *members = &server->settings.members;
+    if (!server->namesakes.is_restored || !is_waiting_founder(server))
+        return 0;
+    int count = members->count / 2;
+    for (int i = 0; i < server->peer_count && count > 0; i++)
+        count -= server->peers[i].is_blank && i != server->self && members_find(members, server->peers[i].id) >= 0;
+    return count;
+}
+
+/* A founder has not answered yet, because it may be a successor that is about to serve. */
+static bool awaits_learners(const struct server *server)
+{
+    if (server->namesakes.has_had_leader || server->now_us >= server->started_us + NAMESAKES_LEARNERS_US)
+        return false;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        bool has_answered =
+            peer->incarnation != 0 || (peer->namesake_stance != STANCE_NONE && peer->namesake_stance != STANCE_FOUNDS);
+        if (i != server->self && peer->place >= 0 && !quorum_is_voter(server, i) && !has_answered)
+            return true;
+    }
+    return false;
+}
+
+bool namesakes_forbid_voting(const struct server *server)
+{
+    return namesakes_have_replaced_us(server) || awaits_learners(server);
 }
 
 bool namesakes_forbid_standing(const struct server *server)
 {
-    return must_hold_back(server) ||
+    return must_hold_back(server) || awaits_learners(server) || count_awaited_peers(server) > 0 ||
            (is_waiting_founder(server) && server->now_us < server->namesakes.listens_until_us);
+}
+
+raft_id namesakes_successor(const struct server *server)
+{
+    const struct sighting *successor = &server->namesakes.successor;
+    return namesakes_have_replaced_us(server) || is_lasting(server, successor) ? successor->id : 0;
 }
 
 bool namesakes_include(const struct server *server, int position)
@@ -130,11 +180,18 @@ static void review_holding(struct server *server)
         return;
     namesakes->holds_back = holds_back;
     server->routing.members_changed = true; /* so the watcher is told */
-    if (holds_back)
+    if (namesakes_have_replaced_us(server))
+        log_error(server->log,
+                  "Holding back: our cluster has been replaced by that of node %d; keep this node stopped, or stop "
+                  "that cluster and restart this node other_uuid=%s",
+                  namesakes->successor.id, id_format(namesakes->successor.uuid.bytes, uuid));
+    else if (holds_back)
         log_error(server->log,
                   "Holding back: node %d has another cluster with our name; empty our data_dir and join it with "
                   "%s, or stop that cluster and restart this node other_uuid=%s",
                   namesakes->ahead.id, wording_get()->add, id_format(namesakes->ahead.uuid.bytes, uuid));
+    else if (namesakes->successor.id != 0 && namesakes->has_had_leader)
+        log_info(server->log, "No longer holding back: our cluster has a leader");
     else
         log_info(server->log, "No longer holding back: the other cluster with our name is gone");
 }
@@ -156,8 +213,28 @@ static void review_alarm(struct server *server)
         log_info(server->log, "No other cluster with our name serves clients any more");
 }
 
+static void review_peers(struct server *server)
+{
+    struct namesakes *namesakes = &server->namesakes;
+    if (count_awaited_peers(server) == 0)
+        return;
+    for (struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++)
+        peer->is_blank |= peer->namesake_stance == STANCE_FOUNDS ||
+                          (peer->connected[CHANNEL_URGENT] && cluster_uuid_is_none(&peer->hello.cluster_uuid));
+    int count = count_awaited_peers(server);
+    if (count == 0 || namesakes->has_logged_waiting || server->now_us < namesakes->listens_until_us)
+        return;
+    namesakes->has_logged_waiting = true;
+    log_warn(server->log,
+             "Waiting for other nodes with an empty or restored data_dir before serving the backup; to do without "
+             "them, stop this node, move its data aside, and run mailraft restore missing=%d",
+             count);
+}
+
 void namesakes_go_on(struct server *server)
 {
+    server->namesakes.has_had_leader |= server->leader_id != NO_ONE;
+    review_peers(server);
     enum stance stance = own_stance(server);
     if (stance != server->namesakes.stance)
         mailbox_set_stance(server->mailbox, stance);

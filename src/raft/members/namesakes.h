@@ -7,6 +7,12 @@
  *            serves, or while a founder with a lower id waits, too. A founder may begin to lead just as one with a
  *            lower id starts. The second one hears of that while it listens, because it calls again and again.
  *            Once a namesake has served, the founder holds back until it is restarted, and keeps no other one waiting.
+ * Restore:   mailraftd --restore may be in a startup script, and have run only because a volume was not mounted. Such a
+ *            founder also waits until a majority of its config's members are known to be empty or restored, too.
+ * Successor: a node that has had no leader since its start may belong to a cluster that has been replaced. So it
+ *            neither stands nor votes until its learners have answered, for at most NAMESAKES_LEARNERS_US. If a
+ *            successor (base/id.h) serves, it holds back in the same way until it is restarted or hears a leader. A
+ *            cluster that has had a leader goes on, because the successor may be a rehearsal on a copy.
  * Alarm:     a namesake has said that it serves for two election timeouts. A stray old node cannot do that, because it
  *            loses its leader or its majority sooner. The alarm makes this node unready. The one exception is a cluster
  *            of several voters whose namesake is alone, because a single node must not take a majority out of service.
@@ -28,16 +34,20 @@ struct sighting {
 
 /* Other clusters with our name. */
 struct namesakes {
-    enum stance stance;       /* ours, as the mailbox was last told */
-    int64_t listens_until_us; /* a founder does not stand before this time */
-    struct sighting majority; /* STANCE_SERVES */
-    struct sighting serving;  /* that, or STANCE_SERVES_ALONE */
-    struct sighting ahead;    /* one of those, or STANCE_FOUNDS of a node that goes first */
+    enum stance stance;        /* ours, as the mailbox was last told */
+    int64_t listens_until_us;  /* a founder does not stand before this time */
+    struct sighting majority;  /* STANCE_SERVES */
+    struct sighting serving;   /* that, or STANCE_SERVES_ALONE */
+    struct sighting ahead;     /* one of those, or STANCE_FOUNDS of a node that goes first */
+    struct sighting successor; /* like `serving`, but only of a successor of our cluster */
     bool holds_back, is_alarmed;
+    bool is_restored, has_logged_waiting; /* see Restore */
+    bool has_had_leader;                  /* since the start */
 };
 
-#define NAMESAKES_LISTEN_US 1000000
-#define NAMESAKES_MEMORY_US 5000000 /* the mailbox calls again within a second */
+#define NAMESAKES_LISTEN_US   1000000
+#define NAMESAKES_LEARNERS_US 2000000
+#define NAMESAKES_MEMORY_US   5000000 /* the mailbox calls again within a second */
 
 void namesakes_begin(struct server *server);
 void namesakes_note(struct server *server); /* the letter is a LETTER_NAMESAKE */
@@ -46,6 +56,9 @@ void namesakes_note(struct server *server); /* the letter is a LETTER_NAMESAKE *
 void namesakes_go_on(struct server *server);
 
 bool namesakes_forbid_standing(const struct server *server);
+bool namesakes_forbid_voting(const struct server *server);
+bool namesakes_have_replaced_us(const struct server *server); /* we hold back because of a successor */
+raft_id namesakes_successor(const struct server *server);     /* a node on which one serves; 0: none is known */
 bool namesakes_forbid_readiness(const struct server *server);
 bool namesakes_include(const struct server *server, int position); /* a namesake answers in place of this peer */
 bool namesakes_are_sought(const struct server *server);            /* see "Calling" */

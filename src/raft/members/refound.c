@@ -154,7 +154,7 @@ raft_term refound_term(raft_term old_term, int64_t wall_us)
     return (seconds > 0 && (raft_term)seconds > old_term ? (raft_term)seconds : old_term) + REFOUND_TERM_GAP;
 }
 
-static void draw_configuration(struct refounding *work)
+static void draw_configuration(struct refounding *work, bool is_survivor)
 {
     const struct node_settings *settings = work->settings;
     struct configuration *founded = &work->report->founded;
@@ -166,6 +166,8 @@ static void draw_configuration(struct refounding *work)
     founded->feature_level = work->report->former.feature_level;
     memcpy(founded->version, work->report->former.version, sizeof founded->version);
     random_bytes(founded->uuid.bytes, sizeof founded->uuid.bytes);
+    if (is_survivor)
+        cluster_uuid_make_successor(&founded->uuid, &work->report->former.uuid);
     random_bytes(data_id.bytes, sizeof data_id.bytes);
     configuration_add(founded, &settings->members.list[members_find(&settings->members, settings->id)], &data_id,
                       VOTER);
@@ -190,6 +192,7 @@ static bool write_snapshot(struct refounding *work, struct mailraft_error *err)
 {
     struct mailraft_error ignored;
     work->state.head.cluster_uuid = work->report->founded.uuid;
+    work->state.head.recent_terms.count = 0;
     work->state.head.written_us = clock_wall_us();
     disk_unlink(work->temporary, &ignored); /* after a power cut in a rename, it may also name the old snapshot */
     bool good = rebuild_write(&work->state, work->temporary, err);
@@ -206,7 +209,7 @@ static bool publish(struct refounding *work, struct mailraft_error *err)
     struct identity identity = work->folder.identity;
     identity.data_id = founded->data_ids[0];
     identity.cluster_uuid = founded->uuid;
-    return folder_begin_founding(&work->folder, &identity, err) &&
+    return folder_begin_founding(&work->folder, &identity, work->settings->founder_awaits_peers, err) &&
            snapshot_publish(work->folder.path, work->temporary, founded->index, founded->term, err);
 }
 
@@ -220,9 +223,9 @@ static bool complete(struct refounding *work, struct mailraft_error *err)
 
 /* ---- The whole ---- */
 
-static bool found(struct refounding *work, struct mailraft_error *err)
+static bool found(struct refounding *work, bool is_survivor, struct mailraft_error *err)
 {
-    draw_configuration(work);
+    draw_configuration(work, is_survivor);
     return apply_configuration(work, err) && write_snapshot(work, err) && publish(work, err) && complete(work, err);
 }
 
@@ -242,7 +245,28 @@ static bool restore(struct refounding *work, const struct snapshot_source *backu
         return false;
     if (has_data(work))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s was used while the backup was read", work->folder.path);
-    return found(work, err);
+    return found(work, false, err);
+}
+
+/* A folder with the mark of an interrupted call would never start otherwise. */
+static bool is_confirmed(const struct refounding *work)
+{
+    return work->folder.founding || cluster_uuid_fits(&work->settings->confirmed_uuid, &work->report->former.uuid);
+}
+
+/* Accepts a repetition of the call that has founded this cluster, as long as the node has not led it. */
+static bool check_is_done(struct refounding *work, struct mailraft_error *err)
+{
+    char found[ID_TEXT_MAX], confirmed[ID_TEXT_MAX];
+    const struct configuration *former = &work->report->former;
+    work->report->source = REFOUND_DONE;
+    return (cluster_uuid_succeeds(&former->uuid, &work->settings->confirmed_uuid) && former->members.count == 1 &&
+            work->opened->terms.last_index == former->index) ||
+           error_raise(err, &LOCKED_ERROR,
+                       "Nothing was changed, because data_dir %s belongs to cluster_uuid=%s, not to the confirmed %s. "
+                       "If this cluster needs a recovery, print a new plan",
+                       work->settings->data_dir, id_format(former->uuid.bytes, found),
+                       id_format(work->settings->confirmed_uuid.bytes, confirmed));
 }
 
 static bool run(struct refounding *work, const struct snapshot_source *backup, bool only_plans,
@@ -270,8 +294,11 @@ static bool run(struct refounding *work, const struct snapshot_source *backup, b
                            "%.*s; nothing is left before the damage, so choose another survivor, or restore a backup",
                            segment_finding_length(damage), damage->message);
     work->report->is_cut = work->opened->standing.debt.index > 0;
-    return check_machine(work, err) && load_folder(work, err) && report_old_data(work, err) &&
-           (only_plans || found(work, err));
+    if (!check_machine(work, err))
+        return false;
+    if (!is_confirmed(work))
+        return check_is_done(work, err);
+    return load_folder(work, err) && report_old_data(work, err) && (only_plans || found(work, true, err));
 }
 
 static bool refound(const struct node_settings *settings, const struct snapshot_source *backup, const char *guest,

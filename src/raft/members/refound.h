@@ -5,7 +5,8 @@
  *            is the only member. The state, the cluster's time and the feature level are the old ones. The uuid and the
  *            data id are new, so the old members are refused. Index and term are far ahead, because clients may
  *            remember later ones than the old data has.
- * Survivor:  applies its whole log, because the leader may have died before it announced the last commit.
+ * Survivor:  applies its whole log, because the leader may have died before it announced the last commit. Its new uuid
+ *            shows whose successor it is (base/id.h).
  * Order:     1. The old data is loaded into the state machine, which verifies all of it.
  *            2. The new snapshot is written under a temporary name.
  *            3. The folder is marked with its new identity. No node starts in a marked folder.
@@ -35,6 +36,7 @@ raft_term refound_term(raft_term old_term, int64_t wall_us);
 
 enum refound_source {
     REFOUND_NOTHING,    /* the backup was not read, because the folder has data */
+    REFOUND_DONE,       /* an earlier call has replaced the confirmed cluster */
     REFOUND_OLD_DATA,   /* the backup, or the survivor's snapshot and log */
     REFOUND_INTERRUPTED /* the new snapshot of an earlier call */
 };

@@ -86,7 +86,7 @@ static void find_hints(const struct server *server, const struct peer *peer, str
     if (in_file >= 0)
         add_hint(hints, &settings->members.list[in_file].peer);
     add_hint(hints, &peer->said.peer);
-    if (peer->place >= 0)
+    if (peer->place >= 0 && !server->membership.has_moved)
         add_hint(hints, &server->configuration.members.list[peer->place].peer);
 }
 
@@ -98,6 +98,8 @@ void roster_call(struct server *server, int position)
     if (position == server->self)
         return;
     find_hints(server, peer, &hints);
+    if (hints.count == 0 && server->membership.has_moved)
+        return;
     peer->called = mailbox_call(server->mailbox, peer->id, &hints, &err);
     if (!peer->called && server_may_warn(server, &server->warnings.stranger_us))
         log_warn(server->log, "Connections have to wait: %s", err.message);
@@ -142,8 +144,31 @@ static bool is_connected(const struct peer *peer)
     return peer->connected[CHANNEL_URGENT] || peer->connected[CHANNEL_BULK] || peer->connected[CHANNEL_CLIENTS];
 }
 
+static bool are_addresses_confirmed(const struct server *server)
+{
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        if (i != server->self && peer->place >= 0 &&
+            !address_equal(&peer->said.peer, &server->configuration.members.list[peer->place].peer))
+            return false;
+    }
+    return true;
+}
+
+static void note_addresses(struct server *server)
+{
+    struct membership *membership = &server->membership;
+    if (membership->has_noted_addresses || server->leader_id == NO_ONE ||
+        (membership->has_moved && !are_addresses_confirmed(server)))
+        return;
+    membership->has_noted_addresses = true;
+    membership->has_moved = false;
+    scribe_note_addresses(server->scribe);
+}
+
 void roster_sweep(struct server *server)
 {
+    note_addresses(server);
     if (server->now_us < server->membership.sweep_us)
         return;
     server->membership.sweep_us = server->now_us + SWEEP_US;

@@ -6,7 +6,11 @@
  *            cluster that was founded on old data never stops calling those (namesakes.h).
  * Positions: a peer keeps its position until it is forgotten. So positions differ from node to node.
  * Addresses: are hints. The mailbox tries that of the config file, that of the peer's hello, and that of the CONFIG
- *            entry. So the members find each other without a leader, even if all of them have moved. */
+ *            entry. So the members find each other without a leader, even if all of them have moved.
+ * Clones:    a node notes the peer addresses of its config when it has a leader (storage/addresses.h). If the config
+ *            has changed all of them since, the node has *moved*, and may be a clone for another environment. It then
+ *            ignores the addresses of the CONFIG entry, until it has a leader and each member has confirmed its own
+ *            address. Otherwise two clones with a leader of their own would call the third original. */
 #ifndef RAFT_ROSTER_H
 #define RAFT_ROSTER_H
 

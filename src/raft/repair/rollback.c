@@ -1,5 +1,6 @@
 #include "raft/repair/rollback.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "raft/append.h"
@@ -27,12 +28,51 @@ static bool has_fitting_time(const struct server *server, raft_index index, int6
     return index > server_known_commit(server) || latest_us == 0 || time_us <= latest_us;
 }
 
-static bool has_fitting_term(const struct server *server, const struct message *heartbeat)
+/* Lists the last terms that begin at or before `last`, from the snapshot's and from the log. */
+static void list_terms(const struct server *server, raft_index last, struct recent_terms *recent)
 {
-    raft_index begin = heartbeat->term_begin_index;
-    struct entry_id before = nearest_committed(server, begin - 1);
-    return fits(server, begin, heartbeat->curr_term) && (before.index >= begin || before.term < heartbeat->curr_term) &&
-           has_fitting_time(server, begin, heartbeat->term_begin_us);
+    const struct terms *terms = &server->raft_log.terms;
+    *recent = server->recent_terms;
+    for (size_t i = 0; i < terms->count && terms->list[i].first <= last; i++) {
+        if (terms->list[i].time_us == 0 ||
+            (recent->count > 0 && terms->list[i].term <= recent->list[recent->count - 1].term))
+            continue;
+        if (recent->count == RECENT_TERMS_MAX)
+            memmove(recent->list, recent->list + 1, --recent->count * sizeof *recent->list);
+        recent->list[recent->count++] = terms->list[i];
+    }
+}
+
+/* Returns whether one log can have both. */
+static bool agree(struct term_start one, struct term_start other)
+{
+    if (one.term == other.term)
+        return one.first == other.first && one.time_us == other.time_us;
+    return one.term < other.term ? one.first < other.first : one.first > other.first;
+}
+
+/* Returns whether a term of the leader's log can begin in this way. */
+static bool has_fitting_term(const struct server *server, struct term_start start)
+{
+    struct entry_id before = nearest_committed(server, start.first - 1);
+    return fits(server, start.first, start.term) && (before.index >= start.first || before.term < start.term) &&
+           has_fitting_time(server, start.first, start.time_us);
+}
+
+/* Returns the first entry of a term that the leader names and that contradicts what is committed, or 0. */
+static raft_index find_wrong_term(const struct server *server, const struct message *request)
+{
+    struct recent_terms committed;
+    list_terms(server, server_known_commit(server), &committed);
+    for (const struct term_start *start = request->near_terms;
+         start < request->near_terms + NEAR_TERMS_MAX && start->term != 0; start++) {
+        bool is_wrong = !has_fitting_term(server, *start);
+        for (uint32_t i = 0; i < committed.count; i++)
+            is_wrong |= !agree(committed.list[i], *start);
+        if (is_wrong)
+            return start->first;
+    }
+    return 0;
 }
 
 /* Returns an index at which the leader's log contradicts what is committed, or 0. */
@@ -41,8 +81,12 @@ static raft_index find_contradiction(struct server *server)
     const struct message *request = server->message;
     const struct batch *entries = server->letter->entries;
     raft_index committed = server_known_commit(server);
-    if (request->term_begin_index > 0 && !has_fitting_term(server, request))
-        return request->term_begin_index;
+    struct term_start own = {request->curr_term, request->term_begin_index, request->term_begin_us};
+    if (own.first > 0 && !has_fitting_term(server, own))
+        return own.first;
+    raft_index wrong = request->near_terms[0].term != 0 ? find_wrong_term(server, request) : 0;
+    if (wrong != 0)
+        return wrong;
     if (request->prev_term > 0 && !fits(server, request->prev_index, request->prev_term))
         return request->prev_index;
     if (entries == NULL || request->prev_index >= committed || !append_are_valid(server, entries))
@@ -67,10 +111,26 @@ static void withdraw(struct server *server)
               server->commit_index);
 }
 
-void rollback_put_evidence(const struct server *server, struct message *request)
+void rollback_put_evidence(const struct server *server, struct message *request, raft_index index)
 {
     request->term_begin_index = server->term_begin_index;
     request->term_begin_us = server->term_begin_us;
+    if (index == 0)
+        return;
+    struct recent_terms all;
+    list_terms(server, raft_log_last_index(&server->raft_log), &all);
+    uint32_t first = 0; /* the term before that of the index */
+    while (first + 2 < all.count && all.list[first + 2].first <= index)
+        first++;
+    memcpy(request->near_terms, all.list + first, MIN(all.count - first, NEAR_TERMS_MAX) * sizeof *all.list);
+}
+
+/* An older program could not read such a head. */
+void rollback_keep_terms(struct server *server, struct snapshot *snapshot)
+{
+    list_terms(server, snapshot->index, &server->recent_terms);
+    if (server->format >= FORMAT_LEVEL_12)
+        snapshot->recent_terms = server->recent_terms;
 }
 
 void rollback_begin(struct server *server, const struct storage_opened *opened)
