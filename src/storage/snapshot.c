@@ -15,7 +15,7 @@
 #include "storage/archive.h"
 
 #define MAGIC              0x50414e53u /* "SNAP" */
-#define VERSION            2u          /* a head without recent terms has the version before it */
+#define VERSION            1u
 #define HEAD_BYTES         72
 #define CONFIG_BYTES_MAX   (64 * 1024)
 #define PORTION_HEAD_BYTES 8
@@ -231,23 +231,18 @@ static void put_checksum(struct mailraft_buffer *buffer)
     buffer_put_u64(buffer, bytes_checksum(buffer->bytes, buffer->size));
 }
 
-static uint32_t version_for(uint32_t term_count)
-{
-    return term_count > 0 ? VERSION : VERSION - 1;
-}
-
 static void encode_head(const struct snapshot *snapshot, struct mailraft_buffer *buffer)
 {
     uint8_t head[HEAD_BYTES] = {0};
     bytes_put_u32(head, MAGIC);
-    bytes_put_u32(head + 4, version_for(snapshot->recent_terms.count));
+    bytes_put_u32(head + 4, VERSION);
     memcpy(head + 8, snapshot->cluster_uuid.bytes, CLUSTER_UUID_SIZE);
     bytes_put_u64(head + 24, snapshot->index);
     bytes_put_u64(head + 32, snapshot->term);
     bytes_put_u64(head + 40, (uint64_t)snapshot->time_us);
     bytes_put_u64(head + 48, (uint64_t)snapshot->wall_offset_us);
     bytes_put_u64(head + 56, (uint64_t)snapshot->written_us);
-    bytes_put_u32(head + 64, snapshot->config->size);
+    bytes_put_u32(head + 64, snapshot->config->size + snapshot->recent_terms.count * TERM_START_BYTES);
     bytes_put_u32(head + 68, snapshot->recent_terms.count);
     mailraft_buffer_put(buffer, head, sizeof head);
     mailraft_buffer_put(buffer, snapshot->config->bytes, snapshot->config->size);
@@ -362,6 +357,27 @@ static bool check_buffer(struct snapshot_reader *reader, struct mailraft_error *
            refuse(reader, "the checksum does not match", err);
 }
 
+static bool decode_terms(const uint8_t *head, struct recent_terms *terms)
+{
+    size_t length = bytes_get_u32(head + 64), count = bytes_get_u32(head + 68);
+    if (count > RECENT_TERMS_MAX || count * TERM_START_BYTES > length)
+        return false;
+    terms->count = (uint32_t)count;
+    for (size_t i = 0; i < count; i++)
+        terms->list[i] = term_start_get(head + HEAD_BYTES + length - (count - i) * TERM_START_BYTES);
+    return true;
+}
+
+bool snapshot_peek_terms(const struct mailraft_buffer *first_part, struct recent_terms *terms)
+{
+    const uint8_t *head = first_part->bytes;
+    if (first_part->size < HEAD_BYTES)
+        return false;
+    size_t size = HEAD_BYTES + (size_t)bytes_get_u32(head + 64);
+    return size + SUM_BYTES <= first_part->size && bytes_get_u64(head + size) == bytes_checksum(head, size) &&
+           decode_terms(head, terms);
+}
+
 static bool decode_head(const struct snapshot_reader *reader, struct snapshot *snapshot, struct mailraft_error *err)
 {
     const uint8_t *head = reader->buffer.bytes;
@@ -373,10 +389,9 @@ static bool decode_head(const struct snapshot_reader *reader, struct snapshot *s
                                   .written_us = (int64_t)bytes_get_u64(head + 56),
                                   .file_bytes = reader->size};
     memcpy(snapshot->cluster_uuid.bytes, head + 8, CLUSTER_UUID_SIZE);
-    size_t config_bytes = bytes_get_u32(head + 64);
-    snapshot->recent_terms.count = bytes_get_u32(head + 68);
-    for (size_t i = 0; i < snapshot->recent_terms.count; i++)
-        snapshot->recent_terms.list[i] = term_start_get(head + HEAD_BYTES + config_bytes + i * TERM_START_BYTES);
+    if (!decode_terms(head, &snapshot->recent_terms))
+        return refuse(reader, "its head is invalid", err);
+    size_t config_bytes = bytes_get_u32(head + 64) - snapshot->recent_terms.count * TERM_START_BYTES;
     snapshot->config = entry_decode(head + HEAD_BYTES, config_bytes, CONFIG_BYTES_MAX, &cause);
     if (snapshot->config == NULL)
         return refuse(reader, cause.message, err);
@@ -389,10 +404,10 @@ static bool decode_head(const struct snapshot_reader *reader, struct snapshot *s
 }
 
 /* Returns whether the head has a higher version only by damage. Then its checksum is that of the present version. */
-static bool has_damaged_version(struct snapshot_reader *reader, uint32_t term_count, uint32_t length)
+static bool has_damaged_version(struct snapshot_reader *reader, uint32_t length)
 {
     struct mailraft_error ignored;
-    bytes_put_u32(reader->buffer.bytes + 4, version_for(term_count));
+    bytes_put_u32(reader->buffer.bytes + 4, VERSION);
     return read_more(reader, length, &ignored) && check_buffer(reader, &ignored);
 }
 
@@ -401,11 +416,10 @@ static bool read_head(struct snapshot_reader *reader, struct snapshot *snapshot,
     if (!read_more(reader, HEAD_BYTES, err))
         return false;
     uint32_t magic = bytes_get_u32(reader->buffer.bytes), version = bytes_get_u32(reader->buffer.bytes + 4),
-             length = bytes_get_u32(reader->buffer.bytes + 64), term_count = bytes_get_u32(reader->buffer.bytes + 68);
-    if (magic != MAGIC || length > CONFIG_BYTES_MAX || (version <= VERSION && term_count > RECENT_TERMS_MAX))
+             length = bytes_get_u32(reader->buffer.bytes + 64);
+    if (magic != MAGIC || length > CONFIG_BYTES_MAX)
         return refuse(reader, "it does not begin as a snapshot does", err);
-    length += MIN(term_count, RECENT_TERMS_MAX) * TERM_START_BYTES;
-    if (version > VERSION && has_damaged_version(reader, term_count, length))
+    if (version > VERSION && has_damaged_version(reader, length))
         return refuse(reader, "the checksum does not match", err);
     reader->is_newer = version > VERSION;
     if (reader->is_newer)

@@ -11,15 +11,15 @@
  * All numbers are little-endian. The file begins with a head:
  *
  *                 0  u32  magic: the bytes "SNAP"
- *                 4  u32  version: 2 if the head has recent terms, otherwise 1
+ *                 4  u32  version: 1
  *                 8  16   the cluster's uuid
  *                24  u64  index of the last entry that the snapshot holds
  *                32  u64  term of that entry
  *                40  i64  the cluster's time of that entry, in microseconds since 1970
  *                48  i64  how far the wall clock was ahead of the cluster's time, in microseconds
  *                56  i64  when the snapshot was begun, by the wall clock, in microseconds since 1970
- *                64  u32  length of the CONFIG entry
- *                68  u32  how many recent terms follow that entry: at most 64, and none below Raft's format 9
+ *                64  u32  length of the CONFIG entry, plus that of the recent terms
+ *                68  u32  how many recent terms follow that entry: at most 64. Versions before 1.5 skip them
  *                72       the newest CONFIG entry up to that entry, as it was logged (base/cargo/entry.h).
  *                         It was committed
  *                    24   for each recent term: the term, and the index and time of its first entry
@@ -121,6 +121,9 @@ struct snapshot_reader {
     bool is_newer;                        /* opening failed because a newer mailraft wrote the file */
     struct mailraft_buffer buffer;
 };
+
+/* Reads the recent terms from the first bytes of a file. Returns false if those hold no whole and intact head. */
+bool snapshot_peek_terms(const struct mailraft_buffer *first_part, struct recent_terms *terms);
 
 /* Reads the head of a file into *snapshot, which the caller frees (snapshot_fini). Takes over `file`, and uses `path`
  * only in messages. If `file` is NULL, opens `path` instead. After a failure, the reader is closed. `advice` is

@@ -412,6 +412,7 @@ def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
     do(f'docker rm -f raft1 raft2 raft3; rm -r {folder_of("raft1")}/*; install FILE {folder_of("raft1")}', WORK)
     assert 'Node 1 is now the only member' in do(f'{start_member(1)} --restore /var/lib/mailraft/FILE', WORK)
     do(start_member(1, '-d --name raft1 -p 6379:6379'), WORK)
+    do(f'rm -r {folder_of("raft3")}/*; {start_member(3, "-d --name raft3")}', WORK)  # node 1 waits for a majority
     expect('GET color', 'blue', 'sesame')
 
     # Without its config, no member becomes a lone node.

@@ -10,6 +10,7 @@ from lib.nodes import await_agreement, configure, follower, leader, member, metr
 from lib.tool import tool
 from processes import end, kill, launch, nodes, spawn, wait_for
 
+BRISK = {"min": 1500, "max": 2500}  # for tests with many elections
 
 
 def status(id=1):
@@ -109,7 +110,7 @@ def a_confirmation_with_a_uuid_applies_only_to_that_cluster():
 
 def add_learner():
     """Leaves the voters 1 to 3 running, and their learner 4 stopped."""
-    configure(4, client_timeout_ms=2000)
+    configure(4, client_timeout_ms=2000, election_timeout_ms=BRISK)
     for id in 1, 2, 3:
         config = json.loads(Path(f"{id}.json").read_text())
         del config["cluster"]["members"][3]
@@ -212,7 +213,7 @@ def outlive_rollback(later):
         for _ in range(count):
             wait_for("a write", lambda: member(2).set("count", value))
 
-    configure(3, log_keep_bytes=0, segment_bytes="1mb", max_entry_bytes="256kb")
+    configure(3, log_keep_bytes=0, segment_bytes="1mb", max_entry_bytes="256kb", election_timeout_ms=BRISK)
     run_nodes(1, 2, 3)
     await_agreement()
     kill(1, 2, 3)
@@ -223,10 +224,13 @@ def outlive_rollback(later):
     await_agreement()
     if later == "snapshots":
         assert member(1).save()
+    last = member(1).info("raft")["raft_last_index"] + 20
     end(nodes[1], signal.SIGTERM)
     kill(2, 3)
     put_back()
     write(60, "x" * 100000 * (later == "snapshots"))
+    if later == "snapshots":  # so all later terms begin after the end of node 1's log, and only their times differ
+        write(last - member(2).info("raft")["raft_last_index"])
     for _ in range(3 if later else 0):
         kill(2, 3)
         run_nodes(2, 3)

@@ -333,7 +333,7 @@ Test(strangers, get_nothing_from_a_node_that_is_restored_from_a_backup)
     setenv("REDISCLI_AUTH", PASSWORD, 1);
     process_run((const char *[]){getenv("MAILRAFT_TOOL"), "backup", backup, "--node", address, NULL});
     cluster_path(cluster, "node2.json", config);
-    process_run((const char *[]){getenv("MAILRAFTD"), "--restore", backup, config, NULL});
+    process_run((const char *[]){getenv("MAILRAFT_TOOL"), "restore", backup, "--config", config, NULL});
     start_probed(cluster, HASTY);
     probe_node(cluster);
     cluster_expect(cluster, 2, "Holding back");

@@ -384,6 +384,18 @@ Test(namesakes, one_of_two_restored_founders_serves)
     hands_close(sim);
 }
 
+Test(namesakes, a_survivor_goes_before_a_restored_founder_with_a_lower_id)
+{
+    struct sim *sim = refound_with_waiting(1);
+    cr_assert(sim_run_on(sim, 2, refound_main, sim_machine(sim, 2)));
+    sim_restart(sim, 1);
+    sim_run_us(sim, 5 * SECOND);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert(is_ready(sim, 2) && !leads(sim, 1));
+    hands_close(sim);
+}
+
 /* ---- A learner that is promoted ---- */
 
 /* Starts three voters and the learner 4, and stops that. */

@@ -42,8 +42,10 @@ static enum stance own_stance(const struct server *server)
 {
     if (namesakes_have_replaced_us(server))
         return STANCE_IDLE;
+    if (is_waiting_founder(server) && has_given_up(server))
+        return STANCE_IDLE;
     if (is_waiting_founder(server))
-        return has_given_up(server) ? STANCE_IDLE : STANCE_FOUNDS;
+        return server->namesakes.is_restored ? STANCE_RESTORED : STANCE_FOUNDS;
     if (is_only_voter(server))
         return STANCE_SERVES_ALONE;
     if (!server->routing.route.open)
@@ -81,6 +83,8 @@ static void sight(const struct server *server, struct sighting *sighting)
 static bool goes_first(const struct server *server)
 {
     const struct letter *letter = server->letter;
+    if ((letter->hello.stance == STANCE_RESTORED) != server->namesakes.is_restored)
+        return server->namesakes.is_restored;
     if (letter->link.peer != server->settings.id)
         return letter->link.peer < server->settings.id;
     return memcmp(&letter->hello.cluster_uuid, &server->configuration.uuid, sizeof(struct cluster_uuid)) < 0;
@@ -96,7 +100,7 @@ void namesakes_note(struct server *server)
         server->peers[position].namesake_stance = stance;
     }
     bool serves = stance == STANCE_SERVES || stance == STANCE_SERVES_ALONE;
-    if (serves || (stance == STANCE_FOUNDS && goes_first(server)))
+    if (serves || ((stance == STANCE_FOUNDS || stance == STANCE_RESTORED) && goes_first(server)))
         sight(server, &namesakes->ahead);
     if (serves)
         sight(server, &namesakes->serving);
@@ -219,15 +223,15 @@ static void review_peers(struct server *server)
     if (count_awaited_peers(server) == 0)
         return;
     for (struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++)
-        peer->is_blank |= peer->namesake_stance == STANCE_FOUNDS ||
+        peer->is_blank |= peer->namesake_stance == STANCE_RESTORED ||
                           (peer->connected[CHANNEL_URGENT] && cluster_uuid_is_none(&peer->hello.cluster_uuid));
     int count = count_awaited_peers(server);
     if (count == 0 || namesakes->has_logged_waiting || server->now_us < namesakes->listens_until_us)
         return;
     namesakes->has_logged_waiting = true;
     log_warn(server->log,
-             "Waiting for other nodes with an empty or restored data_dir before serving the backup; to do without "
-             "them, stop this node, move its data aside, and run mailraft restore missing=%d",
+             "Waiting for other nodes with an empty or restored data_dir before serving the backup; "
+             "to do without them, stop this node, move its data aside, and run mailraft restore missing=%d",
              count);
 }
 

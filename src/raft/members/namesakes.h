@@ -9,6 +9,7 @@
  *            Once a namesake has served, the founder holds back until it is restarted, and keeps no other one waiting.
  * Restore:   mailraftd --restore may be in a startup script, and have run only because a volume was not mounted. Such a
  *            founder also waits until a majority of its config's members are known to be empty or restored, too.
+ *            Any other founder goes before it, whatever the ids, because that one may have newer data.
  * Successor: a node that has had no leader since its start may belong to a cluster that has been replaced. So it
  *            neither stands nor votes until its learners have answered, for at most NAMESAKES_LEARNERS_US. If a
  *            successor (base/id.h) serves, it holds back in the same way until it is restarted or hears a leader. A
@@ -38,7 +39,7 @@ struct namesakes {
     int64_t listens_until_us;  /* a founder does not stand before this time */
     struct sighting majority;  /* STANCE_SERVES */
     struct sighting serving;   /* that, or STANCE_SERVES_ALONE */
-    struct sighting ahead;     /* one of those, or STANCE_FOUNDS of a node that goes first */
+    struct sighting ahead;     /* one of those, or a founder that goes first */
     struct sighting successor; /* like `serving`, but only of a successor of our cluster */
     bool holds_back, is_alarmed;
     bool is_restored, has_logged_waiting; /* see Restore */

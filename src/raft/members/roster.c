@@ -98,8 +98,12 @@ void roster_call(struct server *server, int position)
     if (position == server->self)
         return;
     find_hints(server, peer, &hints);
-    if (hints.count == 0 && server->membership.has_moved)
+    if (hints.count == 0 && server->membership.has_moved) {
+        if (server_may_warn(server, &server->warnings.moved_us))
+            log_warn(server->log,
+                     "Not calling node %d: the config has changed all peer addresses, and does not list it", peer->id);
         return;
+    }
     peer->called = mailbox_call(server->mailbox, peer->id, &hints, &err);
     if (!peer->called && server_may_warn(server, &server->warnings.stranger_us))
         log_warn(server->log, "Connections have to wait: %s", err.message);

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "raft/append.h"
+#include "storage/snapshot.h"
 
 /* Returns the committed entry of ours that is nearest to an index, among those whose term we know. */
 static struct entry_id nearest_committed(const struct server *server, raft_index index)
@@ -60,12 +61,11 @@ static bool has_fitting_term(const struct server *server, struct term_start star
 }
 
 /* Returns the first entry of a term that the leader names and that contradicts what is committed, or 0. */
-static raft_index find_wrong_term(const struct server *server, const struct message *request)
+static raft_index find_wrong_term(const struct server *server, const struct term_start *list, size_t count)
 {
     struct recent_terms committed;
     list_terms(server, server_known_commit(server), &committed);
-    for (const struct term_start *start = request->near_terms;
-         start < request->near_terms + NEAR_TERMS_MAX && start->term != 0; start++) {
+    for (const struct term_start *start = list; start < list + count && start->term != 0; start++) {
         bool is_wrong = !has_fitting_term(server, *start);
         for (uint32_t i = 0; i < committed.count; i++)
             is_wrong |= !agree(committed.list[i], *start);
@@ -73,6 +73,15 @@ static raft_index find_wrong_term(const struct server *server, const struct mess
             return start->first;
     }
     return 0;
+}
+
+/* A leader may send a snapshot without knowing where our log ends, so the terms in its message may all be too new. */
+static raft_index find_wrong_term_of_snapshot(const struct server *server)
+{
+    struct recent_terms terms;
+    bool has_terms = server->message->type_of_message == REQUEST_INSTALL_SNAPSHOT &&
+                     server->message->part_offset == 0 && snapshot_peek_terms(&server->letter->large, &terms);
+    return has_terms ? find_wrong_term(server, terms.list, terms.count) : 0;
 }
 
 /* Returns an index at which the leader's log contradicts what is committed, or 0. */
@@ -84,7 +93,10 @@ static raft_index find_contradiction(struct server *server)
     struct term_start own = {request->curr_term, request->term_begin_index, request->term_begin_us};
     if (own.first > 0 && !has_fitting_term(server, own))
         return own.first;
-    raft_index wrong = request->near_terms[0].term != 0 ? find_wrong_term(server, request) : 0;
+    raft_index wrong =
+        request->near_terms[0].term != 0 ? find_wrong_term(server, request->near_terms, NEAR_TERMS_MAX) : 0;
+    if (wrong == 0)
+        wrong = find_wrong_term_of_snapshot(server);
     if (wrong != 0)
         return wrong;
     if (request->prev_term > 0 && !fits(server, request->prev_index, request->prev_term))
@@ -125,12 +137,10 @@ void rollback_put_evidence(const struct server *server, struct message *request,
     memcpy(request->near_terms, all.list + first, MIN(all.count - first, NEAR_TERMS_MAX) * sizeof *all.list);
 }
 
-/* An older program could not read such a head. */
 void rollback_keep_terms(struct server *server, struct snapshot *snapshot)
 {
     list_terms(server, snapshot->index, &server->recent_terms);
-    if (server->format >= FORMAT_LEVEL_12)
-        snapshot->recent_terms = server->recent_terms;
+    snapshot->recent_terms = server->recent_terms;
 }
 
 void rollback_begin(struct server *server, const struct storage_opened *opened)
