@@ -437,12 +437,12 @@ def run_seeds(first, end_of_seeds):
         shutil.rmtree(folder)
 
 
-# test as WITH_REDIS_7_4: operators
+# test as SHORT_RUN
 def a_few_sequences_leave_the_data_that_redis_has():
     run_seeds(0, 8)
 
 
-# test as WITH_REDIS_7_4: redis_server
+# test as LONG_RUN
 def many_sequences_leave_the_data_that_redis_has():
     run_seeds(8, 100)
 

@@ -2,13 +2,21 @@
  * The long run belongs to a suite that only make test-release runs. */
 #include "cluster/lib/isolated.h"
 
-TestSuite(operators, .timeout = 300);
+static void compare(const char *script, const char *name)
+{
+    isolated_run_with(script, name, "test -x \"$CLIENTS/redis-7.4/bin/redis-server\"", "Redis 7.4 from conda-forge");
+}
 
-#define WITH_REDIS_7_4(Name, Suite)                                                                                    \
-    Test(Suite, Name, NEEDS("Redis 7.4"), .timeout = 900)                                                              \
+#define SHORT_RUN(Name)                                                                                                \
+    Test(operators, Name, NEEDS("Redis 7.4"), .timeout = 300)                                                          \
     {                                                                                                                  \
-        isolated_run_with(SCRIPT_PATH, #Name, "test -x \"$CLIENTS/redis-7.4/bin/redis-server\"",                       \
-                          "Redis 7.4 from conda-forge");                                                               \
+        compare(SCRIPT_PATH, #Name);                                                                                   \
+    }
+
+#define LONG_RUN(Name)                                                                                                 \
+    Test(redis_server, Name, NEEDS("Redis 7.4"), .timeout = 900)                                                       \
+    {                                                                                                                  \
+        compare(SCRIPT_PATH, #Name);                                                                                   \
     }
 
 #include "stubs/cluster/operators.py"
