@@ -123,7 +123,9 @@ void network_resume(struct sim *sim, struct life *life)
     int64_t due_us = sim->now_us;
     struct event *event;
 
+    life->burst_letters = 0;
     while ((event = events_take(&life->postponed_mail)) != NULL) {
+        life->burst_letters++;
         due_us += sim_draw(sim, 0, (sim->now_us + AFTER_PAUSE_US - due_us) / 2);
         event_schedule(sim, event, due_us);
     }

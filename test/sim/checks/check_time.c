@@ -13,7 +13,12 @@ void check_time_step(const struct machine *machine, const struct server *server)
     struct sim *sim = the_sim;
     int64_t now_us = life_clock_us(machine->life, sim->now_us) - machine->life->slept_us;
 
-    if (server->role == LEADER && server->current_term < TIMED_TERMS)
+    if (server->current_term >= TIMED_TERMS)
+        return;
+    /* A leader may step down in the very step in which it has won, and still leave an entry of its term. */
+    bool has_just_led = sim->time_leads_us[server->current_term] == 0 && server->voted_for == machine->id &&
+                        raft_log_last_term(&server->raft_log) == server->current_term;
+    if (server->role == LEADER || has_just_led)
         sim->time_leads_us[server->current_term] = cluster_time_now(&server->time, now_us) - sim->now_us;
 }
 

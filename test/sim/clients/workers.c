@@ -324,6 +324,8 @@ static bool oversleeps(const struct worker *worker)
 
     if (serving_saves_users(machine->life))
         return false;
+    if (server != NULL && server->settling.began_us != 0) /* it takes no element meanwhile (raft/settling.h) */
+        return false;
     return server != NULL && machine->life->number == cable_life(worker->cable) && !machine->life->paused &&
            machine->ghost.applied_index >= index && server->routing.route.open && !server->waiting &&
            server->forwarding.bytes == 0 && server->proposals.pending_count == 0 && server->trials.held.first == NULL &&
