@@ -281,7 +281,7 @@ def the_drop_in_changes_only_the_owners_of_its_data() -> None:
     expect('GET color', 'blue')
     do('docker rm -f raft')
     is_refused(run.replace('-d --name raft', '') + ' --dbfilename ../other/a --appendonly yes --appendfilename x.aof',
-               'x.aof', WORK)
+               '../other/a was not imported', WORK)
     is_refused('docker run mailraft:drop-in --dir /etc', 'Permission denied')
     assert do('find other redis/{mailraft-data.tar,photos,appendonlydir} ! -user 0', WORK) == ''
     is_refused('docker run -e MAILRAFT_RUN_AS=typo mailraft:drop-in', 'unknown user "typo"')
