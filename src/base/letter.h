@@ -261,6 +261,7 @@ struct letter {
             bool is_partial;     /* the last load was abandoned (raft/repair/overflow.h) */
             int64_t deadline_us; /* these two: as in struct mailraft_standing (mailraft/machine.h) */
             size_t memory_bytes;
+            size_t peak_bytes;    /* the largest size of the state since the last such letter */
             struct digest digest; /* the newest that was noted (raft/repair/digest.h) */
         } applied;
         struct {

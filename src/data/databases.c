@@ -74,6 +74,13 @@ size_t databases_bytes(const struct databases *databases)
     return bytes;
 }
 
+size_t databases_take_growth(struct databases *databases)
+{
+    size_t bytes = (size_t)databases->growth_bytes_max;
+    databases->growth_bytes = databases->growth_bytes_max = 0;
+    return bytes;
+}
+
 size_t databases_empty_bytes(void)
 {
     return EMPTY_BYTES;

@@ -49,6 +49,10 @@ static void count_bytes(struct keyspace *keyspace, const struct key *key, int si
         keyspace->bytes[formula] += bytes[formula];
     }
     keyspace->unpinned_bytes[expires] += key_is_pinned(keyspace, key) ? 0 : bytes[FORMULA_CLOSE];
+    struct databases *databases = keyspace->databases;
+    databases->growth_bytes += (int64_t)bytes[databases->formula];
+    if (databases->growth_bytes > databases->growth_bytes_max)
+        databases->growth_bytes_max = databases->growth_bytes;
 }
 
 struct twins keyspace_twins(const struct keyspace *keyspace, uint64_t hash)

@@ -86,6 +86,10 @@ void databases_set_compact(struct databases *databases, bool is_compact);
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */
 size_t databases_bytes(const struct databases *databases);
+
+/* Returns by how much databases_bytes() has grown at most since the last call. A flush does not count as shrinking. */
+size_t databases_take_growth(struct databases *databases);
+
 size_t databases_empty_bytes(void);                               /* its value without any key */
 size_t databases_hidden_bytes(const struct databases *databases); /* its part that is not the users' keys */
 size_t databases_waste(const struct databases *databases);        /* memory of what is gone, but not freed yet */

@@ -63,6 +63,7 @@ struct databases {
     bool has_secret;
     uint8_t secret[KEYSPACE_SECRET_BYTES];
     enum formula formula;
+    int64_t growth_bytes, growth_bytes_max; /* see databases_take_growth() */
     struct moment moment;
     int64_t soonest_ms;       /* no key of any database expires earlier */
     int64_t soonest_field_ms; /* likewise for fields */

@@ -38,6 +38,7 @@
 #include "mailraftd/sizing.h"
 #include "mailraftd/supervisor.h"
 #include "mailraftd/lone/takeover.h"
+#include "mailraftd/backups/snapshot_repair.h"
 #include "mailraftd/backups/verify.h"
 #include "mailraftd/words.h"
 #include "net/stream.h"
@@ -172,6 +173,7 @@ static bool run_service(struct config *config, struct takeover *takeover, struct
     config->node.machine_steps = service_steps(service);
     config->node.machine_pins = service_pins(service);
     config->node.machine_defragment = store_defragment;
+    config->node.repair_snapshot = snapshot_repair;
     config->node.watcher = service_pile(service);
     config->node.drains = true;
     struct node *node = node_new(&config->node, log);

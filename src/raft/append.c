@@ -16,6 +16,7 @@ static void fill_response(const struct server *server, struct message *answer, c
 {
     answer->type_of_message = RESPONSE_APPEND_ENTRIES;
     answer->commit_index = server->commit_index;
+    answer->peak_first = overflow_wanted_peak(server);
     answer->request_incarnation = link->incarnation;
     answer->request_connection = link->connection;
     answer->request_channel = (uint32_t)link->channel;

@@ -64,19 +64,19 @@ static raft_index next_index(const struct server *server)
 
 static void read_old(struct server *server)
 {
-    struct run place = raft_log_place(&server->raft_log, next_index(server), server->commit_index);
+    struct run place = raft_log_place(&server->raft_log, next_index(server), overflow_applicable_index(server));
     server->handing.read_number = server_read_entries(server, &place, COMMIT_BATCH_BYTES);
 }
 
 void commit_hand_over(struct server *server)
 {
     struct raft_log *log = &server->raft_log;
-    raft_index handed_index = server->handed_index;
-    while (next_index(server) <= server->commit_index && server->handing.read_number == 0 &&
+    raft_index handed_index = server->handed_index, last = overflow_applicable_index(server);
+    while (next_index(server) <= last && server->handing.read_number == 0 &&
            server->handing.applying_bytes < COMMIT_AHEAD_BYTES && !overflow_holds_entries(server)) {
         raft_index next = next_index(server);
         if (raft_log_has(log, next))
-            take(server, raft_log_slice(log, next, server->commit_index, COMMIT_BATCH_BYTES));
+            take(server, raft_log_slice(log, next, last, COMMIT_BATCH_BYTES));
         else
             read_old(server);
     }
@@ -141,6 +141,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
     server->recent_terms = snapshot->recent_terms;
     server->handed_index = snapshot->index;
     server->applied_index = 0;
+    server->overflow.peaks = (struct peaks){.base_index = snapshot->index};
     server->handing.read_number = 0;
     server->time.wall_offset_us = snapshot->wall_offset_us;
     server->machine.loads++;
@@ -166,6 +167,8 @@ void commit_applied(struct server *server)
         server->routing.members_changed = true; /* the program waits for a status, to learn that we have caught up */
     server->applied_index = letter->applied.index;
     server->machine.deadline_us = letter->applied.deadline_us;
+    peaks_note(&server->overflow.peaks, server->applied_index, letter->applied.peak_bytes);
+    overflow_report_peaks(server);
     overflow_go_on(server);
     digest_applied(server);
     tags_fence(server);

@@ -24,7 +24,7 @@ void disk_check_ask(struct server *server, raft_term term, uint64_t round, int64
 static void respond(struct server *server, peer_set askers)
 {
     const struct disk_check *check = &server->disk_check;
-    struct entry_id end = raft_log_end(&server->raft_log), debt = server->healing.standing.debt;
+    struct entry_id end = raft_log_end(&server->raft_log), debt = healing_debt(server);
     if (entry_id_is_behind(end, debt)) /* a damaged voter also speaks for the log that it had */
         end = debt;
     struct message response = {.type_of_message = RESPONSE_DISK_CHECK,
@@ -105,7 +105,7 @@ static bool may_pass(const struct server *server)
     bool is_overdue = server->unsaved_since_us != CLOCK_NEVER &&
                       server->now_us - server->unsaved_since_us > server->disk_check.limit_us;
     return !is_overdue && server->room.own != MAILRAFT_ROOM_LAST && !membership_is_outsider(server) &&
-           server->healing.standing.debt.index != DEBT_UNBOUNDED;
+           healing_debt(server).index != DEBT_UNBOUNDED;
 }
 
 void disk_check_synced(struct server *server)

@@ -75,6 +75,8 @@ static bool may_stand(struct server *server, bool is_told)
                  (server->now_us - server->machine.alive_us) / 1000);
     else if (server_loads(server) || (server->overflow.is_partial && quorum_is_voter(server, server->self)))
         log_info(server->log, "Not standing cause=\"the state machine loads a snapshot\"");
+    else if (server->healing.doubt.bound.index == DEBT_UNBOUNDED && server->healing.standing.debt.index == 0)
+        log_info(server->log, "Not standing cause=\"end_mark was missing, so we wait for a leader or for all voters\"");
     else if (healing_has_debt(server))
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
     else if (obstacle != NULL)
@@ -149,6 +151,7 @@ static void become_candidate(struct server *server)
         server->hint.leader_silent = true; /* clients must not wait for this leader */
         proposals_release_impatient(server);
         rescue_ask(server);
+        doubt_ask(server);
         if (server->membership.excluded) /* no log will tell us their outcome */
             proposals_abandon(server);
         timer_restart(server);

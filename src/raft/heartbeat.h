@@ -49,6 +49,7 @@ int64_t heartbeat_next_us(const struct server *server);
 
 /* Sends a heartbeat to every other member. */
 void heartbeat_send(struct server *server);
+void heartbeat_send_to(struct server *server, int position); /* to one of them, as a part of the last round */
 
 /* Starts a round of heartbeats for waiting queries (reads.h), even if the last round has only just begun. Heartbeats
  * sent before a query arrived prove nothing about it. Only heartbeats sent afterwards, and answered by a majority,

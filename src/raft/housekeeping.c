@@ -166,6 +166,8 @@ void housekeeping_open_letter(struct server *server)
         server->compaction.removed_file = letter->number;
         break;
     case LETTER_FETCH:
+        if (letter->fetch.is_log)
+            server->letter->fetch.place = raft_log_durable_run(&server->raft_log, letter->fetch.previous);
         keeper_fetch(server->keeper, letter->number, &letter->fetch);
         break;
     case LETTER_DIARIES_WANTED:

@@ -145,6 +145,8 @@ static const struct handler {
     [RESPONSE_DISK_CHECK] = {disk_check_take_response, IN_ANY_TERM},
     [REQUEST_STOP] = {settling_take_request, WITHOUT_TERM},
     [RESPONSE_STOP] = {settling_take_response, WITHOUT_TERM},
+    [REQUEST_LOG_END] = {doubt_take_request, IN_ANY_TERM},
+    [RESPONSE_LOG_END] = {doubt_take_response, IN_ANY_TERM},
 };
 
 /* Returns whether a rule lets the present message pass without sort_by_term(). */

@@ -66,6 +66,7 @@ static void handle_answer(struct server *server)
     digest_reported(server);
     replication_answered(server);
     replicas_check(server);
+    overflow_answered(server);
     install_heal(server);
     joining_answered(server);
     departure_answered(server);

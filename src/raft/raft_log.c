@@ -293,6 +293,18 @@ struct batch *raft_log_slice(const struct raft_log *log, raft_index first, raft_
     return batch;
 }
 
+struct run raft_log_durable_run(const struct raft_log *log, struct entry_id previous)
+{
+    if (!terms_have(&log->terms, previous))
+        return (struct run){.first = 0};
+    const struct run *found = catalog_find(&log->catalog, previous.index + 1);
+    struct run run = found != NULL ? *found : (struct run){.last = 0};
+    run.first = previous.index + 1;
+    if (run.last > log->durable_index)
+        run.last = log->durable_index;
+    return run;
+}
+
 struct run raft_log_place(const struct raft_log *log, raft_index first, raft_index last)
 {
     assert(!raft_log_has(log, first));

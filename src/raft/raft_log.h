@@ -90,6 +90,10 @@ struct batch *raft_log_slice(const struct raft_log *log, raft_index first, raft_
  * the entries that are in the same run as the first one (base/cargo/catalog.h). */
 struct run raft_log_place(const struct raft_log *log, raft_index first, raft_index last);
 
+/* Returns where the first durable entries behind `previous` are on disk. The run is empty if there are none, and zeros
+ * if the log does not have `previous`. */
+struct run raft_log_durable_run(const struct raft_log *log, struct entry_id previous);
+
 /* Returns the newest CONFIG entry, or NULL if there is none. */
 const struct entry *raft_log_config(const struct raft_log *log);
 

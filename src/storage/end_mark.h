@@ -8,6 +8,7 @@
  * Running:   after each frame, the first slot is written without a sync. So the mark is exact after the end of a
  *            process. A power cut leaves an older one, or garbles that slot.
  * Beginning: the file is made when FORMAT_MARKS is committed, because an older program would not take the flag back.
+ *            From then on, a node that finds no mark doubts the end of its log (raft/repair/doubt.h).
  * Format:    8192 bytes: two slots, at offset 0 and at 4096. Each begins with a record of 64 bytes. The rest is zero.
  *            Numbers are little-endian, and below 2^63-1.
  *

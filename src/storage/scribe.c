@@ -274,10 +274,13 @@ static bool make_mark(struct scribe *scribe, struct mailraft_error *err)
     if (scribe->end_mark.file != NULL)
         return folder_note_format(&scribe->folder, tail->standing.format, err) || error_is(err, &FULL_ERROR);
     struct end_mark mark = appender_end_mark(&scribe->appender, false);
-    if (!folder_note_format(&scribe->folder, tail->standing.format, err) ||
-        !end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &tail->header.data_id, &mark, err))
-        return postpone_mark(scribe, err);
-    return disk_sync_folder(scribe->settings.data_dir, err);
+    /* The file comes first, because the format says that the folder must have it. */
+    if (end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &tail->header.data_id, &mark, err) &&
+        disk_sync_folder(scribe->settings.data_dir, err) &&
+        folder_note_format(&scribe->folder, tail->standing.format, err))
+        return true;
+    end_mark_close(&scribe->end_mark);
+    return postpone_mark(scribe, err);
 }
 
 /* Goes on with the mark that recovery has found. Beside damage, it may be the only record of the debt. So it is not
@@ -352,6 +355,24 @@ static bool refuse_log(struct mailraft_error *err)
            error_raise(err, &DAMAGED_ERROR, "%s, so somebody has changed it; " DATA_DIR_ADVICE, cause.message);
 }
 
+/* opened->damage keeps what was wrong. If the history is not to blame for a failed repair, it also gets the reason. */
+static bool find_snapshot(const struct scribe *scribe, struct recovery_settings *settings,
+                          struct storage_opened *opened, struct mailraft_error *err)
+{
+    if (!recovery_find_snapshot(settings, opened, err))
+        return false;
+    if (settings->damaged_snapshot.index == 0 || opened->standing.has_others ||
+        scribe->settings.repair_snapshot == NULL)
+        return true;
+    if (!scribe->settings.repair_snapshot(settings->data_dir, settings->damaged_snapshot, err)) {
+        if (!error_is(err, &DAMAGED_ERROR))
+            error_prefix(&opened->damage, "Couldn't rebuild the snapshot from the history (%.200s)", err->message);
+        return true;
+    }
+    opened->damaged_snapshot_index = 0;
+    return recovery_find_snapshot(settings, opened, err);
+}
+
 static bool open_log(struct scribe *scribe, struct storage_opened *opened, struct mailraft_error *err)
 {
     struct recovery_settings settings = {.data_dir = scribe->settings.data_dir,
@@ -360,7 +381,7 @@ static bool open_log(struct scribe *scribe, struct storage_opened *opened, struc
                                          .cache_bytes = scribe->settings.cache_bytes,
                                          .healers = scribe->settings.healers};
     struct tail tail;
-    if (!recovery_find_snapshot(&settings, opened, err) || !recovery_run(&settings, opened, &tail, err))
+    if (!find_snapshot(scribe, &settings, opened, err) || !recovery_run(&settings, opened, &tail, err))
         return refuse_log(err);
     appender_open(&scribe->appender, &tail);
     return open_mark(scribe, opened, err) || refuse_log(err);

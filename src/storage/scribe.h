@@ -56,6 +56,8 @@ struct scribe_settings {
     uint64_t segment_bytes_min;    /* a lack of space makes no segment smaller than this */
     size_t cache_bytes;            /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
     struct healers healers;
+    /* Tries to replace a damaged snapshot if the node has no other members, before the log is read. May be NULL. */
+    bool (*repair_snapshot)(const char *data_dir, struct entry_id damaged, struct mailraft_error *err);
     struct archive_limits archive;
 };
 

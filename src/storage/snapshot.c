@@ -212,6 +212,8 @@ uint64_t snapshot_written_bytes(const char *data_dir)
 static bool write_buffer(struct snapshot_writer *writer, size_t skipped, struct mailraft_error *err)
 {
     const struct mailraft_buffer *buffer = &writer->buffer;
+    if (writer->sink.write != NULL)
+        return writer->sink.write(writer->sink.context, buffer->bytes + skipped, buffer->size - skipped, err);
     if (!disk_write(writer->file, writer->size, buffer->bytes + skipped, buffer->size - skipped, err))
         return false;
     writer->size += buffer->size - skipped;
@@ -253,17 +255,27 @@ static void encode_head(const struct snapshot *snapshot, struct mailraft_buffer 
     put_checksum(buffer);
 }
 
-bool snapshot_writer_open(struct snapshot_writer *writer, const char *path, const struct snapshot *snapshot,
-                          struct mailraft_error *err)
+static bool write_head(struct snapshot_writer *writer, const struct snapshot *snapshot, struct mailraft_error *err)
 {
-    *writer = (struct snapshot_writer){.file = disk_open(path, DISK_REPLACE, err)};
-    if (writer->file == NULL)
-        return false;
     encode_head(snapshot, &writer->buffer);
     if (write_buffer(writer, 0, err))
         return true;
     snapshot_writer_close(writer);
     return false;
+}
+
+bool snapshot_writer_open(struct snapshot_writer *writer, const char *path, const struct snapshot *snapshot,
+                          struct mailraft_error *err)
+{
+    *writer = (struct snapshot_writer){.file = disk_open(path, DISK_REPLACE, err)};
+    return writer->file != NULL && write_head(writer, snapshot, err);
+}
+
+bool snapshot_writer_open_sink(struct snapshot_writer *writer, struct snapshot_sink sink,
+                               const struct snapshot *snapshot, struct mailraft_error *err)
+{
+    *writer = (struct snapshot_writer){.sink = sink};
+    return write_head(writer, snapshot, err);
 }
 
 bool snapshot_writer_add(struct snapshot_writer *writer, const struct mailraft_buffer *portion, bool last,

@@ -79,12 +79,19 @@ bool snapshot_publish(const char *data_dir, const char *temporary, raft_index in
 /* Returns the present size of the snapshot that this node is writing; 0: there is none. */
 uint64_t snapshot_written_bytes(const char *data_dir);
 
+/* A stream that takes a snapshot in place of a file. */
+struct snapshot_sink {
+    bool (*write)(void *context, const void *bytes, size_t size, struct mailraft_error *err);
+    void *context;
+};
+
 struct snapshot_writer {
-    struct disk_file *file; /* NULL: the writer is closed */
-    uint64_t size;          /* of what was written */
-    uint64_t synced;        /* how much of it is durable */
-    uint64_t checksum;      /* the last one */
-    bool rests;             /* the caller may set this at any time, to sync a fast disk after each 256 KiB */
+    struct snapshot_sink sink; /* zeros: there is none */
+    struct disk_file *file;    /* NULL: the writer is closed, or has a sink */
+    uint64_t size;             /* of what was written */
+    uint64_t synced;           /* how much of it is durable */
+    uint64_t checksum;         /* the last one */
+    bool rests;                /* the caller may set this at any time, to sync a fast disk after each 256 KiB */
     int64_t fastest_sync_us;
     struct mailraft_buffer buffer;
 };
@@ -92,6 +99,8 @@ struct snapshot_writer {
 /* Makes a file with this head. After a failure, the writer is closed. */
 bool snapshot_writer_open(struct snapshot_writer *writer, const char *path, const struct snapshot *snapshot,
                           struct mailraft_error *err);
+bool snapshot_writer_open_sink(struct snapshot_writer *writer, struct snapshot_sink sink,
+                               const struct snapshot *snapshot, struct mailraft_error *err);
 /* Adds a portion. Syncs after each mebibyte, because the scribe syncs the log at the same time, and might otherwise
  * have to wait until the disk has stored the whole snapshot. */
 bool snapshot_writer_add(struct snapshot_writer *writer, const struct mailraft_buffer *portion, bool last,

@@ -16,7 +16,7 @@
  * Fetched:   keeper_fetch() does the same for a client, and is answered by a LETTER_FETCHED. A transfer that is one too
  *            many is refused. A fetch without an asker says that its client has left, and gets no answer. The transfers
  *            of that client then make room for others. Those without a converter stay open under a higher limit,
- *            because a new connection may go on with them.
+ *            because a new connection may go on with them. A fetch of the log needs no transfer.
  * Room:      old files of the archive (archive.h) are removed before a snapshot would fill the disk.
  * Pins:      are made before a snapshot is published (archive_pins.h). machine_pins: see raft/settings.h.
  * Scrub:     each LETTER_SCRUB checks the next portions of the newest snapshot, past the kernel's cache, and comes back

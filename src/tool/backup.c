@@ -62,6 +62,31 @@ static void warn_of_attempt(struct backup_attempts *attempts)
         tool_warn(attempts->tool, "%s", attempts->tool->err.message);
 }
 
+static bool is_older(struct entry_id one, struct entry_id other)
+{
+    return one.term == 0 || other.term == 0 ? one.index < other.index : entry_id_is_behind(one, other);
+}
+
+/* Moves the contact on to the node with the newest log among those that were not asked yet. A node that has not named
+ * its log comes last. */
+static void choose_newest(struct tool *tool, const struct entry_id *ends, const bool *was_asked)
+{
+    struct contact *contact = tool->contact;
+    int best = contact->current;
+    for (int i = 0; i < contact->address_count; i++)
+        if (!was_asked[i] && (was_asked[best] || is_older(ends[best], ends[i])))
+            best = i;
+    while (contact->current != best)
+        contact_move_on(tool);
+}
+
+static void find_log_ends(struct tool *tool, struct entry_id *ends)
+{
+    struct contact *contact = tool->contact;
+    for (int i = 0; i < contact->address_count && contact->address_count > 1; i++, contact_move_on(tool))
+        ends[contact->current] = backup_find_log_end(&contact->settings);
+}
+
 /* A node without a leader does not count as answering. So stale data are asked for without contact_connect(). The error
  * is that of the first node which was reached. */
 static bool try_each_node(struct backup_attempts *attempts)
@@ -69,7 +94,15 @@ static bool try_each_node(struct backup_attempts *attempts)
     struct tool *tool = attempts->tool;
     bool was_asked[CONTACT_ADDRESSES_MAX] = {false};
     struct mailraft_error first = {.class = NULL};
-    while ((attempts->settings.allows_stale || contact_connect(tool) != NULL) && !was_asked[tool->contact->current]) {
+    struct entry_id ends[CONTACT_ADDRESSES_MAX] = {{0}};
+    bool is_stale = attempts->settings.allows_stale;
+    if (is_stale)
+        find_log_ends(tool, ends);
+    while (is_stale || contact_connect(tool) != NULL) {
+        if (is_stale)
+            choose_newest(tool, ends, was_asked);
+        if (was_asked[tool->contact->current])
+            break;
         was_asked[tool->contact->current] = true;
         if (attempt(attempts))
             return true;
@@ -96,6 +129,9 @@ static void report_backup(struct tool *tool, const struct backup_result *result)
     add_number(tool->result, "index", result->index);
     add_number(tool->result, "term", result->term);
     add_number(tool->result, "bytes", result->bytes);
+    add_number(tool->result, "missing_entries", result->missing_entries);
+    if (result->missing_entries > 0)
+        tool_warn(tool, "%s", result->shortfall);
 }
 
 static bool is_standard_output(const char *target)

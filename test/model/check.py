@@ -27,6 +27,7 @@ class Bounds(NamedTuple):
     voters: int = 3
     changes: int = 0
     vouches: int = 0
+    lost_marks: int = 0
 
 
 class Fault(NamedTuple):
@@ -41,6 +42,9 @@ SEARCHES = {
     "damage": Bounds(2, 2, damages=2),
     "damage-in-three-terms": Bounds(3, 1, damages=1),
     "damage-on-all-nodes": Bounds(1, 2, damages=3),
+    "lost-mark": Bounds(2, 1, damages=1, lost_marks=1),
+    "two-lost-marks": Bounds(1, 1, damages=2, lost_marks=1),
+    "lost-mark-and-changes": Bounds(1, 3, damages=1, voters=2, changes=1, lost_marks=1),
     "lost-folder": Bounds(2, 4, empty_folders=1),
     "lost-folder-in-three-terms": Bounds(3, 2, empty_folders=1),
     "two-lost-folders": Bounds(1, 4, empty_folders=2),
@@ -57,6 +61,7 @@ SEARCHES = {
 
 # A fault stays within the bounds of a search. Otherwise its counterexample could be one of the true rules.
 DAMAGE, PAIR, TRIO = SEARCHES["damage"], SEARCHES["more-changes"], SEARCHES["three-voters"]
+MARKS, GROWTH = SEARCHES["lost-mark"], SEARCHES["lost-mark-and-changes"]
 LOSS = SEARCHES["lost-folder"]._replace(proposals=3)
 VOUCH, VOUCH_LOSS = SEARCHES["vouches"], SEARCHES["vouches-and-a-lost-folder"]
 # A fault has the name of its patch in test/sim/mutants, if there is one.
@@ -65,7 +70,7 @@ FAULTS = {
     "debt-ignored-in-votes": Fault(DAMAGE, " & !debt_objects(f, candidate)", ""),
     "debt-not-in-frames": Fault(DAMAGE, 'rule "lose the end"',
                                 'rule "restart" begin n.debt := 0; end; rule "lose the end"'),
-    "debt-short-by-one": Fault(DAMAGE, "theirs < node[f].debt", "theirs + 1 < node[f].debt"),
+    "debt-short-by-one": Fault(DAMAGE, "theirs < later(", "theirs + 1 < later("),
     "unbounded-debt-ignored": Fault(DAMAGE, "return theirs <", "return node[f].debt % 10 != UNBOUNDED & theirs <"),
     "debt-ended-by-a-leader": Fault(DAMAGE, "if is_news then", "node[f].debt := 0; if is_news then"),
     "running-node-owes-too-little": Fault(DAMAGE, "later(n.debt, n.log)", "later(n.debt, entry_at(n.log, i))"),
@@ -74,6 +79,11 @@ FAULTS = {
     "debt-bounded-below-a-later-hole": Fault(DAMAGE, " & bound >= n.given_up", ""),
     "restarted-leader-has-its-whole-term": Fault(DAMAGE, "node[leader].led := 0",
                                                  "node[leader].led := node[leader].log"),
+    "missing-end-mark-ignored": Fault(MARKS, "n.doubt := 10 * term + UNBOUNDED;", ""),
+    "doubt-ended-by-a-majority": Fault(MARKS, "if forall m: Member do n.has_answer[m] | !is_in_electorate(n.log, m) end",
+                                       "if g != f"),
+    "doubt-ended-by-one-round": Fault(MARKS, "if n.is_second_round & n.best <", "if n.best <"),
+    "doubt-ignores-a-change-of-voters": Fault(GROWTH, "return c.votes[m] | c.announces;", "return c.votes[m];"),
     "rescue-replaces-entries": Fault(DAMAGE, " & previous(e) = n.log", ""),
     "one-of-three-has-all": Fault(DAMAGE, "voters(node[f].log) != 2 | ", ""),
     "one-of-two-ignores-an-announcement": Fault(PAIR, " | c.announces then", " then"),

@@ -24,6 +24,7 @@ const
   VOTERS: 3;        -- at the start; the other members are learners
   CHANGES: 0;       -- 1: an operator may change the voters
   VOUCHES: 0;       -- 1: the leader may vouch for entries
+  LOST_MARKS: 0;    -- 1: a damage may be the loss of an end mark
 
   UNBOUNDED: 9;     -- as an index: any entry of the term
 
@@ -58,6 +59,11 @@ var
     -- With an unbounded debt: the last entry of the term's leader when this process started. No heartbeat for this
     -- process names an earlier one.
     at_start: Entry;
+
+    doubt: Entry;                                      -- like the debt, after a start without an end mark
+    best: Entry;                                       -- the best answer to that process ...
+    has_answer: array [Member] of boolean;             -- ... who has given one in this round ...
+    is_second_round: boolean;                          -- ... and which round that is
   end;
 
   -- What the leader of each term has done. The nodes learn of it only as far as the rules say.
@@ -69,6 +75,7 @@ var
 
   proposals: 0..PROPOSALS;
   damages: 0..DAMAGES;
+  has_lost_unseen: boolean;                            -- a log has lost entries together with its end mark
 
 ---- Logs ----
 
@@ -142,7 +149,13 @@ end;
 procedure end_debt(f: Folder);
 begin
   if node[f].log >= node[f].debt then node[f].debt := 0; end;
-  if node[f].debt != 10 * term + UNBOUNDED then -- these two no longer matter
+  if node[f].log >= node[f].doubt then node[f].doubt := 0; end;
+  if node[f].doubt % 10 != UNBOUNDED then
+    node[f].best := 0;
+    clear node[f].has_answer;
+    node[f].is_second_round := false;
+  end;
+  if later(node[f].debt, node[f].doubt) != 10 * term + UNBOUNDED then -- these two no longer matter
     node[f].at_start := 0;
     node[f].given_up := 0;
   end;
@@ -179,7 +192,7 @@ var theirs: Entry;
 begin
   theirs := node[candidate].log;
   if theirs = node[candidate].led then theirs := theirs / 10 * 10 + UNBOUNDED; end;
-  return theirs < node[f].debt & !has_all(candidate);
+  return theirs < later(node[f].debt, node[f].doubt) & !has_all(candidate);
 end;
 
 -- A folder that neither log lists may have forgotten its promises: `has_forgotten`.
@@ -191,6 +204,7 @@ begin return !lists(node[f].log, f) & !lists(node[candidate].log, f); end;
 function may_stand(f: Folder): boolean;
 var c: Config;
 begin
+  if node[f].doubt != 0 then return false; end;
   if node[f].debt != 0 | !lists(node[f].log, f) then return false; end;
   c := config(node[f].log);
   return c.votes[member(f)] | (c.entry != 11 & counts(previous(c.entry), f));
@@ -361,6 +375,27 @@ ruleset f: Folder; i: Index do
       n.led := 0;
       n.given_up := 0;
       n.at_start := history[term].last;
+      n.doubt := 0; -- the debt covers it
+      end_debt(f);
+    end;
+
+    -- A start finds no end mark, and cannot see that the log is lost from index i on. No rule could save an entry of
+    -- which all copies are lost in this way, so only one start loses entries, and another voter has the committed
+    -- ones: `doubt_begin`.
+    rule "lose the mark"
+      LOST_MARKS > 0 & damages < DAMAGES & f != leader & i <= n.log % 10 + 1 & i > 1 &
+      (i > n.log % 10 |
+       (!has_lost_unseen & exists g: Folder do g != f & counts(committed, g) & has(node[g].log, committed) end))
+    ==> begin
+      damages := damages + 1;
+      has_lost_unseen := has_lost_unseen | i <= n.log % 10;
+      n.doubt := 10 * term + UNBOUNDED;
+      n.log := entry_at(n.log, i - 1);
+      n.led := 0;
+      n.best := 0;
+      clear n.has_answer;
+      n.is_second_round := false;
+      n.at_start := history[term].last;
     end;
 
     -- A heartbeat for this process says that the leader's log ended at index i: `healing_bound_debt`, `healing_heard`.
@@ -370,6 +405,45 @@ ruleset f: Folder; i: Index do
       ==> begin
         cover "a heartbeat bounds a debt" n.log < bound;
         n.debt := bound;
+        end_debt(f);
+      end;
+
+      -- `doubt_lower`
+      rule "bound the doubt"
+        n.doubt = 10 * term + UNBOUNDED & has(history[term].last, bound) & n.at_start <= bound
+      ==> begin
+        n.doubt := bound;
+        end_debt(f);
+      end;
+    end;
+  end;
+end;
+
+-- An announcement names no member here, so it puts all of them into the electorate: `is_in_electorate`.
+function is_in_electorate(log: Entry; m: Member): boolean;
+var c: Config;
+begin
+  c := config(log);
+  return c.votes[m] | c.announces;
+end;
+
+-- Folder g tells a node with a doubt what it owes. The best answer in two rounds bounds the doubt:
+-- `doubt_take_request`, `doubt_take_response`, `end_round`.
+ruleset f: Folder; g: Folder do
+  alias n: node[f] do
+    rule "answer a doubt"
+      n.doubt % 10 = UNBOUNDED & g != f & node[g].log != 0 & !n.has_answer[member(g)] & lists(n.log, g) &
+      is_in_electorate(n.log, member(g)) &
+      forall m: Member do is_in_electorate(n.log, m) = is_in_electorate(node[g].log, m) end
+    ==> begin
+      n.has_answer[member(f)] := true;
+      n.has_answer[member(g)] := true;
+      n.best := later(n.best, later(node[g].log, node[g].debt));
+      if forall m: Member do n.has_answer[m] | !is_in_electorate(n.log, m) end then
+        cover "the voters bound a doubt" n.is_second_round & n.log < n.best;
+        if n.is_second_round & n.best < n.doubt then n.doubt := n.best; end;
+        n.is_second_round := true;
+        clear n.has_answer;
         end_debt(f);
       end;
     end;
@@ -448,6 +522,7 @@ ruleset first: 1..1 + EMPTY_FOLDERS do
     clear c;
     proposals := 0;
     damages := 0;
+    has_lost_unseen := false;
     term := 1;
     leader := first;
     c.entry := 11;

@@ -8,6 +8,8 @@
 #include "scenarios/served.h"
 #include "sim/cable.h"
 #include "sim/checks/check_archive.h"
+#include "sim/faults/rot.h"
+#include "sim/platter.h"
 #include "sim/world.h"
 #include "storage/repack.h"
 #include "storage/snapshot.h"
@@ -822,6 +824,47 @@ Test(archives, a_damaged_snapshot_does_not_count_as_the_oldest_moment)
     damage_oldest_snapshot(sim);
     cr_assert_gt(sim_server(sim, 1)->compaction.history.oldest_us, oldest_us);
     sim_free(sim);
+}
+
+/* ---- Repairing the newest snapshot ---- */
+
+/* Leaves a single node stopped, with a bad block in its newest snapshot. */
+static struct sim *open_with_damaged_snapshot(void)
+{
+    char path[DISK_PATH_MAX];
+    struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
+    write_many(sim, WRITES);
+    sim_run_us(sim, 22 * SECOND);
+    const struct server *server = sim_server(sim, 1);
+    raft_index index = server->compaction.status.index;
+    cr_assert_gt(raft_log_base_index(&server->raft_log), 0);
+    snapshot_path(SIM_DATA_DIR, index, server->current_term, path);
+    sim_kill(sim, 1);
+    rot_at(sim_machine(sim, 1), path, 0, ROT_NOISE);
+    return sim;
+}
+
+Test(archives, a_single_node_rebuilds_its_snapshot_even_if_a_start_loses_power, IS_SLOW)
+{
+    for (uint64_t call = 1, calls = 1; call <= calls; call += 3) {
+        struct sim *sim = open_with_damaged_snapshot();
+        struct disk *disk = &sim_machine(sim, 1)->disk;
+        uint64_t before = disk->calls;
+        if (call > 1)
+            sim_end_at_call(sim, 1, call, SIM_POWER_CUT);
+        sim_restart(sim, 1);
+        while (sim_lives(sim, 1) && sim_server(sim, 1) == NULL)
+            sim_step(sim);
+        calls = call == 1 ? disk->calls - before : calls;
+        sim_power_cut(sim, 1);
+        sim_disk_mend(sim, 1);
+        sim_restart(sim, 1);
+        served_settle(sim);
+        struct caller *caller = caller_open(sim, 1);
+        cr_assert_str_eq(caller_ask(caller, "GET key9"), "\"199\"", "call %d", (int)call);
+        caller_close(caller);
+        sim_free(sim);
+    }
 }
 
 /* ---- RDB ---- */

@@ -461,6 +461,12 @@ static void lose_end(struct trio *trio, raft_id id, enum loss loss)
     name_lookup(&machine->disk, SIM_DATA_DIR)->is_rotten = true;
 }
 
+static void lose_mark(struct trio *trio, raft_id id)
+{
+    names_remove(&sim_machine(trio->sim, id)->disk, MARK_FILE);
+    sim_machine(trio->sim, id)->disk.has_rotted = true;
+}
+
 /* Starts a node, and returns the index of its debt. Kills it before it has written a frame. */
 static raft_index debt_at_start(struct trio *trio, raft_id id)
 {
@@ -599,7 +605,7 @@ Test(healing, a_mark_that_a_full_disk_has_no_room_for_is_made_later)
 {
     struct trio trio = trio_open(27, 3, with_large_files);
     stop_all(&trio);
-    names_remove(&sim_machine(trio.sim, trio.second)->disk, MARK_FILE);
+    lose_mark(&trio, trio.second);
     sim_disk_fill(trio.sim, trio.second, true);
     restart_all(&trio);
     expect_whole(&trio);
@@ -626,6 +632,79 @@ Test(healing, a_file_that_has_grown_costs_no_entry)
         cr_assert(sim_log_has(trio.sim, 1, "Passed over damage"));
         hands_close(trio.sim);
     }
+}
+
+/* ---- A missing mark ---- */
+
+/* Lets the second node lose its mark, and entries that only the leader also has. Leaves all nodes stopped. */
+static void lose_end_and_mark(struct trio *trio)
+{
+    sim_kill(trio->sim, trio->third);
+    add(trio, 20);
+    sim_stop(trio->sim, trio->second);
+    kill_all(trio);
+    lose_end(trio, trio->second, ZEROS_OF_64_KIB);
+    lose_mark(trio, trio->second);
+}
+
+Test(healing, a_node_that_has_lost_its_end_and_its_mark_waits_for_all_voters_even_after_a_restart)
+{
+    struct trio trio = trio_open(30, 3, with_large_files);
+    lose_end_and_mark(&trio);
+    sim_restart(trio.sim, trio.third);
+    sim_restart(trio.sim, trio.second);
+    expect_no_leader(&trio);
+    cr_assert(sim_log_has(trio.sim, trio.second, "end_mark is missing or damaged"));
+    stop_all(&trio);
+    expect_only_the_old_leader_to_help(&trio);
+    kill_all(&trio);
+    expect_whole_start(&trio, trio.second);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_leader_ends_the_doubt_of_a_node_without_a_mark_and_needs_no_new_term)
+{
+    struct trio trio = trio_open(31, 5, with_large_files);
+    sim_kill(trio.sim, trio.third);
+    add(&trio, 3);
+    raft_term term = hands_term(trio.sim, trio.leader);
+    sim_kill(trio.sim, trio.second);
+    lose_mark(&trio, trio.second);
+    sim_restart(trio.sim, trio.second);
+    expect_whole(&trio);
+    cr_assert_eq(hands_term(trio.sim, trio.second), term);
+    cr_assert(sim_disk_exists(trio.sim, trio.second, MARK_FILE));
+    hands_close(trio.sim);
+}
+
+Test(healing, nodes_that_all_lack_their_marks_elect_the_best_log)
+{
+    for (int count = 1; count <= 5; count++) {
+        struct trio trio = trio_open(32, count, with_large_files);
+        if (count >= 3)
+            lose_end_and_mark(&trio);
+        else
+            stop_all(&trio);
+        for (raft_id id = 1; id <= count; id++)
+            lose_mark(&trio, id);
+        restart_all(&trio);
+        expect_whole(&trio);
+        cr_assert_eq(sim_log_has(trio.sim, 1, "Found damage"), count > 1);
+        hands_close(trio.sim);
+    }
+}
+
+Test(healing, answers_of_all_voters_end_no_proven_debt)
+{
+    struct trio trio = trio_open(33, 3, with_large_files);
+    add(&trio, 20);
+    kill_all(&trio);
+    lose_end(&trio, trio.second, ZEROS_OF_64_KIB);
+    lose_mark(&trio, trio.third);
+    restart_all(&trio);
+    expect_no_leader(&trio);
+    cr_assert_eq(healing_debt(sim_server(trio.sim, trio.second)).index, DEBT_UNBOUNDED);
+    hands_close(trio.sim);
 }
 
 /* ---- A founder whose config lists only itself ---- */
@@ -673,6 +752,25 @@ Test(healing, a_founder_heals_although_its_log_was_cut_short_before_the_other_me
         cr_assert(sim_log_has(trio.sim, 1, "Healed the damage"));
         hands_close(trio.sim);
     }
+}
+
+Test(healing, a_founder_without_a_mark_does_not_lead_alone_after_it_has_lost_the_entries_that_added_members)
+{
+    char path[DISK_PATH_MAX];
+    raft_index alone;
+    struct trio trio = trio_grow(3, with_large_files, &alone);
+    add(&trio, 3);
+    kill_all(&trio);
+    struct machine *machine = sim_machine(trio.sim, 1);
+    uint64_t end = machine->ghost.log.offset;
+    for (uint64_t offset = find_frame(trio.sim, 1, alone, path); offset < end; offset += DISK_PAGE)
+        rot_at(machine, path, offset, ROT_ZEROS);
+    lose_mark(&trio, 1);
+    sim_restart(trio.sim, 1);
+    expect_no_leader(&trio);
+    restart_all(&trio);
+    expect_whole(&trio);
+    hands_close(trio.sim);
 }
 
 Test(healing, a_founder_heals_although_only_its_damaged_snapshot_lists_the_other_members)

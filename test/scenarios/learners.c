@@ -1,4 +1,5 @@
 /* Scenarios in which a learner is smaller or slower than the voters (raft/repair/overflow.h, raft/report/lag.h). */
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -134,6 +135,75 @@ Test(learners, stop_while_the_dataset_does_not_fit_and_return_by_snapshot)
     cr_assert_str_eq(learner_state(), "ok");
     cr_assert_eq(leader()->compaction.status.sent, 1);
     cr_assert(learner_reads("\"1\""));
+}
+
+static void make_and_delete_a_large_key(void)
+{
+    cr_assert_str_eq(caller_ask(user, "MULTI"), "OK");
+    caller_ask(user, "SETRANGE large 599999 x");
+    caller_ask(user, "DEL large");
+    caller_ask(user, "SET k 1");
+    cr_assert_not_null(strstr(caller_ask(user, "EXEC"), "600000"));
+    sim_run_us(sim, 2 * SECOND);
+}
+
+static uint64_t learner_peak(void)
+{
+    const struct peaks *peaks = &sim_server(sim, LEARNER)->overflow.peaks;
+    return peaks_since(peaks, peaks->base_index + 1);
+}
+
+Test(learners, skip_a_transaction_whose_peak_does_not_fit)
+{
+    add_learner(SMALL_BYTES);
+    make_and_delete_a_large_key();
+    cr_assert(learner_reads("\"1\""));
+    cr_assert_eq(leader()->compaction.status.sent, 1);
+    cr_assert_lt(learner_peak(), SMALL_BYTES);
+}
+
+Test(learners, that_are_as_large_as_the_voters_apply_any_peak)
+{
+    add_learner(VOTER_BYTES);
+    make_and_delete_a_large_key();
+    cr_assert_eq(leader()->compaction.status.sent, 0);
+    cr_assert_gt(learner_peak(), 600000);
+}
+
+Test(learners, that_restart_ask_for_a_snapshot_if_the_leader_does_not_know_the_peak)
+{
+    add_learner(SMALL_BYTES);
+    sim_kill(sim, LEARNER);
+    make_and_delete_a_large_key();
+    for (raft_id id = 1; id <= 3; id++) {
+        struct caller *saver = caller_open(sim, id);
+        cr_assert_str_eq(caller_ask(saver, "SAVE"), "OK");
+        caller_close(saver);
+    }
+    for (raft_id id = 1; id <= 3; id++) {
+        sim_kill(sim, id);
+        sim_restart(sim, id);
+    }
+    sim_restart(sim, LEARNER);
+    sim_run_us(sim, 4 * SECOND);
+    cr_assert(learner_reads("\"1\""));
+    cr_assert_lt(learner_peak(), SMALL_BYTES);
+}
+
+Test(learners, that_are_small_answer_writes_without_waiting_for_a_regular_heartbeat)
+{
+    add_learner(SMALL_BYTES);
+    struct caller *writer = caller_open(sim, LEARNER);
+    int64_t began_us = sim->now_us;
+    for (int i = 1; i <= 100; i++)
+        cr_assert_eq(atoi(caller_ask(writer, "INCR n")), i);
+    cr_assert_lt(sim->now_us - began_us, 20 * leader()->settings.heartbeat_us);
+    caller_close(writer);
+    sim_kill(sim, LEARNER);
+    sim_restart(sim, LEARNER);
+    write_and_wait("SET k 1", "OK");
+    cr_assert(learner_reads("\"1\""));
+    cr_assert_eq(leader()->compaction.status.sent, 0);
 }
 
 Test(learners, stop_when_their_memory_runs_out)

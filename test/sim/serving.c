@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "mailraftd/backups/snapshot_repair.h"
 #include "sim/checks/evictions.h"
 #include "sim/checks/queues.h"
 #include "sim/clients/flooder.h"
@@ -459,6 +460,7 @@ void serving_begin(struct life *life)
     node->machine = &life->serving;
     node->machine_steps = &life->steps;
     node->machine_pins = service_pins(life->service);
+    node->repair_snapshot = snapshot_repair;
     node->watcher = service_pile(life->service);
     node->drains = true;
 }

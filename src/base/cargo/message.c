@@ -204,6 +204,12 @@ const char *message_describe(const struct message *message, char *text, size_t s
     case RESPONSE_DISK_CHECK:
         add_disk_check(&description, message);
         break;
+    case REQUEST_LOG_END:
+        break;
+    case RESPONSE_LOG_END:
+        add(&description, " last_log_index=%" PRIu64 " last_log_term=%" PRIu64, message->last_log_index,
+            message->last_log_term);
+        break;
     case REQUEST_STOP:
         add(&description, " ends_quorum=%d time_us=%" PRId64, message->ends_quorum, message->time_us);
         break;

@@ -4,7 +4,9 @@
 #define BASE_SNAPSHOTS_H
 
 #include "base/buffer.h"
+#include "base/cargo/catalog.h"
 #include "base/cargo/entry.h"
+#include "base/cargo/terms.h"
 
 struct disk_file;
 struct pile;
@@ -69,13 +71,19 @@ struct snapshot_converter {
     size_t (*held_bytes)(const void *state); /* of input that is not converted yet; see transcoder_held_bytes() */
 };
 
-/* A part of a snapshot's file, on its way to a client. */
+/* A part of a snapshot's file or of the log, on its way to a client. */
 struct fetch {
     uint64_t transfer;  /* chosen by the client; all parts of one transfer come from the same file */
     uint64_t offset;    /* in the file; 0: the transfer begins, with the newest snapshot */
     struct pile *asker; /* where the answer goes; must not be freed before the node */
     const struct snapshot_converter *converter; /* NULL: none. With one, any offset but 0 means the next part */
     uint64_t client;                            /* the id of the session that asks; never 0 */
+
+    /* Asks for the durable entries behind `previous` instead. The server says where the first ones are. An empty run
+     * means that the log ends there, and zeros mean that it does not have `previous`. */
+    bool is_log;
+    struct entry_id previous;
+    struct run place;
 
     /* The keeper calls this before it sends the last part of a converted file. tail: the last 8 bytes. May be NULL. */
     void (*on_end)(const char *data_dir, uint64_t size, uint64_t tail);

@@ -5,7 +5,10 @@
  *               until all is checked, so a reader of a pipe never gets the whole of a bad file.
  *            3. A file is synced, read again, and then gets its name.
  *            4. The metric for the alert is written, unless the data is stale.
- * Memory:    the data is not loaded, because the node beside this process may need all the memory.
+ * Stale:     without a leader, BGSAVE takes the place of step 1. If the node's log goes on behind its snapshot, this
+ *            process loads the snapshot, applies those entries, and writes a new snapshot. If it cannot, the backup is
+ *            what it has got, and the result says what is missing.
+ * Memory:    otherwise the data is not loaded, because the node beside this process may need all the memory.
  * Errors:    those of client.h and draft.h. SERVER_ERROR if the node refuses, and DAMAGED_ERROR for a bad snapshot. */
 #ifndef MAILRAFTD_BACKUP_H
 #define MAILRAFTD_BACKUP_H
@@ -32,8 +35,14 @@ struct backup_result {
     char path[DISK_PATH_MAX], cluster_uuid[ID_TEXT_MAX];
     raft_index index;
     raft_term term;
-    uint64_t bytes; /* that were fetched. This and is_stream are also valid after an error */
+    uint64_t bytes;           /* that were written. This and is_stream are also valid after an error */
+    uint64_t missing_entries; /* that the node's log has behind a stale backup ... */
+    char shortfall[500];      /* ... and a warning about them; empty: there are none */
 };
+
+/* Asks a node for the last entry of its log. The term is 0 if the node is too old to name it. Zeros: it has
+ * not replied. */
+struct entry_id backup_find_log_end(const struct client_settings *client);
 
 /* Makes the backup. settings->client must be complete, so password_file is not read. */
 bool backup_fetch(const struct backup_settings *settings, struct backup_result *result, struct mailraft_error *err);

@@ -30,6 +30,8 @@ void memory_share_init(struct memory_share *share, const char *data_dir)
     *share = (struct memory_share){.node_pid = 0};
     memory_limit_find("", &share->limit);
     offer_to_die_first();
+    if (data_dir == NULL)
+        return;
     snprintf(path, sizeof path, "%s/lock", data_dir);
     FILE *lock = fopen(path, "re");
     if (lock == NULL)

@@ -11,7 +11,7 @@ struct memory_share {
     int64_t due_us; /* of the next measurement */
 };
 
-/* Also asks the kernel to kill this process first. data_dir: the node's. */
+/* Also asks the kernel to kill this process first. data_dir: the node's; NULL: it is not known. */
 void memory_share_init(struct memory_share *share, const char *data_dir);
 
 /* Returns how much more this process may take. */

@@ -197,6 +197,28 @@ struct rewinding *rewind_open(const char *data_dir, struct mailraft_error *err)
     return work;
 }
 
+struct rewinding *rewind_new(struct mailraft_error *err)
+{
+    struct rewinding *work = memory_new(sizeof *work);
+    work->err = err;
+    memory_share_init(&work->memory, NULL);
+    begin_state(work);
+    return work;
+}
+
+struct rebuild *rewind_state(struct rewinding *work)
+{
+    return &work->state;
+}
+
+void rewind_free(struct rewinding *work)
+{
+    store_free(work->store);
+    work->store = NULL;
+    rewind_close(work);
+    malloc_trim(0);
+}
+
 void rewind_close(struct rewinding *work)
 {
     if (work == NULL)

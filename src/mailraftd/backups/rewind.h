@@ -56,6 +56,13 @@ bool rewind_show(struct rewinding *work, struct rdb_sink sink);
 bool rewind_make_room(struct rewinding *work, uint64_t bytes);
 void rewind_expect_last_show(struct rewinding *work); /* lets the next rewind_show() free that file as it goes */
 
+/* ---- Without a data folder ---- */
+
+/* Begins with the empty state. The caller loads it and applies entries with the functions of rebuild.h. */
+struct rewinding *rewind_new(struct mailraft_error *err);
+struct rebuild *rewind_state(struct rewinding *work);
+void rewind_free(struct rewinding *work); /* like rewind_close(), for a process that goes on */
+
 /* ---- mailraftd --history ---- */
 
 struct rewind_settings { /* from the command line; NULL: not given */

@@ -101,3 +101,12 @@ bool rebuild_write(struct rebuild *rebuild, const char *path, struct mailraft_er
     snapshot_writer_close(&writer);
     return good;
 }
+
+bool rebuild_send(struct rebuild *rebuild, struct snapshot_sink sink, struct mailraft_error *err)
+{
+    struct snapshot_writer writer;
+    bool good =
+        snapshot_writer_open_sink(&writer, sink, &rebuild->head, err) && write_portions(rebuild->machine, &writer, err);
+    snapshot_writer_close(&writer);
+    return good;
+}

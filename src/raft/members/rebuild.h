@@ -32,5 +32,6 @@ bool rebuild_apply(struct rebuild *rebuild, struct entry *entry, struct mailraft
 
 /* Makes or replaces a file with a snapshot of the state, and syncs it. */
 bool rebuild_write(struct rebuild *rebuild, const char *path, struct mailraft_error *err);
+bool rebuild_send(struct rebuild *rebuild, struct snapshot_sink sink, struct mailraft_error *err);
 
 #endif

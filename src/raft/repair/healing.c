@@ -8,9 +8,16 @@
 
 #define NOTE_COMMIT_US 500000
 
+struct entry_id healing_debt(const struct server *server)
+{
+    const struct healing *healing = &server->healing;
+    return entry_id_is_behind(healing->standing.debt, healing->doubt.bound) ? healing->doubt.bound
+                                                                            : healing->standing.debt;
+}
+
 bool healing_has_debt(const struct server *server)
 {
-    return server->healing.standing.debt.index > 0;
+    return healing_debt(server).index > 0;
 }
 
 bool healing_is_due(const struct server *server)
@@ -72,10 +79,17 @@ void healing_begin(struct server *server, struct storage_opened *opened)
     else if (opened->damage.class != NULL)
         log_warn(server->log, "Passed over damage that has cost no entry: %.*s",
                  segment_finding_length(&opened->damage), opened->damage.message);
-    if (!healing_has_debt(server))
-        return;
-    log_debt(server);
-    lease_promise_longest(server);
+    if (healing_has_debt(server))
+        log_debt(server);
+    if (doubt_begin(server)) {
+        struct mailraft_error damage;
+        error_raise(&damage, &DAMAGED_ERROR,
+                    "%s/" END_MARK_NAME " is missing or damaged, so the log may have lost its end",
+                    server->settings.data_dir);
+        note_found(server, &damage);
+    }
+    if (healing_has_debt(server))
+        lease_promise_longest(server);
 }
 
 /* Returns the run of the catalog that lies at this place, and holds its first entry. NULL: there is none any more. */
@@ -190,7 +204,8 @@ static_assert(FORMAT_MARKS == IDENTITY_FORMAT_LOWEST && FORMAT_HIGHEST == IDENTI
 static void save_format(struct server *server)
 {
     struct log_standing *standing = &server->healing.standing;
-    if (server->format < FORMAT_MARKS || (standing->has_end_mark && server->format <= standing->format))
+    if (server->format < FORMAT_MARKS || (standing->has_end_mark && server->format <= standing->format) ||
+        server->healing.doubt.bound.index > 0)
         return;
     standing->has_end_mark = true;
     standing->format = server->format;
@@ -211,9 +226,12 @@ static void note_others(struct server *server)
 
 static void end_debt(struct server *server)
 {
-    if (!healing_has_debt(server) || entry_id_is_behind(durable_end(&server->raft_log), server->healing.standing.debt))
-        return;
     struct healing *healing = &server->healing;
+    struct entry_id end = durable_end(&server->raft_log);
+    if (!entry_id_is_behind(end, healing->doubt.bound))
+        healing->doubt.bound = (struct entry_id){0};
+    if (healing->standing.debt.index == 0 || entry_id_is_behind(end, healing->standing.debt))
+        return;
     struct entry_id committed = healing->remnant.committed;
     if (committed.index > healing->standing.commit_index && terms_have(&server->raft_log.terms, committed))
         healing->standing.commit_index = committed.index;
@@ -284,7 +302,7 @@ bool healing_objects(const struct server *server, const struct message *request)
 {
     struct entry_id theirs = {request->has_whole_term ? DEBT_UNBOUNDED : request->last_log_index,
                               request->last_log_term};
-    return !request->has_all && entry_id_is_behind(theirs, server->healing.standing.debt);
+    return !request->has_all && entry_id_is_behind(theirs, healing_debt(server));
 }
 
 static bool announces_no_change(const struct configuration *configuration)
@@ -351,8 +369,10 @@ void healing_heard(struct server *server)
     const struct message *heartbeat = server->message;
     struct entry_id bound = {heartbeat->last_log_index, heartbeat->last_log_term},
                     *debt = &server->healing.standing.debt;
-    if (debt->index != DEBT_UNBOUNDED || bound.term != debt->term || bound.index == 0 ||
-        heartbeat->request_incarnation != mailbox_incarnation(server->mailbox) ||
+    if (bound.index == 0 || heartbeat->request_incarnation != mailbox_incarnation(server->mailbox))
+        return;
+    doubt_lower(server, bound);
+    if (debt->index != DEBT_UNBOUNDED || bound.term != debt->term ||
         entry_id_is_behind(bound, server->healing.given_up))
         return;
     *debt = bound;

@@ -22,6 +22,7 @@
 #define RAFT_HEALING_H
 
 #include "base/letter.h"
+#include "raft/repair/doubt.h"
 
 struct server;
 
@@ -30,6 +31,7 @@ struct healing {
     struct log_standing standing; /* as the scribe was last told, or has found it */
     int64_t noted_us;             /* when it was last told of a commit */
     struct remnant remnant;       /* only with a debt */
+    struct doubt doubt;
     raft_id source_id;    /* the member whose entries we took last, and ask again when they are durable; 0: none */
     raft_index log_index; /* the files have damage up to this entry, which a snapshot will replace; 0: none */
     raft_index unreadable_index; /* entries up to here may be lost to it, but are applied; 0: none */
@@ -47,8 +49,9 @@ void healing_begin(struct server *server, struct storage_opened *opened);
  * letters. */
 void healing_go_on(struct server *server);
 
-bool healing_has_debt(const struct server *server);
-bool healing_is_due(const struct server *server); /* it has a debt, or waits for a snapshot */
+struct entry_id healing_debt(const struct server *server); /* the debt or the doubt, whichever is later; zeros: none */
+bool healing_has_debt(const struct server *server);        /* or a doubt */
+bool healing_is_due(const struct server *server);          /* it has a debt, or waits for a snapshot */
 
 /* Returns whether no file of the log may be removed, because it may hold the only copies of entries. */
 bool healing_keeps_remnant(const struct server *server);

@@ -150,7 +150,7 @@ static const struct command RAFT_SUBCOMMANDS[] = {
     {"raft|backup", -2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS, NO_KEYS, 0, .run = run_raft_backup},
     {"raft|cancel", 2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
      .run = run_raft_cancel},
-    {"raft|fetch", 4, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
+    {"raft|fetch", -4, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
      .run = run_raft_fetch},
     {"raft|help", 2, ANY_TIME | CMD_WAITS, NO_KEYS, 0, .run = run_raft_help},
     {"raft|members", 2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ALWAYS_OPEN, NO_KEYS, 0,

@@ -331,6 +331,8 @@ void run_raft_help(struct session *session, const struct text *arguments, size_t
         "    Cancel the remaining steps of a membership change.\n"
         "FETCH <number> <offset>\n"
         "    Return up to 1 MiB of the newest snapshot. Any number identifies the download.\n"
+        "FETCH LOG <index> <term>\n"
+        "    Return the next entries of this node's log after the given one, even if they are not committed.\n"
         "MEMBERS\n"
         "    List the members, with their roles, addresses, states and replication lag.\n"
         "REMOVE <id>\n"

@@ -6,8 +6,8 @@
  * else has to wait.
  *
  * A snapshot should hold all writes that were acknowledged before the command. So the session first asks the leader for
- * a read index (dissertation, section 6.4), and the server begins when it has that entry. Without a leader, SAVE and
- * BGSAVE save what this node has, and RAFT BACKUP and SYNC fail. */
+ * a read index (dissertation, section 6.4), and the server begins when it has that entry. Without a leader, BGSAVE
+ * saves what this node has, and so does the SAVE of a lone node. All others fail. */
 #include "redis/operating/saving.h"
 
 #include <inttypes.h>
@@ -34,9 +34,15 @@ static const struct snapshot_status *newest(const struct session *session)
     return &session->sessions->status.snapshot;
 }
 
-static bool needs_leader(const struct session *session)
+static bool is_download(const struct session *session)
 {
     return session->saving.kind == SAVE_BACKUP || session->saving.kind == SAVE_RDB;
+}
+
+static bool needs_leader(const struct session *session)
+{
+    return is_download(session) ||
+           (session->saving.kind == SAVE_PLAIN && session->sessions->settings.start == START_AS_MEMBER);
 }
 
 static void begin_rdb(struct session *session);
@@ -136,9 +142,9 @@ static void begin(struct session *session, void *context, const uint8_t *bytes, 
 {
     (void)context, (void)bytes, (void)size;
     bool is_background = session->saving.kind == SAVE_BACKGROUND;
-    if (!needs_leader(session)) /* SAVE or BGSAVE, even if it is rejected */
+    if (!is_download(session)) /* SAVE or BGSAVE, even if it is rejected */
         trash_spare_snapshots();
-    struct dump_state *dump = needs_leader(session) ? NULL : session->sessions->settings.dump;
+    struct dump_state *dump = is_download(session) ? NULL : session->sessions->settings.dump;
     if (is_background && (dump != NULL ? dump_is_busy(dump) : saving_last(session->sessions).is_under_way)) {
         reply_put_error(session_reply(session), "ERR Background save already in progress");
         return;
@@ -264,7 +270,7 @@ void run_raft_backup(struct session *session, const struct text *arguments, size
         session_await_turn(session, count == 3 ? take_turn_of_backup_with_progress : take_turn_of_backup);
 }
 
-/* ---- RAFT FETCH transfer offset ---- */
+/* ---- RAFT FETCH transfer offset, and RAFT FETCH LOG index term ---- */
 
 /* Returns whether the client may get a further part. Otherwise puts an error. A client that reads slowly could make a
  * transfer last for any time, so it ends with its right, and with CLIENT KILL. */
@@ -339,8 +345,13 @@ static void ask_keeper_again(struct session *session, void *context, const uint8
 
 void run_raft_fetch(struct session *session, const struct text *arguments, size_t count)
 {
-    int64_t transfer, offset;
-    if (!number_read(arguments[2], &transfer) || !number_read(arguments[3], &offset) || offset < 0) {
+    bool is_log = text_is(arguments[2], "log");
+    int64_t first, second;
+    if (count != 4U + is_log) {
+        reply_put_error(session_reply(session), "ERR wrong number of arguments for 'raft|fetch' command");
+        return;
+    }
+    if (!number_read(arguments[count - 2], &first) || !number_read(arguments[count - 1], &second) || second < 0) {
         reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
         return;
     }
@@ -348,13 +359,14 @@ void run_raft_fetch(struct session *session, const struct text *arguments, size_
         reply_put_error(session_reply(session), "LOADING this node does not know its users yet");
         return;
     }
-    if (offset == 0 || session->saving.login == NULL)
+    if (is_log || second == 0 || session->saving.login == NULL)
         identity_hold(session, &session->saving.login);
     if (!acl_permits_as(session->saving.login, session->command, arguments, count))
         return;
     struct fetch *fetch = memory_new(sizeof *fetch);
-    *fetch =
-        (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};
+    *fetch = is_log ? (struct fetch){.is_log = true, .previous = {(raft_index)first, (raft_term)second}}
+                    : (struct fetch){.transfer = (uint64_t)first, .offset = (uint64_t)second};
+    fetch->asker = session->sessions->pile;
     ask_keeper(session, fetch);
 }
 

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "raft/repair/healing.h"
+#include "sim/checks/check_mark.h"
 #include "sim/platter.h"
 
 static bool is_on_disk(const struct machine *machine, struct entry_id id)
@@ -70,6 +71,8 @@ void check_debt_step(struct machine *machine, const struct server *server)
         sim_fail("node %d has a debt, though its disk was never damaged", machine->id);
     follow_log(machine);
     if (ghost->hurt.degree == HURT_NOT || ghost->log.owed.index > 0 || ghost->log.shows_debt || healing_is_due(server))
+        return;
+    if (check_mark_is_expected(machine) && check_mark_frame(machine) == 0) /* the next start would have a doubt */
         return;
     if (ghost->log.written_in == machine->life->number &&
         (machine->life->number > ghost->hurt.life_number || !disk_is_rotten(&machine->disk))) {

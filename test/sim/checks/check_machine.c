@@ -193,6 +193,11 @@ void check_state(struct machine *machine, raft_index index, uint64_t hash)
         sim_fail("the state of node %d after entry %" PRIu64 " differs from that of other nodes", machine->id, index);
 }
 
+void check_machine_step(struct machine *machine, const struct server *server)
+{
+    machine->ghost.wants_snapshot |= server->overflow.phase == OVERFLOW_RETURNING;
+}
+
 void check_digests(const struct machine *machine, const struct server *server)
 {
     if (the_sim->scripted)
@@ -246,7 +251,10 @@ void check_applied(struct machine *machine, const struct counter *counter)
 
 void check_restored(struct machine *machine, raft_index index)
 {
-    if (check_skip_parts(index) <= machine->ghost.applied_index)
+    bool is_asked_for = machine->ghost.wants_snapshot;
+
+    machine->ghost.wants_snapshot = false;
+    if (check_skip_parts(index) <= machine->ghost.applied_index && !is_asked_for)
         sim_fail("node %d loads a snapshot up to entry %" PRIu64 ", but has applied entries up to %" PRIu64,
                  machine->id, index, machine->ghost.applied_index);
     machine->ghost.applied_index = index;

@@ -28,6 +28,16 @@ static struct mark_slot read_slot(struct machine *machine, uint64_t slot)
     return (struct mark_slot){.frame = bytes_get_u64(bytes + 24), .is_final = bytes_get_u32(bytes + 4) == 1};
 }
 
+bool check_mark_is_expected(struct machine *machine)
+{
+    char path[MARK_PATH_BYTES];
+    uint8_t head[8] = {0};
+
+    snprintf(path, sizeof path, "%s/identity", machine->settings.data_dir);
+    disk_peek(&machine->disk, path, true, 0, head, sizeof head);
+    return bytes_get_u32(head + 4) + 1 >= FORMAT_MARKS;
+}
+
 uint64_t check_mark_frame(struct machine *machine)
 {
     uint64_t first = read_slot(machine, 0).frame, second = read_slot(machine, 1).frame;

@@ -20,4 +20,7 @@ uint64_t check_mark_frame(struct machine *machine);
 /* Called after a file was synced. has_entries: that has made entries of a running server durable. */
 void check_mark_synced(struct machine *machine, const char *path, bool has_entries);
 
+/* Returns whether the durable identity has a format with which the folder must have a mark. */
+bool check_mark_is_expected(struct machine *machine);
+
 #endif

@@ -147,13 +147,19 @@ bool rot_finds_end_marked(struct machine *machine)
     return check_mark_frame(machine) >= machine->ghost.log.frame;
 }
 
+/* A log without a mark is refused if it loses both headers of a file, so those stay if the mark goes. */
 static void wipe_end(struct sim *sim, struct machine *machine, const char *path, struct inode *inode)
 {
     enum rot_kind kind = sim_flip_coin() ? ROT_ZEROS : ROT_NOISE;
     uint64_t end = machine->ghost.log.offset + (uint64_t)sim_draw(sim, 0, 3) * DISK_PAGE;
     uint64_t size = sim_chance(sim, 0.1) ? end : (uint64_t)sim_draw(sim, 2, WIPED_BLOCKS_MAX + 1) * DISK_PAGE;
     uint64_t begin = end > size ? end - size : 0;
+    char mark_path[MARK_PATH_BYTES];
 
+    if (begin >= SEGMENT_DATA_OFFSET && check_mark_is_expected(machine) && sim_chance(sim, 0.4)) {
+        names_remove(&machine->disk, check_mark_path(machine, mark_path));
+        sim_trace(sim, "%s of node %d is gone", mark_path, machine->id);
+    }
     sim_trace(sim, "%s of node %d gets %s from offset %" PRIu64 " to %" PRIu64, path, machine->id, ROT_NAMES[kind],
               begin, end);
     for (uint64_t offset = begin; offset < end && offset < inode->synced_size; offset += DISK_PAGE)

@@ -79,6 +79,7 @@ Test(message, a_description_has_each_field_of_the_type)
          "room=1 wants_snapshot=1 entries_appended=1 match_index=12 request_incarnation=00000000000000f0 "
          "request_connection=5 request_channel=1 round=9"},
         {TIMEOUT_NOW, "type_of_message=TIMEOUT_NOW curr_term=4 server_id=2"},
+        {REQUEST_LOG_END, "type_of_message=REQUEST_LOG_END curr_term=4 server_id=2"},
         {REQUEST_STOP, "type_of_message=REQUEST_STOP curr_term=4 server_id=2 ends_quorum=0 time_us=77"},
         {RESPONSE_STOP, "type_of_message=RESPONSE_STOP curr_term=4 server_id=2 stops=0 is_settled=0"},
         {FORWARD,

@@ -29,6 +29,7 @@ static const struct status LED = {
     .commit_index = 41,
     .applied_index = 40,
     .last_index = 42,
+    .last_term = 6,
     .memory_bytes = 1572864,
     .feature_level = 2,
     .digest = {39, 0xab},
@@ -65,9 +66,10 @@ Test(info, a_section_reports_the_servers_present_status)
     desk_tells(&LED);
     cr_assert_str_eq(
         client_hears(client),
-        "$631\r\n# Raft\r\nraft_node_id:1\r\nraft_cluster_name:test\r\n"
+        "$649\r\n# Raft\r\nraft_node_id:1\r\nraft_cluster_name:test\r\n"
         "raft_role:FOLLOWER\r\nraft_term:7\r\nraft_leader_id:2\r\n"
-        "raft_leader_addr:127.0.0.1:6402\r\nraft_last_index:42\r\nraft_commit_index:41\r\nraft_applied_index:40\r\n"
+        "raft_leader_addr:127.0.0.1:6402\r\nraft_last_index:42\r\nraft_last_term:6\r\n"
+        "raft_commit_index:41\r\nraft_applied_index:40\r\n"
         "raft_feature_level:2\r\nraft_reads:index\r\nraft_lease_ms:0\r\nraft_lease_held:0\r\n"
         "raft_state_digest:checksum=00000000000000ab,index=39\r\n"
         "raft_members:3\r\n"

@@ -58,6 +58,7 @@ Test(raft_commands, are_uncertain_only_if_the_leader_may_have_begun)
 
 Test(raft_commands, wait_for_each_other_behind_a_command_that_waits_several_times)
 {
+    desk_sessions()->settings.start = START_WITH_DATA; /* so SAVE needs no leader */
     client_says(client, "SAVE\r\nRAFT REMOVE 4\r\nRAFT TRANSFER 3\r\n");
     desk_reply(0, OUTCOME_NOT_EXECUTED, 0, "");
     for (uint64_t ended = 0; ended < 4; ended++) {

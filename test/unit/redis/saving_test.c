@@ -103,8 +103,18 @@ Test(saving, a_snapshot_without_the_read_index_is_no_success)
     cr_assert_str_eq(write_snapshot(49), OLD);
 }
 
-Test(saving, without_a_leader_save_takes_what_is_there_and_raft_backup_fails)
+Test(saving, save_on_a_member_waits_for_a_leader)
 {
+    status.open = false;
+    desk_tells(&status);
+    client_says(client, "SAVE\r\n");
+    cr_assert_str_eq(write_snapshot(3), "");
+    cr_assert_null(strstr(desk_asked(), "SAVE"));
+}
+
+Test(saving, without_a_leader_a_lone_node_saves_what_is_there_and_raft_backup_fails)
+{
+    desk_sessions()->settings.start = START_WITH_DATA;
     status.open = false;
     desk_tells(&status);
     client_says(client, "SAVE\r\n");
