@@ -99,8 +99,8 @@ static bool has_waited_without_leader(const struct sessions *sessions)
 static bool allows_download(struct session *session, const struct command *command, const struct text *words)
 {
     int64_t offset;
-    if (command->run != run_raft_fetch || login_rests_on_config(session) ||
-        (!text_is(words[2], "log") && (!number_read(words[3], &offset) || offset != 0)))
+    if (command->run != run_raft_fetch || !number_read(words[3], &offset) || offset != 0 ||
+        login_rests_on_config(session))
         return true;
     reply_put_error(
         session_reply(session),

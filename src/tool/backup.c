@@ -62,9 +62,11 @@ static void warn_of_attempt(struct backup_attempts *attempts)
         tool_warn(attempts->tool, "%s", attempts->tool->err.message);
 }
 
+/* A node that names no term cannot send its log either, so it loses a tie. */
 static bool is_older(struct entry_id one, struct entry_id other)
 {
-    return one.term == 0 || other.term == 0 ? one.index < other.index : entry_id_is_behind(one, other);
+    return (one.term == 0 || other.term == 0) && one.index != other.index ? one.index < other.index
+                                                                          : entry_id_is_behind(one, other);
 }
 
 /* Moves the contact on to the node with the newest log among those that were not asked yet. A node that has not named

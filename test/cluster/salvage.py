@@ -4,7 +4,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from lib.daemon import MAILRAFT, MAILRAFTD, client, fails, main, port_of, run, start
+from lib.daemon import MAILRAFT, MAILRAFTD, client, error_of, fails, main, port_of, run, start
 from lib.nodes import configure, follower, leader, member, run_nodes
 from lib.tool import tool
 from processes import WAIT_S, end, kill, launch, nodes, wait_for
@@ -92,6 +92,13 @@ def a_stale_backup_says_how_many_entries_it_lacks():
     result = tool("backup", "stale.snap", "--allow-stale", "--config", "1.json", status=3)
     assert result["missing_entries"] >= 10 and "is missing the last" in str(result), result
     assert 10 < keys_in("stale.snap") <= 100
+
+
+def a_backup_user_cannot_read_deleted_values_in_the_log():
+    open_cluster(1)
+    member(1).execute_command("ACL", "SETUSER", "job", "on", ">job", "+raft|backup", "+raft|fetch")
+    job = member(1, username="job", password="job")
+    assert "only the default user" in error_of(job, "RAFT", "FETCH", "LOG", "0", "0")
 
 
 def save_fails_on_a_member_without_a_leader():

@@ -175,6 +175,7 @@ Test(learners, that_restart_ask_for_a_snapshot_if_the_leader_does_not_know_the_p
     add_learner(SMALL_BYTES);
     sim_kill(sim, LEARNER);
     make_and_delete_a_large_key();
+    write_and_wait("SETRANGE nearly-full 184999 x", "185000");
     for (raft_id id = 1; id <= 3; id++) {
         struct caller *saver = caller_open(sim, id);
         cr_assert_str_eq(caller_ask(saver, "SAVE"), "OK");

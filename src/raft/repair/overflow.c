@@ -151,7 +151,7 @@ static void take_peak(struct server *server, const struct message *heartbeat)
         overflow->fitting_index = MAX(overflow->fitting_index, heartbeat->peak_last);
     } else if (heartbeat->peak_first == first && first <= server->commit_index && !server_loads(server)) {
         overflow->began_us = server->now_us;
-        if (heartbeat->peak_bytes == PEAK_UNKNOWN && fits_again(server)) {
+        if (heartbeat->peak_bytes == PEAK_UNKNOWN && overflow->state_bytes <= own_limit(server)) {
             overflow->phase = OVERFLOW_RETURNING;
             log_info(server->log, "The leader does not know whether older entries fit this learner, so it asks for a "
                                   "snapshot");

@@ -359,6 +359,10 @@ void run_raft_fetch(struct session *session, const struct text *arguments, size_
         reply_put_error(session_reply(session), "LOADING this node does not know its users yet");
         return;
     }
+    if (is_log && !login_rests_on_config(session)) { /* the log has deleted values and messages, unlike a snapshot */
+        reply_put_error(session_reply(session), "NOPERM only the default user may download the log");
+        return;
+    }
     if (is_log || second == 0 || session->saving.login == NULL)
         identity_hold(session, &session->saving.login);
     if (!acl_permits_as(session->saving.login, session->command, arguments, count))
