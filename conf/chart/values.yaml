@@ -30,6 +30,9 @@ tls:
 service:
   type: ClusterIP # the type of the Service that clients connect to
   annotations: {}
+  # ClientIP sends all connections of a pod to one node, as CLIENT TRACKING with REDIRECT needs. It slows failover,
+  # because a pod returns to a failed node until Kubernetes has taken that node out of the Service.
+  sessionAffinity: None
   ipFamilies: [] # use [IPv6] in a Kubernetes cluster without IPv4
   ipFamilyPolicy: "" # PreferDualStack or RequireDualStack to use both IPv4 and IPv6
 sentinel:

@@ -5,6 +5,10 @@
 /* A collection is hashed before it grows beyond this or COLLECTION_SMALL_MAX. Both belong to the feature level. */
 #define SMALL_BYTES_MAX (20 * 1024)
 
+/* These replace them for a hash, from FEATURE_LONG_HASHES on. */
+#define HASH_FIELDS_MAX 512
+#define HASH_BYTES_MAX  (64 * 1024)
+
 const char *const TYPE_NAMES[TYPE_COUNT] = {"string", "list", "set", "hash", "zset", "stream"};
 
 struct collection collection_copy(const struct collection *collection)
@@ -140,8 +144,10 @@ static size_t rank_in_set(const struct tree *set, struct text name)
 
 bool collection_stays_small(const struct collection *collection, struct item member, bool is_new)
 {
-    return collection->items.tally.bytes + member.name.size + member.value.size <= SMALL_BYTES_MAX &&
-           (collection_count(collection) < COLLECTION_SMALL_MAX || !is_new);
+    bool is_long = collection->type == TYPE_HASH && collection->forest->has_long_hashes;
+    size_t bytes = collection->items.tally.bytes + member.name.size + member.value.size;
+    return bytes <= (is_long ? HASH_BYTES_MAX : SMALL_BYTES_MAX) &&
+           (collection_count(collection) < (is_long ? HASH_FIELDS_MAX : COLLECTION_SMALL_MAX) || !is_new);
 }
 
 bool collection_put(struct collection *collection, struct item member)

@@ -17,7 +17,7 @@
 
 #include "data/tree.h"
 
-#define COLLECTION_SMALL_MAX 128 /* members */
+#define COLLECTION_SMALL_MAX 128 /* members; a small hash may have more (collection.c) */
 
 /* These numbers are written to snapshots. */
 enum value_type { TYPE_STRING, TYPE_LIST, TYPE_SET, TYPE_HASH, TYPE_ZSET, TYPE_STREAM, TYPE_COUNT };

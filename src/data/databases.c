@@ -60,6 +60,11 @@ const uint8_t *databases_secret(const struct databases *databases)
     return databases->has_secret ? databases->secret : NULL;
 }
 
+void databases_set_long_hashes(struct databases *databases, bool has_long_hashes)
+{
+    databases->forest.has_long_hashes = has_long_hashes;
+}
+
 void databases_set_compact(struct databases *databases, bool is_compact)
 {
     databases->formula = is_compact ? FORMULA_CLOSE : FORMULA_FIRST;

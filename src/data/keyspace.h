@@ -82,6 +82,7 @@ const uint8_t *databases_secret(const struct databases *databases); /* NULL: not
 /* Says whether FEATURE_COMPACT is in force (store/feature.h); at first it is. That decides how the memory of all keys
  * is counted, and which forms new items may have. */
 void databases_set_compact(struct databases *databases, bool is_compact);
+void databases_set_long_hashes(struct databases *databases, bool has_long_hashes); /* see FEATURE_LONG_HASHES */
 
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */

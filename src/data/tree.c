@@ -23,7 +23,8 @@
 enum { HAS_ORDER = 1, HAS_VALUE = 2, NAME_SHIFT = 2 };
 
 struct tree_piece {
-    size_t references;
+    uint32_t references;
+    uint32_t name_bits;     /* of a leaf: a Bloom filter of its names; 0: tree_search() has not needed it yet */
     struct tree branches[]; /* or the bytes of a leaf */
 };
 
@@ -198,6 +199,7 @@ static void *new_piece(struct forest *forest, struct tree *tree)
     forest->bytes += piece_size(tree);
     tree->root = memory_resize(NULL, piece_size(tree));
     tree->root->references = 1;
+    tree->root->name_bits = 0;
     return tree->root->branches;
 }
 
@@ -377,26 +379,58 @@ struct item tree_read(struct tree_reader *reader, size_t rank)
     return item_at(reader->leaf + reader->offsets[rank - reader->first]);
 }
 
-bool tree_search(const struct tree *tree, struct text name, size_t *rank)
+static uint32_t bits_of(struct text name)
 {
-    *rank = 0;
-    for (size_t i = 0, within; i < tree->width; i++) {
-        bool found = tree_search(&tree->root->branches[i], name, &within);
-        *rank += within;
-        if (found)
-            return true;
+    uint64_t hash = bytes_checksum(name.bytes, name.size);
+    return UINT32_C(1) << hash % 32 | UINT32_C(1) << (hash >> 32) % 32;
+}
+
+static bool may_have(const struct tree *leaf, uint32_t bits)
+{
+    const uint8_t *at = bytes_of(leaf).bytes;
+    for (size_t i = leaf->root->name_bits == 0 ? leaf->tally.count : 0; i > 0; i--) {
+        struct item item = item_at(at);
+        leaf->root->name_bits |= bits_of(item.name);
+        at = item.value.bytes + item.value.size;
     }
-    const uint8_t *at = tree->root != NULL ? bytes_of(tree).bytes : NULL;
-    for (size_t i = 0; tree->height == 0 && i < tree->tally.count; i++) {
+    return (leaf->root->name_bits & bits) == bits;
+}
+
+/* Adds the number of the items before the name to *rank, or that of all. */
+static bool search_leaf(const struct tree *leaf, struct text name, size_t *rank)
+{
+    const uint8_t *at = leaf->root != NULL ? bytes_of(leaf).bytes : NULL;
+    for (size_t i = 0; i < leaf->tally.count; i++) {
         struct item item = item_at(at);
         if (item.name.size == name.size && prefix_of(item.name) == prefix_of(name) && text_equals(item.name, name)) {
-            *rank = i;
+            *rank += i;
             return true;
         }
         at = item.value.bytes + item.value.size;
     }
-    *rank = tree->tally.count;
+    *rank += leaf->tally.count;
     return false;
+}
+
+/* Works likewise. Most of the time goes into waiting for memory, so all branches are asked for at once. */
+static bool search_fork(const struct tree *fork, struct text name, uint32_t bits, size_t *rank)
+{
+    const struct tree *branches = fork->root->branches;
+    for (size_t i = 0; i < fork->width; i++)
+        memory_prefetch(branches[i].root, fork->height == 1 ? 1 : piece_size(&branches[i]));
+    for (const struct tree *each = branches; each < branches + fork->width; each++) {
+        if (each->height == 0 && !may_have(each, bits))
+            *rank += each->tally.count;
+        else if (each->height == 0 ? search_leaf(each, name, rank) : search_fork(each, name, bits, rank))
+            return true;
+    }
+    return false;
+}
+
+bool tree_search(const struct tree *tree, struct text name, size_t *rank)
+{
+    *rank = 0;
+    return tree->height == 0 ? search_leaf(tree, name, rank) : search_fork(tree, name, bits_of(name), rank);
 }
 
 static struct text first_name(const struct tree *tree)

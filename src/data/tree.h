@@ -66,6 +66,7 @@ struct forest {
     struct mailraft_buffer dead; /* a stack of struct tree: dropped trees that are not freed yet ... */
     size_t dead_bytes;           /* ... and the size of their items */
     bool is_compact;             /* new items may have the forms of FEATURE_COMPACT (store/feature.h) */
+    bool has_long_hashes;        /* likewise for FEATURE_LONG_HASHES */
     _Atomic uint64_t *steps;     /* see databases_set_steps() in keyspace.h; NULL: they are not counted */
 };
 

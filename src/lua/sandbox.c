@@ -1,5 +1,7 @@
 #include "lua/sandbox.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <limits.h>
 #include <lua5.1/lua-bitop.h>
 #include <lua5.1/lualib.h>
@@ -164,13 +166,41 @@ static int guard_pcall(lua_State *lua)
     return count;
 }
 
-/* Returns the name of the type if Lua would show an address. */
+/* Returns the number of the first argument, and gives it the next one if it has none. A table with weak keys holds the
+ * numbers, and the last one under the key 0. */
+static lua_Integer serial_number(lua_State *lua)
+{
+    if (luaL_newmetatable(lua, "serial numbers")) {
+        lua_pushliteral(lua, "k");
+        lua_setfield(lua, -2, "__mode");
+        lua_pushvalue(lua, -1);
+        lua_setmetatable(lua, -2);
+    }
+    int table = lua_gettop(lua);
+    lua_pushvalue(lua, 1);
+    lua_rawget(lua, table);
+    if (!lua_isnil(lua, -1))
+        return lua_tointeger(lua, -1);
+    lua_rawgeti(lua, table, 0);
+    lua_Integer number = lua_tointeger(lua, -1) + 1;
+    lua_pushinteger(lua, number);
+    lua_rawseti(lua, table, 0);
+    lua_pushvalue(lua, 1);
+    lua_pushinteger(lua, number);
+    lua_rawset(lua, table);
+    return number;
+}
+
+/* Shows a serial number where Lua would show an address. */
 static int guard_tostring(lua_State *lua)
 {
     if (lua_topointer(lua, 1) == NULL)
         return call_original(lua);
-    if (!luaL_callmeta(lua, 1, "__tostring"))
-        lua_pushstring(lua, luaL_typename(lua, 1));
+    if (luaL_callmeta(lua, 1, "__tostring"))
+        return 1;
+    char text[48];
+    snprintf(text, sizeof text, "%s: 0x%08" PRIx64, luaL_typename(lua, 1), (uint64_t)serial_number(lua));
+    lua_pushstring(lua, text);
     return 1;
 }
 

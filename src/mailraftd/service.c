@@ -8,6 +8,7 @@
 
 #include "base/memory.h"
 #include "mail/arrivals.h"
+#include "redis/operating/info_sections.h"
 #include "redis/commands/acl_check.h"
 #include "redis/commands/commands.h"
 #include "store/store.h"
@@ -129,10 +130,21 @@ static bool start_clients(struct service *service, struct log *log, struct mailr
     return service->clients != NULL && clients_start(service->clients, err);
 }
 
+static void put_info(void *context, const char *title, struct mailraft_buffer *text)
+{
+    const struct service *service = context;
+    info_put_for_script(service->sessions, title, text);
+}
+
 bool service_start(struct service *service, struct node *node, struct log *log, struct mailraft_error *err)
 {
-    const struct script_settings scripts = {service->settings.sessions.script_timeouts, log, command_for_script,
-                                            &ACL_SCRIPT_RIGHTS, command_name_for_script};
+    const struct script_settings scripts = {service->settings.sessions.script_timeouts,
+                                            log,
+                                            command_for_script,
+                                            &ACL_SCRIPT_RIGHTS,
+                                            command_name_for_script,
+                                            put_info,
+                                            service};
     store_enable_scripts(service->store, &scripts);
     if (service->settings.data_dir != NULL)
         known_users_open_file(store_users(service->store), service->settings.data_dir, log);

@@ -206,7 +206,7 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     reply_put_pair(reply, "version", REDIS_VERSION);
     put_number(reply, "proto", session->protocol);
     put_number(reply, "id", (int64_t)session->id);
-    reply_put_pair(reply, "mode", roles_mode(session));
+    reply_put_pair(reply, "mode", roles_mode(&session->sessions->settings, session->is_sentinel));
     if (!session->is_sentinel)
         reply_put_pair(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");

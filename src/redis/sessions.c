@@ -9,7 +9,9 @@
 #include "base/random.h"
 #include "redis/configuring/config_commands.h"
 #include "redis/configuring/evictor.h"
+#include "redis/configuring/ignored_settings.h"
 #include "redis/configuring/saved_settings.h"
+#include "redis/operating/info_sections.h"
 #include "redis/configuring/tidier.h"
 #include "redis/operating/client_commands.h"
 #include "redis/queue/abandoned.h"
@@ -107,6 +109,8 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->outage.refuses = settings->refuse_without_leader;
     sessions->status.leader_id = NO_ONE;
     random_bytes(&sessions->process_id, sizeof sessions->process_id);
+    info_renew_run_id(sessions);
+    ignored_settings_init(sessions);
     slots_init(&sessions->flights, sizeof(struct flight));
     TAILQ_INIT(&sessions->all);
     TAILQ_INIT(&sessions->unconfirmed);
@@ -165,6 +169,7 @@ void sessions_free(struct sessions *sessions)
         letter_free(letter);
     for (int i = 0; i <= MEMBERS_MAX; i++)
         testimony_fini(&sessions->testimonies[i]);
+    ignored_settings_fini(sessions);
     blocked_fini(sessions);
     receipts_fini(sessions);
     subscriptions_fini(sessions);
@@ -364,6 +369,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
     sessions->status = *status;
     if (status->configured.count > 0)
         sessions->settings.members = status->configured;
+    info_renew_run_id(sessions);
     if (sessions->settings.takes_large_requests)
         sessions->settings.request_bytes_max =
             status->has_large_entries ? LARGE_REQUEST_BYTES : sessions->usual_request_bytes;

@@ -185,6 +185,31 @@ bool glob_match(struct text pattern, struct text string, size_t *steps)
     return does;
 }
 
+static bool is_plain_at(struct text pattern, size_t at)
+{
+    return !is_at(pattern, at, '*') && !is_at(pattern, at, '?') && !is_at(pattern, at, '[') &&
+           !is_at(pattern, at, '\\');
+}
+
+struct text glob_literal_begin(struct text pattern)
+{
+    size_t size = 0;
+    while (size < pattern.size && is_plain_at(pattern, size))
+        size++;
+    return (struct text){pattern.bytes, size};
+}
+
+struct text glob_literal_end(struct text pattern)
+{
+    size_t begin = 0;
+    for (size_t at = 0; at < pattern.size;) {
+        bool is_plain = is_plain_at(pattern, at);
+        matches_byte(pattern, &at, 0);
+        begin = is_plain ? begin : at;
+    }
+    return text_behind(pattern, begin);
+}
+
 bool glob_match_name(struct text pattern, const char *name)
 {
     size_t steps = SIZE_MAX;

@@ -29,6 +29,10 @@
  * notices that. */
 bool glob_match(struct text pattern, struct text string, size_t *steps);
 
+/* These return the plain bytes with which a pattern begins and ends. Neither has a star. */
+struct text glob_literal_begin(struct text pattern);
+struct text glob_literal_end(struct text pattern);
+
 /* Matches a name of ours, such as that of a command. A pattern of more than GLOB_NAME_PATTERN_MAX bytes matches
  * none. */
 bool glob_match_name(struct text pattern, const char *name);

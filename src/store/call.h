@@ -85,15 +85,16 @@ struct store_call {
     unsigned reserve_quarters;         /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;                   /* random bits. For a log entry they are the same on every node */
     uint64_t visited;                  /* the work of this request's reads so far (work.h) */
-    uint64_t worked;           /* likewise for its other operations. Only this number is the same on all nodes */
-    uint64_t work_max;         /* the limit for each of these two */
-    bool *gave_way;            /* NULL, or the operation must be short. It sets this instead of being long */
-    bool is_overworked;        /* a write was refused as too much work, so the whole request must be undone */
-    bool has_hit_limit;        /* a limit on work or on the size of replies has made an operation fail */
-    bool is_read;              /* the operation is a read */
-    bool is_scripted;          /* a script or a function has called the operation */
-    bool is_alone;             /* it is the only operation of its entry */
-    bool is_spared;            /* the operation may use the whole reserve */
+    uint64_t worked;    /* likewise for its other operations. Only this number is the same on all nodes */
+    uint64_t work_max;  /* the limit for each of these two */
+    bool *gave_way;     /* NULL, or the operation must be short. It sets this instead of being long */
+    bool is_overworked; /* a write was refused as too much work, so the whole request must be undone */
+    bool has_hit_limit; /* a limit on work or on the size of replies has made an operation fail */
+    bool is_read;       /* the operation is a read */
+    bool is_scripted;   /* a script or a function has called the operation */
+    const struct script_settings *script_settings; /* only then; otherwise NULL */
+    bool is_alone;                                 /* it is the only operation of its entry */
+    bool is_spared;                                /* the operation may use the whole reserve */
     bool has_moved;            /* its script has taken a job (store_op_moves), so it may pass the growth limit, too */
     bool is_repeated;          /* a trial has run the operation, and its client has got that answer */
     struct opened *opened;     /* the collections of store_open(), the newest first */

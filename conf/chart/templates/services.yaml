@@ -17,6 +17,9 @@ kind: Service
 {{ include "mailraft.metadata" (dict "top" . "annotations" .Values.service.annotations) }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if eq (.Values.service.sessionAffinity | default "None") "ClientIP" }}
+  sessionAffinity: ClientIP
+  {{- end }}
   {{- include "mailraft.families" . }}
   selector: {app: {{ $name }}}
   ports:

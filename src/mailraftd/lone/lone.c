@@ -109,13 +109,7 @@ static bool put_path(struct translation *work, const char *key, const char *name
 
 static bool is_usual(const struct given_directive *given)
 {
-    const struct directive *directive = given->directive;
-    bool is_empty = directive->form == VALUE_WORDS && given->value[0] == '\0';
-    size_t length = strlen(given->value);
-    for (const char *at = directive->usual; at != NULL; at = strchr(at, '|') != NULL ? strchr(at, '|') + 1 : NULL)
-        if (is_empty || (strcspn(at, "|") == length && strncasecmp(at, given->value, length) == 0))
-            return true;
-    return false;
+    return directive_is_usual(given->directive, given->value);
 }
 
 /* Returns whether this is the line that CONFIG REWRITE adds to each file, and says no more than `requirepass` does. */
@@ -159,16 +153,10 @@ static bool check_refused(const struct translation *work)
     return true;
 }
 
-static bool is_raised(const struct given_directive *given)
-{
-    return config_size_of(given->value, strlen(given->value)) > strtoll(given->directive->usual, NULL, 10);
-}
-
 static void print_warnings(const struct translation *work)
 {
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
-        if ((given->directive->treatment == DIRECTIVE_WARNED && !is_usual(given)) ||
-            (given->directive->treatment == DIRECTIVE_LIMIT && is_raised(given)))
+        if (directive_needs_warning(given->directive, given->value))
             line_print(stderr, "mailraftd: warning: %s is ignored: %s", given->place, given->directive->reason);
     if (!work->is_ephemeral && is(work, "save", "") && is(work, "appendonly", "no") &&
         redis_conf_find(work->conf, "appendonly") != NULL)
@@ -607,6 +595,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     config->take_over.is_standalone = true;
     config->node.history_bytes = 1024 * CONFIG_MIB; /* modest, because the user has not asked for these files */
     config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
+    config->service.sessions.given_directives = conf->first;
     add_lone_settings(&work, config);
     print_warnings(&work);
     if (config->service.clients.denial != NULL)

@@ -271,7 +271,7 @@ static bool take(struct redis_conf *conf, const struct directive *directive, con
         good = include(conf, given, err);
     } else if (good && strcmp(directive->names, "dir") == 0) {
         good = change_dir(conf, given, err);
-    } else if (good && directive->treatment != DIRECTIVE_HARMLESS) {
+    } else if (good && (directive->treatment != DIRECTIVE_HARMLESS || directive->shown != NULL)) {
         keep(conf, given);
         return true;
     }

@@ -14,15 +14,8 @@
 
 #define REDIS_CONF_NAME_MAX 64 /* bytes of a directive's name, with the final zero */
 
-struct given_directive {
-    struct given_directive *next;
-    const struct directive *directive;
-    char place[360]; /* such as "redis.conf:12: port", or "--port" */
-    char value[];    /* several words have spaces between them */
-};
-
 struct redis_conf {                /* all zeros at first */
-    struct given_directive *first; /* one for each directive that was given and is not harmless */
+    struct given_directive *first; /* one for each directive that was given, unless nothing reads it */
     struct conf_file *unread;      /* the files that are still to be read, or to be read on; the next one first */
     int file_count;                /* how many files were read */
 };

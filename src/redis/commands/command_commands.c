@@ -136,32 +136,23 @@ static void put_command(struct mailraft_buffer *reply, const struct command *com
         put_command(reply, each, resp3);
 }
 
-static bool is_enabled(const struct session *session, const struct command *command)
+static bool is_enabled(bool is_sentinel, const struct command *command)
 {
-    return command_is_offered(text_from(command->name), session->is_sentinel);
+    return command_is_offered(text_from(command->name), is_sentinel);
 }
 
-static size_t count_enabled(const struct session *session)
+static size_t count_enabled(bool is_sentinel)
 {
     size_t count = 0;
     for (const struct command *each = COMMANDS; each->name != NULL; each++)
-        count += is_enabled(session, each);
+        count += is_enabled(is_sentinel, each);
     return count;
-}
-
-void run_command(struct session *session, const struct text *arguments, size_t count)
-{
-    (void)arguments, (void)count;
-    reply_put_array(session_reply(session), count_enabled(session));
-    for (const struct command *each = COMMANDS; each->name != NULL; each++)
-        if (is_enabled(session, each))
-            put_command(session_reply(session), each, session_is_resp3(session));
 }
 
 void run_command_count(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    reply_put_integer(session_reply(session), (int64_t)count_enabled(session));
+    reply_put_integer(session_reply(session), (int64_t)count_enabled(session->is_sentinel));
 }
 
 /* Finds "get" or "client|getname". */
@@ -175,25 +166,32 @@ static const struct command *find_by_full_name(struct text name)
     return container != NULL ? subcommand_find(container, subcommand) : NULL;
 }
 
-void run_command_info(struct session *session, const struct text *arguments, size_t count)
+void command_put_info(const struct text *words, size_t count, bool is_sentinel, bool resp3, struct mailraft_buffer *out)
 {
-    struct mailraft_buffer *reply = session_reply(session);
-    if (count == 2) {
-        run_command(session, arguments, count);
+    if (count <= 2) {
+        reply_put_array(out, count_enabled(is_sentinel));
+        for (const struct command *each = COMMANDS; each->name != NULL; each++)
+            if (is_enabled(is_sentinel, each))
+                put_command(out, each, resp3);
         return;
     }
     if (count - 2 > COMMAND_NAMES_MAX) {
-        reply_put_error(reply, "ERR too many commands are named");
+        reply_put_error(out, "ERR too many commands are named");
         return;
     }
-    reply_put_array(reply, count - 2);
+    reply_put_array(out, count - 2);
     for (size_t i = 2; i < count; i++) {
-        const struct command *command = find_by_full_name(arguments[i]);
-        if (command != NULL && is_enabled(session, command))
-            put_command(reply, command, session_is_resp3(session));
+        const struct command *command = find_by_full_name(words[i]);
+        if (command != NULL && is_enabled(is_sentinel, command))
+            put_command(out, command, resp3);
         else
-            reply_put_null(reply, session_is_resp3(session));
+            reply_put_null(out, resp3);
     }
+}
+
+void run_command(struct session *session, const struct text *arguments, size_t count)
+{
+    command_put_info(arguments, count, session->is_sentinel, session_is_resp3(session), session_reply(session));
 }
 
 /* ---- LIST ---- */
@@ -232,7 +230,7 @@ static size_t put_names(const struct session *session, struct mailraft_buffer *n
 {
     size_t count = 0;
     for (const struct command *each = commands; each != NULL && each->name != NULL; each++) {
-        if (is_enabled(session, each) && passes(each, filter)) {
+        if (is_enabled(session->is_sentinel, each) && passes(each, filter)) {
             reply_put_text(names, each->name);
             count++;
         }

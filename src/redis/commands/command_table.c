@@ -89,7 +89,7 @@ static const struct command COMMAND_SUBCOMMANDS[] = {
     {"command|getkeysandflags", -3, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_getkeysandflags},
     {"command|help", 2, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_help},
     {"command|info", -2, ANY_TIME, NO_KEYS, ACL_CONNECTION,
-     .tips = "nondeterministic_output_order", .run = run_command_info},
+     .tips = "nondeterministic_output_order", .run = run_command},
     {"command|list", -2, ANY_TIME, NO_KEYS, ACL_CONNECTION,
      .tips = "nondeterministic_output_order", .run = run_command_list},
     {0},

@@ -31,6 +31,14 @@ bool name_matches(const char *name, struct text pattern)
     return glob_match_name((struct text){lower, pattern.size}, name);
 }
 
+bool name_matches_any(const char *name, const struct text *patterns, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (name_matches(name, patterns[i]))
+            return true;
+    return false;
+}
+
 const char *client_text_fault(struct text text)
 {
     const char *reason = text.size > CLIENT_TEXT_MAX ? "be longer than 512 bytes" : NULL;
@@ -248,11 +256,14 @@ void command_select(struct text argument, unsigned *database, struct mailraft_bu
 
 /* ---- Scripts ---- */
 
-/* Answers a command that is not the store's. A script has no session, so only three of them work. */
-static void answer_script(const struct text *words, size_t count, unsigned *database, struct mailraft_buffer *out)
+/* Answers a command that is not the store's. A script has no session, so only a few of them work. */
+static void answer_script(const struct text *words, size_t count, bool resp3, unsigned *database,
+                          struct mailraft_buffer *out)
 {
     if (text_is(words[0], "select"))
         command_select(words[1], database, out);
+    else if (text_is(words[0], "command") && (count == 1 || text_is(words[1], "info")))
+        command_put_info(words, count, false, resp3, out);
     else if (!text_is(words[0], "ping") && !text_is(words[0], "echo"))
         reply_put_error(out, "ERR This Redis command is not allowed from script");
     else if (count > 2)
@@ -263,7 +274,7 @@ static void answer_script(const struct text *words, size_t count, unsigned *data
         reply_put_simple(out, "PONG");
 }
 
-enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
+enum store_op command_for_script(const struct text *words, size_t count, bool resp3, unsigned *database,
                                  struct mailraft_buffer *out)
 {
     const struct command *command = command_named(words, count);
@@ -274,7 +285,7 @@ enum store_op command_for_script(const struct text *words, size_t count, unsigne
     else if (text_is(words[0], "info"))
         return STORE_SCRIPT_INFO;
     else if (command->op == 0 || store_op_is_script(command->op))
-        answer_script(words, count, database, out);
+        answer_script(words, count, resp3, database, out);
     else
         return command->op;
     return 0;

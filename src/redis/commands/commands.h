@@ -129,7 +129,7 @@ bool command_word_is_secret(const struct text *words, size_t i); /* words[i] may
 const char *client_text_fault(struct text text); /* what a client's name must not do; NULL: this one is fine */
 
 /* Finds the operation of a command that a script calls: `resolve` of struct script_settings. */
-enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
+enum store_op command_for_script(const struct text *words, size_t count, bool resp3, unsigned *database,
                                  struct mailraft_buffer *out);
 
 const char *command_name_for_script(const struct text *words, size_t count); /* likewise its `name_of` */
@@ -155,5 +155,10 @@ bool command_takes(const struct command *command, size_t count);
 
 /* Returns whether a name in lower case matches a glob pattern, in which upper and lower case are the same. */
 bool name_matches(const char *name, struct text pattern);
+bool name_matches_any(const char *name, const struct text *patterns, size_t count);
+
+/* Puts the reply to COMMAND or COMMAND INFO. Any thread may call this. */
+void command_put_info(const struct text *words, size_t count, bool is_sentinel, bool resp3,
+                      struct mailraft_buffer *out);
 
 #endif

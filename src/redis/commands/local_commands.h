@@ -37,8 +37,8 @@ local_command run_cluster_help, run_cluster_info, run_cluster_keyslot, run_clust
 local_command run_client_tracking, run_client_caching, run_client_getredir, run_client_trackinginfo;
 
 /* command_commands.c: COMMAND, and the HELP of every container */
-local_command run_command, run_command_count, run_command_getkeys, run_command_getkeysandflags, run_command_info,
-    run_command_list, run_help;
+local_command run_command, run_command_count, run_command_getkeys, run_command_getkeysandflags, run_command_list,
+    run_help;
 
 /* command_docs.c */
 local_command run_command_docs;

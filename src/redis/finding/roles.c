@@ -71,11 +71,11 @@ struct roles roles_of(const struct sessions *sessions)
     return roles;
 }
 
-const char *roles_mode(const struct session *session)
+const char *roles_mode(const struct sessions_settings *settings, bool is_sentinel)
 {
-    if (session->is_sentinel)
+    if (is_sentinel)
         return "sentinel";
-    return session->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone";
+    return settings->present_as == PRESENT_CLUSTER ? "cluster" : "standalone";
 }
 
 int roles_count_replicas(const struct roles *roles)

@@ -28,7 +28,8 @@ struct roles {
 
 struct roles roles_of(const struct sessions *sessions); /* by the newest status */
 
-const char *roles_mode(const struct session *session); /* what kind of server this is, in the words of INFO and HELLO */
+const char *roles_mode(const struct sessions_settings *settings,
+                       bool is_sentinel); /* what kind of server this is, in the words of INFO and HELLO */
 
 /* Returns whether clients are told of a member: it has a client address, and is not a hidden learner. */
 bool roles_is_listed(const struct sessions *sessions, const struct member *member);

@@ -161,6 +161,13 @@ static void finish_list(struct session *session, void *context, const uint8_t *b
 {
     (void)bytes, (void)size;
     const struct roll_call *call = context;
+    for (const struct roll_reply *each = call->replies; each < call->replies + call->count; each++)
+        if (each->number == ROLL_CALL_TOO_LONG) {
+            reply_put_error(session_reply(session),
+                            "ERR the client list of node %d is over 8 MiB; send CLIENT LIST LOCAL to each node instead",
+                            each->id);
+            return;
+        }
     reply_put_verbatim(session_reply(session), call->lines.bytes, call->lines.size, session_is_resp3(session));
 }
 

@@ -4,6 +4,7 @@
  *            goes only to the member whose range has it. The Sentinel port knows only its own clients.
  * Absences:  LIST leaves out a member that does not reply. KILL and UNBLOCK then reply with an error, unless the leader
  *            has not heard from that member for a minute.
+ *            LIST fails if a member's lines are too long for one message.
  * Addresses: several nodes may each have a client with the same address. So KILL with ADDR or LADDR acts on one node:
  *            on this one if it has a match, and otherwise on the only member that has one. A loopback address or a
  *            Unix socket is looked for only on members that run on this machine.

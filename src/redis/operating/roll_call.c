@@ -101,9 +101,10 @@ void roll_call_reply(struct sessions *sessions, raft_id id, uint64_t round, stru
         return;
     }
     struct letter *letter = letter_new(LETTER_CLIENTS_LISTED);
-    while (reply->size > CLIENT_LIST_BYTES_MAX) /* whole lines are left out */
-        for (reply->size--; reply->bytes[reply->size - 1] != '\n';)
-            reply->size--;
+    if (reply->size > CLIENT_LIST_BYTES_MAX) {
+        buffer_fini(reply);
+        buffer_print(reply, "%d", ROLL_CALL_TOO_LONG);
+    }
     letter->number = round;
     letter->link.peer = id;
     letter->large = *reply;

@@ -9,6 +9,8 @@
 
 #include "redis/queue/session_state.h"
 
+#define ROLL_CALL_TOO_LONG (-1) /* the number that takes the place of lines which no message could hold */
+
 struct roll_call {
     /* The caller may set these before roll_call_begin(). The members' replies add to the lines. */
     struct mailraft_buffer lines;

@@ -24,9 +24,14 @@ const struct address *client_address_of(const struct sessions_settings *settings
 
 const char *identity_of(const struct sessions_settings *settings, raft_id id, char text[IDENTITY_TEXT_BYTES])
 {
+    return identity_from(settings->cluster_name, id, text);
+}
+
+const char *identity_from(const char *source, raft_id id, char text[IDENTITY_TEXT_BYTES])
+{
     char digits[3 * 16 + 1], name[CLUSTER_NAME_MAX + 32];
     for (int part = 0; part < 3; part++) { /* each hash gives 16 digits */
-        int length = snprintf(name, sizeof name, "%d %" PRId32 " %s", part, id, settings->cluster_name);
+        int length = snprintf(name, sizeof name, "%d %" PRId32 " %s", part, id, source);
         snprintf(digits + 16 * part, 16 + 1, "%016" PRIx64, bytes_checksum(name, (size_t)length));
     }
     snprintf(text, IDENTITY_TEXT_BYTES, "%.40s", digits);

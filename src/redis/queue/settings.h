@@ -117,6 +117,7 @@ struct sessions_settings {
     unsigned unix_mode;
     bool has_config_file;
     const char *redis_conf; /* the absolute path of that file, if it is a redis.conf; otherwise NULL */
+    const struct given_directive *given_directives; /* a list, from that file and from flags; borrowed */
     enum presentation present_as;
     enum start_kind start;
     bool is_portless;               /* no client can connect. The sessions log nothing, and only run errands */
@@ -193,5 +194,6 @@ const struct address *client_address_of(const struct sessions_settings *settings
  * hash of the cluster's name and the member's id, so it is the same on every node and after a restart. */
 #define IDENTITY_TEXT_BYTES 41 /* the final zero included */
 const char *identity_of(const struct sessions_settings *settings, raft_id id, char text[IDENTITY_TEXT_BYTES]);
+const char *identity_from(const char *source, raft_id id, char text[IDENTITY_TEXT_BYTES]); /* in place of that name */
 
 #endif

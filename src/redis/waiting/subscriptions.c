@@ -12,6 +12,7 @@
 #include "redis/commands/local_commands.h"
 #include "redis/queue/identity.h"
 #include "redis/queue/queue.h"
+#include "redis/waiting/pattern_index.h"
 #include "redis/waiting/tracking.h"
 
 #define STEPS_PER_TELL 100 /* handing a message to a subscriber takes about as long */
@@ -69,6 +70,7 @@ struct subscriptions {
 struct audience {
     LIST_HEAD(, topic) all;                      /* for leak checkers, which miss the unaligned pointers in trees */
     struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
+    struct tree pattern_index;                   /* of those that are patterns, once more (pattern_index.h) */
     struct forest forest;                        /* also for the trees of the sessions */
     size_t count;                                /* of all subscriptions */
     struct node_allowance allowance;
@@ -103,6 +105,19 @@ static void erase(struct audience *audience, struct tree *tree, struct text name
 {
     tree_remove(&audience->forest, tree, 0, name);
     forest_sweep(&audience->forest, SIZE_MAX);
+}
+
+/* topic: NULL takes the pattern out. */
+static void index_pattern(struct audience *audience, struct text pattern, const struct topic *topic)
+{
+    struct mailraft_buffer key = {.bytes = NULL};
+    pattern_index_put_key(pattern, &key);
+    if (topic != NULL)
+        tree_put(&audience->forest, &audience->pattern_index,
+                 (struct item){0, text_from_buffer(&key), {(const uint8_t *)&topic, sizeof(struct topic *)}});
+    else
+        erase(audience, &audience->pattern_index, text_from_buffer(&key));
+    buffer_fini(&key);
 }
 
 size_t subscriptions_count(const struct session *session, enum subscription_kind kind)
@@ -185,6 +200,8 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
     if (topic == NULL) {
         topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
         LIST_INSERT_HEAD(&audience->all, topic, in_all);
+        if (kind == SUBSCRIPTION_PATTERN)
+            index_pattern(audience, name, topic);
     }
     if (session->subscriptions == NULL) {
         session->subscriptions = memory_new(sizeof *session->subscriptions);
@@ -222,6 +239,8 @@ static void free_subscription(struct subscription *subscription, enum subscripti
         return;
     LIST_REMOVE(topic, in_all);
     memory_free(topic);
+    if (kind == SUBSCRIPTION_PATTERN)
+        index_pattern(audience, name, NULL);
     erase(audience, &audience->topics[kind], name);
 }
 
@@ -546,6 +565,14 @@ struct delivery {
     bool is_logged; /* otherwise this node publishes it by itself */
 };
 
+/* A relay that subscribes to all channels expects only what applications publish. But with PRESENT_REPLICAS, Lettuce
+ * needs Sentinel's events for such a pattern. */
+static bool hears_events(const struct session *session, enum subscription_kind kind, struct text name)
+{
+    return kind != SUBSCRIPTION_PATTERN || is_sentinels(name) || session->is_sentinel ||
+           session->sessions->settings.present_as == PRESENT_REPLICAS;
+}
+
 static bool is_for(const struct delivery *delivery, const struct subscription *subscription)
 {
     return !subscription->session->closing &&
@@ -596,7 +623,7 @@ static void tell_all(const struct topic *topic, enum subscription_kind kind, str
 {
     const struct subscription *each;
     LIST_FOREACH (each, &topic->subscriptions, in_topic)
-        if (is_for(delivery, each))
+        if (is_for(delivery, each) && (delivery->is_logged || hears_events(each->session, kind, name)))
             tell(each, kind, name, delivery);
 }
 
@@ -642,7 +669,7 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
     const struct topic *topic = find(&sessions->audience->topics[kind], delivery->channel);
     if (topic != NULL)
         tell_all(topic, kind, delivery->channel, delivery);
-    const struct tree *patterns = &sessions->audience->topics[SUBSCRIPTION_PATTERN];
+    const struct tree *patterns = &sessions->audience->pattern_index;
     if (kind == SUBSCRIPTION_SHARD || patterns->tally.count == 0)
         return;
     struct tree_reader reader = {.tree = patterns};
@@ -650,9 +677,10 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
     bool is_paid = true;
     allowance_begin(allowance, delivery->channel, clock_now_us());
     for (size_t i = 0; i < patterns->tally.count;) {
-        struct item pattern = tree_read(&reader, i);
-        is_paid &= deliver_by_pattern(allowance, pattern, delivery);
-        i = channels_next_pattern(patterns, i, pattern, delivery->channel);
+        struct item key = tree_read(&reader, i);
+        is_paid &=
+            deliver_by_pattern(allowance, (struct item){0, pattern_index_pattern(key.name), key.value}, delivery);
+        i = pattern_index_next(patterns, i, key.name, delivery->channel);
     }
     const struct step_account *costliest = allowance_end(allowance, clock_now_us());
     if (!is_paid || costliest != NULL)

@@ -170,15 +170,29 @@ static uint64_t new_limit(const struct maxmemory *settings, struct text bytes, u
     return wanted == 0 && !is_lowered && capacity_max > configured ? capacity_max : wanted;
 }
 
+/* Returns whether a new maxmemory is only what CONFIG GET has shown, and is not saved. policy: as for change(). */
+static bool is_written_back(const struct store_call *call, struct maxmemory settings, struct text bytes,
+                            struct text policy)
+{
+    bool is_limit = text_u64(bytes, 0) == maxmemory_limit(&settings, call->limit);
+    if (policy.size > 0) {
+        settings.policy = policy_numbered(text_u64(policy, 0));
+        settings.needs_maxmemory = text_u64(policy, 1) != 0;
+    }
+    if (is_limit && call->feature_level >= FEATURE_SAVED_LIMIT) /* saving it would wake a policy that rests */
+        return settings.policy != POLICY_NOEVICTION && !maxmemory_has_policy(&settings);
+    return (settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1)) ||
+           (is_limit && call->feature_level >= FEATURE_SETTINGS);
+}
+
 /* Changes all settings or none. The arguments are those of STORE_SET_SETTINGS. Replies only with an error. */
 static bool change(struct store_call *call, struct text bytes, struct text policy, struct text budgets)
 {
     char text[BUDGETS_TEXT_MAX];
     struct maxmemory settings = maxmemory_load(call->databases);
     uint64_t capacity_max = call->feature_level >= FEATURE_RAISED_LIMIT ? text_u64(bytes, 2) : 0;
-    if ((settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1)) ||
-        (call->feature_level >= FEATURE_SETTINGS && text_u64(bytes, 0) == maxmemory_limit(&settings, call->limit)))
-        bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
+    if (is_written_back(call, settings, bytes, policy))
+        bytes = text_from("");
     if (!check_bytes(text_u64(bytes, 0), call->limit, capacity_max, call->out) ||
         (policy.size > 0 && !check_database(call, &settings)))
         return false;

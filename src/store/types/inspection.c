@@ -36,6 +36,13 @@ static bool begin_section(const struct store_call *call, struct mailraft_buffer 
     return is_wanted;
 }
 
+static void put_node(const struct store_call *call, struct mailraft_buffer *text, const char *title)
+{
+    const struct script_settings *settings = call->script_settings;
+    if (settings != NULL && settings->put_info != NULL)
+        settings->put_info(settings->context, title, text);
+}
+
 static void put_databases(const struct store_call *call, struct mailraft_buffer *text)
 {
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
@@ -47,20 +54,28 @@ static void put_databases(const struct store_call *call, struct mailraft_buffer 
     }
 }
 
-/* Answers with the fields of INFO that the store knows. The operation watches no key. Otherwise a script that only asks
- * for the version would conflict with every write. */
+/* Answers with the fields of INFO that the store knows, and those that never change on this node. The operation
+ * watches no key. Otherwise a script that only asks for the version would conflict with every write. */
 void store_script_info(struct store_call *call)
 {
     struct mailraft_buffer text = {.bytes = NULL};
     uint64_t limit = maxmemory_limit(call->maxmemory, call->limit);
-    if (begin_section(call, &text, "Server"))
+    if (begin_section(call, &text, "Server")) {
         buffer_print(&text, "redis_version:" REDIS_VERSION "\r\nmailraft_version:" MAILRAFT_VERSION "\r\n");
-    if (begin_section(call, &text, "Memory"))
+        put_node(call, &text, "Server");
+    }
+    if (begin_section(call, &text, "Clients"))
+        put_node(call, &text, "Clients");
+    if (begin_section(call, &text, "Memory")) {
         buffer_print(&text, "used_memory:%zu\r\nmaxmemory:%" PRIu64 "\r\nmaxmemory_policy:%s\r\n",
                      databases_bytes(call->databases), limit < SIZE_MAX ? limit : 0,
                      POLICY_NAMES[maxmemory_policy_in(call->maxmemory, keyspace_number(call->keyspace))]);
+        put_node(call, &text, "Memory");
+    }
     if (begin_section(call, &text, "Replication"))
         buffer_print(&text, "role:master\r\n");
+    if (begin_section(call, &text, "Cluster"))
+        put_node(call, &text, "Cluster");
     if (begin_section(call, &text, "Keyspace"))
         put_databases(call, &text);
     reply_put_verbatim(call->out, text.bytes, text.size, call->resp3);

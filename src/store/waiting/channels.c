@@ -284,6 +284,11 @@ static bool has_letter(struct text letters, int letter)
     return letters.size > 0 && memchr(letters.bytes, letter, letters.size) != NULL;
 }
 
+bool channels_ask_for_misses(struct text letters)
+{
+    return has_letter(letters, 'm');
+}
+
 bool channels_are_events(struct text letters)
 {
     for (size_t i = 0; i < letters.size; i++)
@@ -317,6 +322,7 @@ const char *channels_show_events(struct text value, struct news *shown)
 {
     channels_spell_out(value, shown);
     char *letters = shown->events;
+    letters[strcspn(letters, "m")] = '\0'; /* the last letter; clients write back what they read */
     if (strncmp(letters, USUAL_EVENTS, strlen(USUAL_EVENTS)) == 0) {
         letters += strspn(letters, USUAL_EVENTS "n") - 1; /* Redis 7.0 does not show n beside A */
         *letters = 'A';

@@ -42,6 +42,9 @@ size_t channels_next_pattern(const struct tree *patterns, size_t rank, struct it
 
 bool channels_are_events(struct text letters); /* returns whether notify-keyspace-events may have this value */
 
+#define CHANNELS_NO_MISSES "mailraft never sends keymiss events; remove the class m"
+bool channels_ask_for_misses(struct text letters);
+
 /* Writes each class that the letters name into news->events: once, and in a fixed order. */
 void channels_spell_out(struct text letters, struct news *news);
 

@@ -516,6 +516,7 @@ static void run_request(struct replay *replay)
 
     store_contents_read(&contents, act->request, act->request_size, !act->is_query);
     replay->feature_level = level_seen(replay);
+    databases_set_long_hashes(replay->databases, replay->feature_level >= FEATURE_LONG_HASHES);
     replay->rest = act->answer;
     replay->worked = 0;
     bool is_atomic = !act->is_query;

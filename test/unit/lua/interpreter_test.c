@@ -310,8 +310,8 @@ Test(interpreter, a_script_sees_neither_the_machine_nor_addresses)
                  "collectgarbage gcinfo'):gmatch('%a+') do assert(not rawget(_G, name), name) end "
                  "return not (('').dump or cjson.new or next(os, 'clock') or next(os) ~= 'clock')",
                  ":1\r\n");
-    assert_reply("return {ok = tostring({}) .. tostring(type)}", "+tablefunction\r\n");
-    assert_failure("error(type)", "ERR function script");
+    assert_reply("return {ok = tostring({}) .. tostring(type)}", "+table: 0x00000001function: 0x00000002\r\n");
+    assert_failure("error(type)", "ERR function: 0x00000002 script");
 }
 
 Test(interpreter, os_clock_shows_the_processor_time)

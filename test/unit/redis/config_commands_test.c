@@ -33,11 +33,12 @@ Test(config_commands, config_get_reports_settings)
 Test(config_commands, patterns_match_in_any_case_and_each_setting_is_reported_once)
 {
     desk_status(2, false);
-    check("CONFIG GET MAXMEM*\r\n",
+    check("CONFIG GET MAXMEMOR? maxmemory-P*\r\n",
           "*4\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n$16\r\nmaxmemory-policy\r\n$10\r\nnoeviction\r\n");
     check("CONFIG GET save s?ve sav*\r\n", "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
     check("CONFIG GET nosuch\r\n", "*0\r\n");
-    cr_assert_eq(strncmp(strstr(desk_answers("HELLO 3\r\nCONFIG GET *\r\n"), "*0\r\n") + 4, "%27\r\n", 5), 0);
+    const char *all = strstr(desk_answers("HELLO 3\r\nCONFIG GET *\r\n"), "*0\r\n") + 4;
+    cr_assert_eq(strncmp(all, "%183\r\n", 6), 0, "%.6s", all);
 }
 
 /* ---- SET ---- */
@@ -84,7 +85,7 @@ Test(config_commands, the_time_limit_of_lua_has_two_names_and_never_shortens_the
     check("CONFIG SET lua-time-limit 10\r\nCONFIG GET busy*\r\n",
           "+OK\r\n*2\r\n$20\r\nbusy-reply-threshold\r\n$2\r\n10\r\n");
     cr_assert_eq(desk_sessions()->settings.script_timeouts.idle_us, 5000000);
-    check("CONFIG SET busy-reply-threshold 5001\r\nCONFIG GET lua*\r\n",
+    check("CONFIG SET busy-reply-threshold 5001\r\nCONFIG GET lua-t*\r\n",
           "+OK\r\n*2\r\n$14\r\nlua-time-limit\r\n$4\r\n5001\r\n");
     cr_assert_eq(desk_count_lines("less time than lua-time-limit"), 1);
 }

@@ -41,6 +41,16 @@ Test(roll_call, ignores_stale_and_repeated_answers_and_the_diary_of_an_older_mem
     cr_assert(strstr(lines, "\nid=1 ") && strstr(lines, "tot-cmds=0\nsecond\n\r\n+PONG\r\n"), "%s", lines);
 }
 
+Test(roll_call, a_list_that_a_member_cannot_send_is_an_error)
+{
+    client_says(client, "CLIENT LIST\r\n");
+    answer(2, 1, true, "second\n");
+    answer(3, 1, true, "-1");
+    desk_status(1, true);
+    cr_assert_str_eq(client_hears(client),
+                     "-ERR the client list of node 3 is over 8 MiB; send CLIENT LIST LOCAL to each node instead\r\n");
+}
+
 Test(roll_call, a_client_may_leave_while_it_waits)
 {
     client_says(client, "MULTI\r\nCLIENT LIST\r\nEXEC\r\n");

@@ -183,7 +183,7 @@ Test(subscriptions, subscribers_are_answered_as_in_redis, NEEDS("Redis 7.4"))
 
 Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis, NEEDS("Redis 7.4"))
 {
-    static const char *const VALUES[] = {"KEA", "xEg", "Q", "mnK$", "dtexzhsl$g", "AnmE", "''"};
+    static const char *const VALUES[] = {"KEA", "xEg", "Q", "nK$", "dtexzhsl$g", "AnE", "''"};
     struct real_redis redis;
     char lines[128];
     real_redis_start(&redis);
@@ -540,6 +540,7 @@ Test(subscriptions, with_replicas_a_new_route_prompts_stackexchange_redis_for_so
 Test(subscriptions, patterns_hear_of_the_channels_that_they_match)
 {
     serve(FEATURE_HIGHEST);
+    desk_sessions()->settings.present_as = PRESENT_REPLICAS;
     struct client *client = subscriber("HELLO 3\r\nPSUBSCRIBE +sl* [-+]sdown\r\n");
     lead(2, 3);
     cr_assert_str_eq(client_hears(client), ">4\r\n$8\r\npmessage\r\n$4\r\n+sl*\r\n$6\r\n+slave\r\n$54\r\n"

@@ -127,12 +127,16 @@ Test(settings, omitted_budgets_stay_while_a_policy_evicts)
     cr_assert_str_eq(start(1, CACHES_SETTING, NONE), "+e");
 }
 
-Test(settings, setting_maxmemory_to_the_limit_in_effect_saves_nothing)
+Test(settings, setting_maxmemory_to_the_limit_in_effect_saves_it_from_level_12)
 {
     char limit[30];
     snprintf(limit, sizeof limit, "%llu", (unsigned long long)twins.proposal.memory_bytes_max);
+    twins.proposal.feature_level = FEATURE_SAVED_LIMIT - 1;
     set(MAXMEMORY_SETTING, limit);
     cr_assert_str_eq(get(MAXMEMORY_SETTING), "default");
+    twins.proposal.feature_level = FEATURE_SAVED_LIMIT;
+    set(MAXMEMORY_SETTING, limit);
+    cr_assert_str_eq(get(MAXMEMORY_SETTING), limit);
     set(MAXMEMORY_SETTING, "1mb");
     cr_assert_str_eq(get(MAXMEMORY_SETTING), "1048576");
 }
