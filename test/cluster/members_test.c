@@ -229,10 +229,10 @@ Test(members, keep_their_roles_over_a_restart_with_old_configs_and_in_a_snapshot
     assert_answer_of(cluster, 1, "OK", "RAFT ADD 2");
     for (int i = 0; i < 20; i++) /* fills several files of the log */
         assert_answer_of(cluster, 1, "OK", "SET filler %015000d", i);
-    for (int id = 3; id >= 1; id--) {
+    for (int id = 3; id >= 1; id--)
         await_answer(cluster, id, "SAVE", "OK");
+    for (int id = 3; id >= 1; id--)
         cluster_kill(cluster, id);
-    }
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     cluster_expect(cluster, 1, "The config lists other members than the cluster has");

@@ -26,6 +26,7 @@ def a_standalone_node_has_a_new_run_id_at_each_start_and_scripts_see_it():
     assert run_id(client()) != first
 
 
+# test: IS_SLOW
 def a_cluster_keeps_its_run_id_until_it_is_restored():
     configure(2)
     run_nodes(1, 2)
@@ -58,6 +59,7 @@ def scripts_find_commands_and_tell_tables_apart():
     assert names == ["table: 0x00000001", "table: 0x00000002", "table: 0x00000001", "function: 0x00000003"]
 
 
+# test: NEEDS("Redis 7.4")
 def config_treats_ignored_directives_as_redis_does():
     given = ["--hz", "20", "--repl-backlog-size", "2mb", "--slave-priority", "7", "--save", "",
              "--client-output-buffer-limit", "pubsub", "64mb", "16mb", "90", "--masterauth", "sesame"]

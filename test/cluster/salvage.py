@@ -48,6 +48,7 @@ def open_cluster(count):
     wait_for("the users", lambda: all(Path(f"data{id}/known-users").exists() for id in nodes))
 
 
+# test: IS_SLOW
 def a_stale_backup_to_a_pipe_has_the_whole_log_of_a_node_without_a_snapshot():
     open_cluster(3)
     write(member(1), 0, 300)
@@ -62,6 +63,7 @@ def a_stale_backup_to_a_pipe_has_the_whole_log_of_a_node_without_a_snapshot():
     assert keys_in("stale.snap") == 301
 
 
+# test: IS_SLOW
 def a_stale_backup_comes_from_the_node_with_the_newest_log():
     open_cluster(5)
     write(member(1), 0, 10)
@@ -136,7 +138,7 @@ def a_standalone_node_rebuilds_its_snapshot_from_the_history_unless_that_has_a_g
     end(node)
     content = (path := damage_snapshot()).read_bytes()
     max(Path("mailraft-data/history/log").glob("*.seg")).unlink()
-    result = run("--save", "")
+    result = run("--save", "", "--port", str(port_of(6379)))
     assert result.returncode == 3 and "is damaged" in result.stderr, result
     assert path.read_bytes() == content
 

@@ -62,15 +62,20 @@ Test(backups, save_ends_at_a_follower_that_hears_its_leader_but_gets_no_entries,
     sim_free(sim);
 }
 
-Test(backups, a_leader_that_is_cut_off_saves_what_it_has_but_makes_no_backup, .timeout = 120)
+Test(backups, a_leader_that_is_cut_off_saves_only_in_the_background_and_makes_no_backup, .timeout = 120)
 {
     struct sim *sim = served_cluster(1, 3);
     raft_id leader = sim_leader(sim);
     struct caller *saver = caller_open(sim, leader), *backer = caller_open(sim, leader);
     sim_isolate(sim, leader);
     caller_say(backer, "RAFT BACKUP");
-    cr_assert_str_eq(caller_ask(saver, "SAVE"), "OK");
+    cr_assert_str_eq(caller_ask(saver, "SAVE"), "lost"); /* as for a read */
     cr_assert(is_clusterdown(caller_wait(backer)));
+    cr_assert_not(has_saved(sim, &leader));
+    caller_close(saver);
+    saver = caller_open(sim, leader);
+    cr_assert_str_eq(caller_ask(saver, "BGSAVE"), "Background saving started");
+    cr_assert(sim_run_until(sim, 5 * SECOND, has_saved, &leader));
     caller_close(saver);
     caller_close(backer);
     sim_free(sim);
