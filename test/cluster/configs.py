@@ -62,8 +62,10 @@ def v1_4_makes_the_same_of_json_configs():
 # test: NEEDS("the last release")
 def v1_4_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
+    newer = {"maxclients-reserved", "preload-file", "tls-alt-cert-file", "tls-alt-key-file", "tls-alt-key-file-pass",
+             "tls-expected-peer-name", "tls-groups"}
     accepted = 0
-    for name in set(names):
+    for name in set(names) - newer:
         for value in REDIS_VALUES:
             Path("redis.conf").write_text(f"{name} {value or repr('')}\n")
             accepted += assert_alike("redis.conf")
@@ -81,11 +83,14 @@ def v1_4_answers_config_alike():
     # This value comes last. With it, the store may not answer in time, and CONFIG GET then leaves its settings out.
     shortest = "client-timeout-ms", "1"
 
+    shown_by_1_4 = []  # CONFIG GET now also shows the directives that are ignored, which probing.py checks
+
     def settings_of(user):
-        return list(user.config_get("*").items())
+        return [(name, value) for name, value in user.config_get("*").items() if name in shown_by_1_4]
 
     def answers(node):
         user = client()
+        shown_by_1_4[:] = shown_by_1_4 or user.config_get("*")
         result = [tool("doctor", status=None)["exit_status"]]
         survey = json.loads(user.execute_command("RAFT", "SURVEY"))
         result.append(survey["members"][0]["figures"]["setup"]["settings"])

@@ -80,14 +80,17 @@ def a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed():
         client().dbsize()  # unlike CONFIG GET, this waits until the node has applied its log
         return restarted
 
+    def limit_and_policy():
+        return client().config_get("maxmemory", "maxmemory-policy")
+
     node = start_cache("allkeys-lru")
     assert policy_of(client()) == "allkeys-lru"
     client().execute_command("CONFIG SET maxmemory-policy volatile-ttl maxmemory 1mb")
     node = restart("--maxmemory-policy", "allkeys-lru")
     wait_for("the warning", lambda: "A saved value overrides the config name=maxmemory-policy" in Path("out").read_text())
-    assert client().config_get("maxmemory*") == {"maxmemory": str(LIMIT), "maxmemory-policy": "volatile-ttl"}
+    assert limit_and_policy() == {"maxmemory": str(LIMIT), "maxmemory-policy": "volatile-ttl"}
     node = restart("--maxmemory-policy", "allkeys-lfu")
-    assert client().config_get("maxmemory*") == {"maxmemory": str(LIMIT), "maxmemory-policy": "allkeys-lfu"}
+    assert limit_and_policy() == {"maxmemory": str(LIMIT), "maxmemory-policy": "allkeys-lfu"}
     flood(client())
     node = restart()
     assert policy_of(client()) == "noeviction" and "OOM" in error_of(flood, client())

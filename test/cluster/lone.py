@@ -33,9 +33,9 @@ def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
     events.subscribe("__keyevent@0__:set")
     assert events.get_message(timeout=WAIT_S)["type"] == "subscribe"
     assert user.set("key", "new", get=True) == "kept" and events.get_message(timeout=WAIT_S)["data"] == "key"
-    assert user.config_get("max[mc]*[ts]", "maxmemory", "slowlog-max-len", "latency-*") == {
+    assert user.config_get("maxc*[ts]", "maxmemory", "slowlog-max-len", "latency-m*") == {
         "maxmemory": str(64 << 20), "maxclients": "99", "slowlog-max-len": "7", "latency-monitor-threshold": "8"}
-    assert user.config_get("acl*", "tracking*", "lua*") == {
+    assert user.config_get("acll*", "tracking*", "lua-t*") == {
         "acllog-max-len": "9", "tracking-table-max-keys": "10", "lua-time-limit": "1"}
     assert user.eval("local began = os.clock() while os.clock() < began + 0.05 do end return 1", 0) == 1
     assert b"sesame" not in Path(f"/proc/{node.pid}/cmdline").read_bytes()
