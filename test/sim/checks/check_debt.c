@@ -2,7 +2,8 @@
  * its own record of what the disk had, and never looks at the debt that the server believes it has.
  *
  * - A node grants a vote or a pre-vote only to a log that is as up to date as the one that its disk had. The exception
- *   is one of two voters that has every committed entry.
+ *   is one of two voters that has every committed entry. A node that has lost its end mark together with the end of its
+ *   log answers only for entries that another node has or owes too (raft/repair/doubt.h).
  * - A node stands only with such a log.
  * - A node has no debt if its disk was never damaged. Otherwise a power cut of all nodes could stop a cluster. */
 #include <inttypes.h>
@@ -35,8 +36,29 @@ static void follow_log(struct machine *machine)
                      record->owed.index);
     }
     record->relied = durable;
-    if (record->owed.index > 0 && !entry_id_is_behind(durable, record->owed) && is_on_disk(machine, durable))
+    if (record->owed.index > 0 && !entry_id_is_behind(durable, record->owed) && is_on_disk(machine, durable)) {
         record->owed = (struct entry_id){0};
+        record->has_lost_mark = false;
+    }
+}
+
+/* Returns the entry that a candidate's log must reach to get the machine's help. */
+static struct entry_id required_by(const struct machine *machine)
+{
+    struct entry_id owed = machine->ghost.log.owed, best = {0};
+
+    if (!machine->ghost.log.has_lost_mark)
+        return owed;
+    for (int i = 0; i < the_sim->machine_count; i++) {
+        const struct machine *other = the_sim->machines[i];
+        struct entry_id end = durable_end(other);
+
+        if (other != machine && entry_id_is_behind(end, other->ghost.log.owed))
+            end = other->ghost.log.owed;
+        if (entry_id_is_behind(best, end))
+            best = end;
+    }
+    return entry_id_is_behind(best, owed) ? best : owed;
 }
 
 static bool has_all_of_two(const struct server *candidate)
@@ -53,7 +75,7 @@ void check_debt_allows(struct machine *machine, const struct server *candidate)
     if (!machine->disk.has_rotted)
         return;
     follow_log(machine);
-    struct entry_id had = machine->ghost.log.owed, end = raft_log_end(&candidate->raft_log);
+    struct entry_id had = required_by(machine), end = raft_log_end(&candidate->raft_log);
 
     if (entry_id_is_behind(end, had) && (candidate->settings.id == machine->id || !has_all_of_two(candidate)))
         sim_fail("node %d helps to elect node %d with a log up to %" PRIu64 "@%" PRIu64 ", but its disk had %" PRIu64
@@ -77,6 +99,7 @@ void check_debt_step(struct machine *machine, const struct server *server)
     if (ghost->log.written_in == machine->life->number &&
         (machine->life->number > ghost->hurt.life_number || !disk_is_rotten(&machine->disk))) {
         ghost->hurt.degree = HURT_NOT;
+        ghost->log.has_lost_mark = false;
         sim_trace(the_sim, "node %d is sound again", machine->id);
     }
 }

@@ -164,7 +164,7 @@ const struct known *durable_at(const struct machine *machine, raft_index index)
     return index > log->base_index && index <= durable_last_index(machine) ? log->list[index] : NULL;
 }
 
-static struct entry_id durable_end(const struct machine *machine)
+struct entry_id durable_end(const struct machine *machine)
 {
     const struct known *last = durable_at(machine, durable_last_index(machine));
 

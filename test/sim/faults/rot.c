@@ -159,6 +159,7 @@ static void wipe_end(struct sim *sim, struct machine *machine, const char *path,
     if (begin >= SEGMENT_DATA_OFFSET && check_mark_is_expected(machine) && sim_chance(sim, 0.4)) {
         names_remove(&machine->disk, check_mark_path(machine, mark_path));
         sim_trace(sim, "%s of node %d is gone", mark_path, machine->id);
+        machine->ghost.log.has_lost_mark = true;
     }
     sim_trace(sim, "%s of node %d gets %s from offset %" PRIu64 " to %" PRIu64, path, machine->id, ROT_NAMES[kind],
               begin, end);
