@@ -43,13 +43,19 @@ static bool is_our_name(const char *name)
     return false;
 }
 
+static bool is_mark(const char *name)
+{
+    return strcmp(name, "founding") == 0 || strcmp(name, FOLDER_RESTORED) == 0 ||
+           strcmp(name, FOLDER_CONTRADICTED) == 0;
+}
+
 /* Refuses a folder that has other people's files in it but no identity. Once there is an identity, operators may keep
  * files of their own beside it. */
 static bool check_names(const struct folder *folder, const char *guest, struct mailraft_error *err)
 {
     struct disk_names names;
     bool identity;
-    if (guest != NULL && (is_our_name(guest) || strcmp(guest, "founding") == 0))
+    if (guest != NULL && (is_our_name(guest) || is_mark(guest)))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s needs the name %s for itself; rename that file",
                            folder->path, guest);
     if (!has(folder, "identity", &identity, err))

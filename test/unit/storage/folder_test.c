@@ -249,6 +249,29 @@ Test(folder, a_folder_in_use_is_refused_and_the_other_process_named)
     sim_free(sim);
 }
 
+static void open_with_guests_named_like_marks(void *context)
+{
+    static const char *const MARKS[] = {"founding", FOLDER_RESTORED, FOLDER_CONTRADICTED};
+    struct life *life = context;
+    struct folder *folder = memory_new(sizeof *folder);
+    for (size_t i = 0; i < sizeof MARKS / sizeof *MARKS; i++) {
+        struct folder_settings settings = {
+            .path = PATH, .owner = life->owner, .segment_bytes = 16384, .guest = MARKS[i]};
+        cr_assert_not(folder_open(folder, &settings, &life->err), "%s", MARKS[i]);
+        cr_assert_not_null(strstr(life->err.message, "rename that file"), "%s", life->err.message);
+    }
+    memory_free(folder);
+}
+
+/* A restore removes these marks, so it would delete such a backup. */
+Test(folder, a_backup_inside_must_not_have_the_name_of_a_mark)
+{
+    struct sim *sim = machine(0);
+    struct life life = life_of(1, "orders");
+    cr_assert(sim_run_on(sim, 1, open_with_guests_named_like_marks, &life));
+    sim_free(sim);
+}
+
 Test(folder, a_folder_with_the_files_of_others_is_left_alone)
 {
     struct sim *sim = machine(0);
