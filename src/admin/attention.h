@@ -13,12 +13,15 @@ struct json_object;
 /* Adds these fields to a survey:
  *   leader     the id of the member that leads; missing if none does
  *   summary    "tone" (good, warn or bad), a "headline", and the "lines" below it
+ *   stable     whether a rolling restart may continue. It may if all is well, or if the only troubles are *strains*: a
+ *              dataset near its limit, a full budget, or a slow script
  *   failure_tolerance  how many more voters may fail; null without a leader
  * Each member gets:
  *   role       leader, deposed (it claimed to lead an earlier term), follower, candidate, learner or silent
  *   lag_us     how old its copy is (raft/report/lag.h), by the leader or else by its own account; may be missing
  *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing
- * If the survey has the flag "only_voters", the troubles of learners are listed, but do not change the tone. */
+ * If the survey has the flag "only_voters", strains and the troubles of learners are listed, but do not change the
+ * tone. If it has the flag "unsettled", the summary says that the cause of an outage is not known yet. */
 void attention_add(struct json_object *survey);
 
 /* Returns whether a member with this state of RAFT MEMBERS is lost for the majority. */

@@ -19,6 +19,8 @@ static void add_cache(struct json_object *list, int database, const struct cache
     add_number(item, "hits", cache->hits);
     add_number(item, "misses", cache->misses);
     add_number(item, "evicted_keys", cache->evicted_keys);
+    if (cache->is_full)
+        add_flag(item, "full", true);
 }
 
 void cache_figures_add(struct json_object *figures, const struct client_stats *stats)

@@ -17,6 +17,7 @@ struct cache_stats {
     _Atomic uint64_t bytes, keys;
     _Atomic uint64_t hits, misses;
     _Atomic uint64_t evicted_keys; /* by the whole cluster */
+    _Atomic bool is_full;          /* see pool_is_full() */
 };
 
 struct client_stats {                /* all zeros at first */

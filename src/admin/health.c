@@ -51,6 +51,8 @@ static struct checks check(const struct facts *facts)
 {
     const struct status *status = facts->status;
     int64_t published_us = facts->board->published_us;
+    enum hindrance hindrance = status->hindrance;
+    const char *diagnosis = HINDRANCES[hindrance].diagnosis;
     struct checks checks = {{
         {"loop", LIVE | READY | HEALTHY, published_us == 0 || clock_now_us() - published_us < LOOP_STALL_US,
          "the main loop is stalled"},
@@ -61,22 +63,19 @@ static struct checks check(const struct facts *facts)
         {"port", READY, facts->clients_max > 0, "the node has no client address"},
         {"drain", READY, !status->stops && clock_now_us() >= status->drain_deadline_us,
          "the node is shutting down or being removed"},
-        {"member", READY | HEALTHY, !status->excluded, "the node is not a member of the cluster"},
-        {"data", READY | HEALTHY, !status->parted && !status->is_contradicted,
-         status->is_contradicted ? "the node has writes that the leader lost in a rollback"
-                                 : "the node's dataset does not match the cluster's checksum, and is being replaced"},
-        {"memory", READY | HEALTHY, !status->is_memory_full, "the dataset does not fit the node's memory"},
-        {"level", READY | HEALTHY, status->level_holder_id == 0,
-         "another member holds the cluster at a feature level that is too low for this version"},
-        {"leader", READY, health_has_leader(facts), "the node cannot reach a leader"},
+        {"member", READY | HEALTHY, !status->excluded, HINDRANCES[HINDRANCE_NOT_MEMBER].diagnosis},
+        {"data", READY | HEALTHY, hindrance != HINDRANCE_WRONG_DATA && hindrance != HINDRANCE_ROLLBACK, diagnosis},
+        {"memory", READY | HEALTHY, hindrance != HINDRANCE_MEMORY_FULL, diagnosis},
+        {"level", READY | HEALTHY, hindrance != HINDRANCE_LEVEL, diagnosis},
+        {"leader", READY, health_has_leader(facts), HINDRANCES[HINDRANCE_NONE].diagnosis},
         {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a network link to or from the leader is stuck"},
-        {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},
+        {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, HINDRANCES[HINDRANCE_NAMESAKE].diagnosis},
         {"vote", HEALTHY, status->vitals.is_counted,
          cluster_uuid_is_none(&status->vitals.cluster_uuid)
              ? "the node is waiting for the cluster's first election, or to join an existing cluster"
              : "the node's data directory is new or was lost, or its log is corrupt"},
-        {"log", HEALTHY, clock_now_us() < status->vitals.caught_up_until_us,
-         "the node has not caught up with the leader"},
+        {"log", HEALTHY, clock_now_us() < status->vitals.caught_up_until_us && hindrance != HINDRANCE_RELOADING,
+         hindrance == HINDRANCE_RELOADING ? diagnosis : "the node has not caught up with the leader"},
     }};
     return checks;
 }

@@ -147,7 +147,7 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
         "Times that this node, as the leader, readmitted a member that had lost its data directory.");
     put(out, "mailraft_digest_mismatches_total", status->vitals.digest_mismatches,
         "Times that this node's dataset failed a checksum comparison, or no majority agreed on the checksum.");
-    put(out, "mailraft_log_contradicted", status->is_contradicted,
+    put(out, "mailraft_log_contradicted", status->hindrance == HINDRANCE_ROLLBACK,
         "1 if this node has stopped serving, because the leader lost its committed writes in a rollback.");
     put_seconds(out, "mailraft_letter_wait_max_seconds", status->vitals.letter_wait_us,
                 "Longest time that a message or request waited for the main loop, over the last one to two minutes.");

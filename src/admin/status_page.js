@@ -14,13 +14,13 @@
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View, zone?: string,
  *     priority?: number, lag_us?: number, pauses?: {from: number, to: number}[]}} Member
- * @typedef {{term: number, leader: number, at: number}} Election
+ * @typedef {{term: number, leader: number, at?: number}} Election
  * @typedef {{cluster: string, uuid?: string, id: number, now: number, gathering: boolean, members: Member[],
  *     leader?: number, summary: {tone: string, headline: string, lines: string[]}, elections: Election[],
- *     why: string}} Cluster
- * @typedef {{cause: string, steps: string[][]}} Explanation
+ *     why: string, latest_why?: string}} Cluster
+ * @typedef {{cause: string, outage?: string, steps: string[][]}} Explanation
  * @typedef {{from: number, to: number, role: string}} Stretch
- * @typedef {{changes: Change[], gaps: Stretch[], heard: number, isSilent: boolean,
+ * @typedef {{changes: Change[], gaps: Stretch[], heard: number, silence?: Stretch,
  *     samples: {at: number, figures: Figures}[]}} Past
  * @typedef {Node | string} Child
  */
@@ -28,6 +28,7 @@
 const POLL_MS = 500, TIMEOUT_MS = 4000, CHART_POINTS = 120, KEPT_MAX = 500;
 const SAMPLES_MAX = 11; // five seconds of reports
 const STEP = /^(\S+Z) +([-+][\d.]+) ms {2}node (\d+) (.*)$/; // a line of RAFT WHY
+const OUTAGE = / (?=No leader for )/; // the start of the second sentence in its first line
 
 /** The tones of the members' states. Any other state is a warning.
  * @type {Record<string, string>} */
@@ -46,6 +47,7 @@ const charts = {writes: [], latency: []};
 let newest;
 let chosenTerm = 0; // 0: the last change of leader
 let latestTerm = 0; // the key of that change in `explanations`
+let scrolledTo = 0; // where the chosen election's button was when it was scrolled into view
 let uuid = '', headline = '', shownWhy = '';
 
 // ---- Elements and words ----
@@ -92,6 +94,11 @@ function size(bytes) {
 const clock = (at, withDate) =>
     new Date(at).toLocaleString('en-GB', withDate ? {dateStyle: 'medium', timeStyle: 'short'} : {timeStyle: 'medium'});
 
+/** Converts a time of day such as "22:02:26 UTC" in a text to the browser's zone. day: a date near that time.
+ * @type {(text: string, day: string) => string} */
+const localized = (text, day) =>
+    text.replace(/(\d\d:\d\d:\d\d) UTC/, (_, time) => clock(Date.parse(`${day.slice(0, 10)}T${time}Z`)));
+
 /** @type {<T>(list: T[], item: T, max: number) => void} */
 function keep(list, item, max) {
     list.push(item);
@@ -107,26 +114,32 @@ const figuresOf = member => member.answers ? member.figures : undefined;
 const leaderOf = cluster => cluster.members.find(member => member.id === cluster.leader);
 
 /** A node drops the notes of a trouble that has passed, so a report only adds to what the page knows.
- * @type {(member: Member) => void} */
-function remember(member) {
-    const past = pasts.get(member.id) ?? {changes: [], gaps: [], heard: 0, isSilent: false, samples: []};
+ * @type {(member: Member, now: number) => void} */
+function remember(member, now) {
+    /** @type {Past} */
+    const past = pasts.get(member.id) ?? {changes: [], gaps: [], heard: 0, samples: []};
     const {heard, roles, pauses, figures} = member;
     pasts.set(member.id, past);
     if (heard !== undefined && heard > past.heard + POLL_MS / 5 && roles !== undefined && roles.length > 0) {
-        const isRestarted = roles[0].at > past.heard;
-        const gaps = [...past.heard > 0 && isRestarted ? [{from: past.heard, to: roles[0].at}] : [], ...pauses ?? []];
-        gaps.filter(({to}) => to > past.heard).forEach(gap => keep(past.gaps, {...gap, role: 'silent'}, KEPT_MAX));
+        const isRestarted = roles[0].at > past.heard, to = roles[0].at;
+        const gaps = (pauses ?? []).map(pause => ({...pause, role: 'silent'}));
+        if (isRestarted && past.heard > 0)
+            gaps.push({from: past.heard, to, role: 'unrecorded'});
+        if (isRestarted && past.silence)
+            gaps.push({...past.silence, to: Math.min(to, past.silence.to + TIMEOUT_MS)});
+        gaps.filter(gap => gap.to > Math.max(gap.from, past.heard)).forEach(gap => keep(past.gaps, gap, KEPT_MAX));
         const last = past.changes[past.changes.length - 1], known = Math.max(past.heard, last?.at ?? 0);
         const news = roles.filter(({at}) => at > known), present = {...roles[roles.length - 1], at: known};
         const isSame = last?.role === present.role && last?.term === present.term;
         past.changes = past.changes.concat(news.length > 0 || isSame ? news : [present]).slice(-KEPT_MAX);
-        if (isRestarted || past.isSilent || heard - past.heard > TIMEOUT_MS)
+        if (isRestarted || past.silence || heard - past.heard > TIMEOUT_MS)
             past.samples = [];
         if (figures !== undefined)
             keep(past.samples, {at: heard, figures}, SAMPLES_MAX);
         past.heard = heard;
     }
-    past.isSilent = !member.answers;
+    const from = past.silence?.from ?? (now - past.heard < TIMEOUT_MS ? past.heard : now);
+    past.silence = member.answers ? undefined : {from, to: now, role: 'silent'};
 }
 
 /** Returns how much an explanation tells. A known cause counts for more than any number of steps. The direction of a
@@ -139,9 +152,10 @@ const worthOf = ({cause, steps}) =>
 /** Keeps the best explanation of each term, because a node that restarts or falls silent takes its notes with it.
  * @type {(why: string, askedTerm: number) => void} */
 function rememberWhy(why, askedTerm) {
-    const [cause, ...lines] = why.trim().split('\n'), term = Number(/ in term (\d+)/.exec(cause)?.[1] ?? askedTerm);
-    const explanation = {cause, steps: lines.map(line => STEP.exec(line) ?? []).filter(step => step.length > 0)};
-    const kept = explanations.get(term);
+    const [first, ...lines] = why.trim().split('\n'), [cause, outage] = first.split(OUTAGE);
+    const term = Number(/ in term (\d+)/.exec(cause)?.[1] ?? askedTerm), kept = explanations.get(term);
+    const steps = lines.map(line => STEP.exec(line) ?? []).filter(step => step.length > 0);
+    const explanation = {cause, outage: kept?.outage ?? (outage && localized(outage, steps[0][1])), steps};
     if (term === 0 || kept === undefined || worthOf(explanation) >= worthOf(kept))
         explanations.set(term, explanation);
     if (askedTerm === 0)
@@ -155,9 +169,9 @@ function rememberCluster(cluster) {
         charts.writes.length = charts.latency.length = chosenTerm = 0;
         uuid = cluster.uuid ?? '';
     }
-    cluster.members.forEach(remember);
-    for (const election of cluster.elections) // a node that was away has heard of an election late
-        if (election.at < (elections.get(election.term)?.at ?? Infinity))
+    cluster.members.forEach(member => remember(member, cluster.now));
+    for (const election of cluster.elections) // it has no time once all who took part have restarted
+        if (elections.get(election.term)?.at === undefined)
             elections.set(election.term, election);
 }
 
@@ -327,13 +341,13 @@ function showCaches(cluster) {
  * paused or cut off learns of the next election only later, but is deposed from that election on.
  * @type {(member: Member, sorted: Election[]) => Stretch[]} */
 function stretchesOf(member, sorted) {
-    const {changes, gaps, heard} = /** @type {Past} */ (pasts.get(member.id));
+    const {changes, gaps, heard, silence} = /** @type {Past} */ (pasts.get(member.id));
     return changes.flatMap(({at: from, role, term}, i) => {
         const to = changes[i + 1]?.at ?? heard;
         const successors = sorted.filter(election => role === 'leader' && election.term > term);
-        const end = Math.max(from, Math.min(to, ...successors.map(({at}) => at)));
+        const end = Math.max(from, Math.min(to, ...successors.map(({at}) => at ?? to)));
         return [{from, to: end, role}, ...end < to ? [{from: end, to, role: 'deposed'}] : []];
-    }).concat(gaps);
+    }).concat(gaps, silence ?? []);
 }
 
 /** Makes the children of an element one button for each term. Buttons stay, so that they keep the focus.
@@ -380,22 +394,37 @@ function showTimeline(cluster) {
     fill('lanes', lanes.map((stretches, i) => make('div', 'lane', make('b', '', `Node ${cluster.members[i].id}`),
         make('div', 'track', ...stretches.filter(stretch => stretch.to >= start).map(({from, to, role}) => {
             const share = percent(to) - percent(from), pixels = share * width / 100;
-            const label = role === 'silent' || pixels < 22 ? '' : pixels < 76 ? role[0].toUpperCase() : role;
+            const isGap = role === 'silent' || role === 'unrecorded';
+            const label = isGap || pixels < 22 ? '' : pixels < 76 ? role[0].toUpperCase() : role;
             const bar = make('i', role, label);
             bar.style.left = `${percent(from)}%`;
             bar.style.width = `${share}%`;
             return bar;
         })))));
     fill('axis', [0, 1, 2, 3, 4].map(i => make('span', '', i < 4 ? clock(start + span * i / 4, span > 864e5) : 'now')));
-    showButtons('flags', sorted.filter(({at}) => at >= start).map(({term}) => term).reverse(), (button, term) => {
+    showButtons('flags', sorted.filter(({at = 0}) => at >= start).map(({term}) => term).reverse(), (button, term) => {
         button.textContent = `${term}`;
         button.setAttribute('aria-label', `The election of term ${term}`);
         button.style.left = `${percent(elections.get(term)?.at ?? 0)}%`;
     });
     thinOutFlags();
+    showChoices(sorted);
+}
+
+/** Scrolls to the chosen button when it has moved, so that the user can still scroll elsewhere.
+ * @type {(sorted: Election[]) => void} */
+function showChoices(sorted) {
     showButtons('elections', [0, ...sorted.map(({term}) => term)], (button, term) => {
-        button.textContent = term === 0 ? 'Latest' : `Term ${term}`;
+        const {leader, at} = elections.get(term) ?? {}, isOld = at !== undefined && (newest?.now ?? at) - at > 864e5;
+        const text = term === 0 ? 'Latest' : `Term ${term}, node ${leader}\n${at ? clock(at, isOld) : 'no record'}`;
+        if (button.textContent !== text)
+            button.textContent = text;
     });
+    const list = byId('elections'), chosen = /** @type {HTMLElement} */ (list.querySelector('[aria-pressed=true]'));
+    if (chosen !== null && chosen.offsetLeft !== scrolledTo) {
+        scrolledTo = chosen.offsetLeft;
+        list.scrollLeft = scrolledTo - (list.clientWidth - chosen.offsetWidth) / 2;
+    }
 }
 
 // ---- An election ----
@@ -407,18 +436,20 @@ function chosenExplanation() {
     const isFirst = Array.from(elections.keys()).every(other => other >= term);
     if (kept !== undefined && (!/on record\.$/.test(kept.cause) || !election || (isFirst && kept.steps.length > 0)))
         return kept;
-    const fact = election ? `Node ${election.leader} was elected in term ${term} at ${clock(election.at)}. ` : '';
+    const time = election?.at === undefined ? '' : ` at ${clock(election.at)}`;
+    const fact = election ? `Node ${election.leader} was elected in term ${term}${time}. ` : '';
     const reason = kept ? 'Restarts or later elections have erased the details.' :
         document.body.classList.contains('lost') ? 'The details cannot be fetched now.' : 'Fetching the details.';
-    return {cause: fact + reason, steps: kept?.steps ?? []};
+    return {cause: fact + reason, outage: kept?.outage, steps: kept?.steps ?? []};
 }
 
 /** The times of the steps waver from response to response, so only other words renew them. */
 function showWhy() {
-    const {cause, steps} = chosenExplanation(), members = newest?.members ?? [], ids = members.map(({id}) => id);
+    const {cause, outage, steps} = chosenExplanation();
+    const members = newest?.members ?? [], ids = members.map(({id}) => id);
     const present = [...(newest?.why ?? '').trim().split('\n').slice(1).filter(line => !STEP.test(line)),
                      ...members.filter(member => !member.answers).map(({id}) => `No answer from node ${id}.`)];
-    const words = [cause, ids, present, steps.map(step => step.slice(3))].join();
+    const words = [cause, outage, ids, present, steps.map(step => step.slice(3))].join();
     if (words === shownWhy)
         return;
     shownWhy = words;
@@ -439,7 +470,8 @@ function showWhy() {
     });
     const began = steps.length > 0 ? [`The first step was at ${clock(Date.parse(steps[0][1]))}.`] : [];
     const remarks = [...began, ...present].join(' ');
-    fill('why', [make('p', 'cause', cause), make('ol', 'steps', ...items), make('p', 'soft', remarks)]);
+    const verdict = make('div', '', ...outage ? [make('p', 'outage', outage)] : [], make('p', 'cause', cause));
+    fill('why', [verdict, make('ol', 'steps', ...items), make('p', 'soft', remarks)]);
 }
 
 // ---- Asking ----
@@ -455,6 +487,8 @@ function show(cluster, askedTerm) {
     byId('main').hidden = false;
     rememberCluster(cluster);
     rememberWhy(cluster.why, askedTerm);
+    if (askedTerm !== 0 && cluster.latest_why !== undefined)
+        rememberWhy(cluster.latest_why, 0);
     showSummary(cluster.summary.tone, cluster.summary.headline, cluster.summary.lines.map(line => [line]));
     showTiles(cluster);
     fill('members', cluster.members.map(member => memberRow(cluster, member)));

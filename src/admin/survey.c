@@ -20,7 +20,8 @@
 #define ELECTIONS_MAX 100
 
 struct survey {
-    int64_t began_us;                           /* since then, the server has gathered reports without a break */
+    int64_t began_us;      /* since then, the server has gathered reports without a break */
+    int64_t leaderless_us; /* when a request first found this node without a leader; 0: it has one */
     struct testimony testimonies[REPORT_SLOTS]; /* id 0: the slot is empty */
 };
 
@@ -220,6 +221,13 @@ static void add_duplicate(struct json_object *object, const struct duplicate *du
     add_text(object, "refused", duplicate->refused);
 }
 
+static void add_slow_script(struct json_object *object, const struct slow_trial *slow)
+{
+    add_number(object, "node", (uint64_t)slow->node_id);
+    add_number(object, "client", slow->client);
+    add_number(object, "took_us", (uint64_t)slow->took_us);
+}
+
 static void put_figures(const void *context, const struct status *status, struct mailraft_buffer *text)
 {
     struct facts facts = *(const struct facts *)context;
@@ -246,12 +254,14 @@ static void put_figures(const void *context, const struct status *status, struct
         add_number(figures, "surplus_bytes", space_surplus(facts.space, status, facts.setup.least_segment_bytes));
     }
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
-    add_flag(figures, "contradicted", status->is_contradicted);
+    add_flag(figures, "contradicted", status->hindrance == HINDRANCE_ROLLBACK);
     add_number(figures, "successor", (uint64_t)status->vitals.successor_id);
-    add_flag(figures, "holds_back", status->holds_back);
+    add_flag(figures, "holds_back", status->hindrance == HINDRANCE_NAMESAKE);
     add_number(figures, "level_holder", (uint64_t)status->level_holder_id);
     if (status->vitals.duplicate.id != 0)
         add_duplicate(add_object(figures, "duplicate"), &status->vitals.duplicate);
+    if (status->vitals.slow_trial.node_id != 0)
+        add_slow_script(add_object(figures, "slow_script"), &status->vitals.slow_trial);
     add_flag(figures, "disk_hangs", status->vitals.disk_hangs);
     add_flag(figures, "lacks_memory", status->vitals.lacks_memory);
     add_flag(figures, "memory_critical", status->vitals.is_memory_critical);
@@ -304,6 +314,7 @@ struct sources {
     const struct status *status;
     const struct members *addresses;
     const struct inquiry *reports; /* may hold old ones, and several of one member */
+    int64_t leaderless_us;         /* another member's report from before this time is outdated; 0: none is */
 };
 
 static int64_t heard_us(const struct testimony *testimony)
@@ -373,14 +384,18 @@ static void add_report(struct json_object *member, const struct testimony *repor
     }
 }
 
-/* Adds a member, and consults it in the inquiry if it answers. */
-static struct json_object *add_member(struct json_object *list, const struct sources *sources, raft_id id,
+/* Adds a member to the survey, and consults it in the inquiry if it answers. */
+static struct json_object *add_member(struct json_object *survey, const struct sources *sources, raft_id id,
                                       struct inquiry *inquiry)
 {
     const struct testimony *report = report_of(sources->reports, id);
     bool answers = report != NULL && clock_now_us() - heard_us(report) < FRESH_US;
+    if (answers && id != sources->id && report->asked_us < sources->leaderless_us) { /* it may have died since */
+        add_flag(survey, "unsettled", true);
+        answers = false;
+    }
     int place = members_find(sources->addresses, id);
-    struct json_object *member = add_item(list);
+    struct json_object *member = add_item(field_at(survey, "members"));
     add_number(member, "id", (uint64_t)id);
     add_flag(member, "answers", answers);
     if (place >= 0) {
@@ -405,21 +420,21 @@ static struct json_object *describe(const struct sources *sources, struct inquir
     add_time(object, "now", clock_now_us());
     struct json_object *list = add_list(object, "members");
     for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
-        struct json_object *member = add_member(list, sources, each->id, inquiry);
+        struct json_object *member = add_member(object, sources, each->id, inquiry);
         add_flag(member, "voter", !each->learner);
         add_placement(member, &each->placement);
         if (each->id == status->joining_id || each->id == status->leaving_id)
             add_text(member, "change", each->id == status->joining_id ? "joining" : "leaving");
     }
     if (item_of(list, sources->id) == NULL)
-        add_member(list, sources, sources->id, inquiry);
+        add_member(object, sources, sources->id, inquiry);
     return object;
 }
 
 void survey_put(struct mailraft_buffer *text, raft_id id, const char *cluster_name, const struct status *status,
                 const struct members *addresses, const struct inquiry *reports)
 {
-    const struct sources sources = {id, cluster_name, status, addresses, reports};
+    const struct sources sources = {id, cluster_name, status, addresses, reports, 0};
     struct json_object *object = describe(&sources, &(struct inquiry){.count = 0});
     attention_add(object);
     put_json(object, text);
@@ -427,40 +442,28 @@ void survey_put(struct mailraft_buffer *text, raft_id id, const char *cluster_na
 
 /* ---- The page /cluster ---- */
 
-/* Returns the earliest note about the newest leader before a term, or NULL. */
-static const struct note *election_before(const struct inquiry *inquiry, raft_term term)
-{
-    const struct note *best = NULL;
-    for (size_t i = 0; i < inquiry->count; i++)
-        for (size_t j = 0; j < inquiry->testimonies[i]->diary.count; j++) {
-            const struct note *note = &inquiry->testimonies[i]->diary.notes[j];
-            if (note->kind == NOTE_LEADER && note->term < term &&
-                (best == NULL || note->term > best->term || (note->term == best->term && note->at_us < best->at_us)))
-                best = note;
-        }
-    return best;
-}
-
 /* Adds the elections, the newest first. The report of a member that has fallen silent is still a record of its past. */
 static void add_elections(struct json_object *object, const struct inquiry *inquiry)
 {
     struct json_object *list = add_list(object, "elections");
-    const struct note *note = election_before(inquiry, UINT64_MAX);
-    for (int i = 0; note != NULL && i < ELECTIONS_MAX; i++, note = election_before(inquiry, note->term)) {
+    const struct note *note = verdict_leader_before(inquiry, UINT64_MAX);
+    for (int i = 0; note != NULL && i < ELECTIONS_MAX; i++, note = verdict_leader_before(inquiry, note->term)) {
         struct json_object *election = add_item(list);
         add_number(election, "term", note->term);
         add_number(election, "leader", (uint64_t)note->peer);
-        add_time(election, "at", note->at_us);
+        const struct note *witness = verdict_witness(inquiry, note);
+        if (witness != NULL)
+            add_time(election, "at", witness->at_us);
     }
 }
 
-static void add_verdict(struct json_object *object, const struct inquiry *inquiry)
+static void add_verdict(struct json_object *object, const char *key, const struct inquiry *inquiry)
 {
     struct mailraft_buffer lines = {.bytes = NULL};
     if (inquiry->count > 0)
         verdict_put(&lines, inquiry);
     mailraft_buffer_put(&lines, "", 1);
-    add_text(object, "why", (const char *)lines.bytes);
+    add_text(object, key, (const char *)lines.bytes);
     buffer_fini(&lines);
 }
 
@@ -470,22 +473,30 @@ int page_cluster(const struct facts *facts, struct mailraft_buffer *body)
                               .leaderless = !facts->status->open};
     struct inquiry reports = {.count = REPORT_SLOTS};
     char uuid[ID_TEXT_MAX];
-    take_reports(facts->survey, facts->board);
+    struct survey *survey = facts->survey;
+    if (facts->status->open)
+        survey->leaderless_us = 0;
+    else if (survey->leaderless_us == 0)
+        survey->leaderless_us = clock_now_us();
+    take_reports(survey, facts->board);
     for (int i = 0; i < REPORT_SLOTS; i++)
-        reports.testimonies[i] = &facts->survey->testimonies[i];
-    const struct sources sources = {facts->id, facts->cluster_name, facts->status, &facts->status->configured,
-                                    &reports};
+        reports.testimonies[i] = &survey->testimonies[i];
+    const struct sources sources = {facts->id, facts->cluster_name,  facts->status, &facts->status->configured,
+                                    &reports,  survey->leaderless_us};
     struct json_object *object = describe(&sources, &inquiry);
     if (!cluster_uuid_is_none(&facts->status->vitals.cluster_uuid))
         add_text(object, "uuid", id_format(facts->status->vitals.cluster_uuid.bytes, uuid));
-    add_flag(object, "gathering", clock_now_us() - facts->survey->began_us < FRESH_US);
+    add_flag(object, "gathering", clock_now_us() - survey->began_us < FRESH_US);
     json_object_object_add(object, "failures", health_failures(facts));
     attention_add(object);
     JSON_FOR_EACH (member, field_at(object, "members")) /* this port has no password, so it names no weak spots */
         if (field_at(member, "figures") != NULL)
             json_object_object_del(field_at(member, "figures"), "setup");
     add_elections(object, &reports);
-    add_verdict(object, &inquiry);
+    add_verdict(object, "why", &inquiry);
+    inquiry.term = 0;
+    if (facts->term != 0)
+        add_verdict(object, "latest_why", &inquiry);
     put_json(object, body);
     return 200;
 }

@@ -10,7 +10,8 @@
 #include "base/memory.h"
 #include "base/wording.h"
 
-#define ANY_NODE NO_ONE
+#define ANY_NODE        NO_ONE
+#define OUTAGE_LEAST_US 1000000 /* a shorter time without a leader is an ordinary failover */
 
 /* A change of leader. Both notes are of kind NOTE_LEADER. */
 struct change {
@@ -87,8 +88,7 @@ static const struct note *find(const struct change *change, raft_id writer, enum
     return note;
 }
 
-/* Returns the note about the newest leader before a term, or NULL. */
-static const struct note *leader_before(const struct inquiry *inquiry, raft_term term)
+const struct note *verdict_leader_before(const struct inquiry *inquiry, raft_term term)
 {
     const struct note *newest = NULL;
     for (size_t i = 0; i < inquiry->count; i++)
@@ -98,6 +98,22 @@ static const struct note *leader_before(const struct inquiry *inquiry, raft_term
                 newest = note;
         }
     return newest;
+}
+
+const struct note *verdict_witness(const struct inquiry *inquiry, const struct note *leader)
+{
+    char granted[NOTE_TEXT_MAX];
+    snprintf(granted, sizeof granted, "grants node %d its vote for term %" PRIu64, leader->peer, leader->term);
+    const struct note *vote = NULL;
+    for (size_t i = 0; i < inquiry->count; i++) {
+        const struct diary *diary = &inquiry->testimonies[i]->diary;
+        const struct note *own = diary_find(diary, NOTE_LEADER, leader->term, inquiry->testimonies[i]->id);
+        if (own != NULL)
+            return own;
+        for (const struct note *note = diary->notes; vote == NULL && note < diary->notes + diary->count; note++)
+            vote = strcmp(note->text, granted) == 0 ? note : NULL;
+    }
+    return vote;
 }
 
 /* Returns a node that still follows the old leader, or NO_ONE. It would have noted that leader's silence otherwise. */
@@ -161,11 +177,13 @@ static int64_t blur_us(const struct change *change, raft_id one, raft_id other)
     return testimony_of(change, one)->blur_us + testimony_of(change, other)->blur_us;
 }
 
-/* Returns whether the present process of a follower knew the old leader before this time of that leader's diary. */
+/* Returns whether the present process of a follower knew the old leader before this time of that leader's diary, and
+ * has answered since. */
 static bool has_run_since(const struct change *change, raft_id id, int64_t at_us)
 {
     const struct note *followed = find(change, id, NOTE_LEADER, change->old->peer);
-    return followed != NULL && followed->at_us + blur_us(change, id, change->old->peer) < at_us;
+    return followed != NULL && followed->at_us + blur_us(change, id, change->old->peer) < at_us &&
+           testimony_of(change, id)->asked_us > at_us;
 }
 
 /* Returns how a follower stood still during the timeout before the old leader missed it, or FATE_UNKNOWN. */
@@ -345,15 +363,56 @@ static void put_cause(struct mailraft_buffer *lines, const struct change *change
     int size = (int)missed.fates.size;
     const char *fates = (const char *)missed.fates.bytes;
     if (reason != NULL)
-        buffer_print(lines, " because %s%s.\n", reason,
+        buffer_print(lines, " because %s%s.", reason,
                      reason == REASONS[RESIGNATION_TRANSFER] ? wording_get()->transfer : "");
     else if (missed.count > 0 && missed.explained == missed.count)
-        buffer_print(lines, " because it lost its majority: %.*s.\n", size, fates);
+        buffer_print(lines, " because it lost its majority: %.*s.", size, fates);
     else if (missed.seen > 0)
-        buffer_print(lines, ", and the cause is unknown: %s (%.*s).\n", what_is_known(change, resigned), size, fates);
+        buffer_print(lines, ", and the cause is unknown: %s (%.*s).", what_is_known(change, resigned), size, fates);
     else
-        buffer_print(lines, ", and the cause is unknown: %s.\n", what_is_known(change, resigned));
+        buffer_print(lines, ", and the cause is unknown: %s.", what_is_known(change, resigned));
     buffer_fini(&missed.fates);
+}
+
+/* Returns the note with which a node last lost the old leader, or NULL. */
+static const struct note *loss_of(const struct change *change, raft_id id)
+{
+    static const enum note_kind KINDS[] = {NOTE_RESIGNED, NOTE_CLOSED, NOTE_SILENT};
+    const struct note *first = NULL;
+    for (size_t i = 0; i < sizeof KINDS / sizeof *KINDS; i++) {
+        const struct note *note = find(change, id, KINDS[i], change->old->peer);
+        if (note != NULL && (first == NULL || note->at_us < first->at_us))
+            first = note;
+    }
+    return first;
+}
+
+/* The outage begins when the old leader resigns, or else when the last node on record loses it. If that node has only
+ * heard nothing, it may have been cut off while the others worked. */
+static void put_outage(struct mailraft_buffer *lines, const struct change *change)
+{
+    const struct note *began = find(change, change->old->peer, NOTE_RESIGNED, change->old->peer);
+    const struct note *ended = verdict_witness(change->inquiry, change->next);
+    raft_id observer = NO_ONE;
+    bool has_resigned = began != NULL;
+    for (size_t i = 0; i < change->inquiry->count && !has_resigned; i++) {
+        raft_id id = change->inquiry->testimonies[i]->id;
+        const struct note *loss = loss_of(change, id);
+        if (loss == NULL && find(change, id, NOTE_LEADER, change->old->peer) != NULL)
+            return; /* it followed that leader to the end */
+        if (loss != NULL && (began == NULL || loss->at_us > began->at_us)) {
+            began = loss;
+            observer = id;
+        }
+    }
+    if (began == NULL || ended == NULL || ended->at_us - began->at_us < OUTAGE_LEAST_US)
+        return;
+    char time[DATE_TEXT_MAX];
+    buffer_print(lines, " No leader for %.0f s from %s", (double)(ended->at_us - began->at_us) / 1e6,
+                 date_format(began->at_us + clock_wall_us() - clock_now_us(), DATE_TIME_OF_DAY, time));
+    if (began->kind == NOTE_SILENT)
+        buffer_print(lines, ", as seen by node %d", observer);
+    buffer_print(lines, ".");
 }
 
 static void put_sentence(struct mailraft_buffer *lines, const struct change *change)
@@ -382,6 +441,9 @@ static void put_sentence(struct mailraft_buffer *lines, const struct change *cha
     else
         buffer_print(lines, "Node %d was replaced by node %d in term %" PRIu64, old->peer, next->peer, next->term);
     put_cause(lines, change);
+    if (next != NULL)
+        put_outage(lines, change);
+    buffer_print(lines, "\n");
 }
 
 /* ---- The steps ---- */
@@ -470,14 +532,19 @@ static void put_steps(struct mailraft_buffer *lines, const struct change *change
 
 static void put_change(struct mailraft_buffer *lines, const struct inquiry *inquiry)
 {
-    const struct note *newest = leader_before(inquiry, inquiry->term != 0 ? inquiry->term + 1 : UINT64_MAX);
+    const struct note *newest = verdict_leader_before(inquiry, inquiry->term != 0 ? inquiry->term + 1 : UINT64_MAX);
     if (newest == NULL || newest->term < inquiry->term) {
         buffer_print(lines, "No leader%s is on record.\n", inquiry->term != 0 ? " of that term" : "");
         return;
     }
     struct change change = {inquiry, newest, NULL};
     if (inquiry->term != 0 || !is_gone(&change))
-        change = (struct change){inquiry, leader_before(inquiry, newest->term), newest};
+        change = (struct change){inquiry, verdict_leader_before(inquiry, newest->term), newest};
+    if (change.old == NULL && verdict_witness(inquiry, newest) == NULL) { /* the steps would be those of a restart */
+        buffer_print(lines, "Node %d was elected in term %" PRIu64 ", but that election is not on record.\n",
+                     newest->peer, newest->term);
+        return;
+    }
     put_sentence(lines, &change);
     put_steps(lines, &change);
 }

@@ -29,8 +29,16 @@ void testimony_take(struct testimony *testimony, const struct message *response,
                     int64_t arrived_us);
 void testimony_fini(struct testimony *testimony);
 
-/* Appends a sentence with the cause, and then the steps. Without a leader, sentences follow about the members that
- * cannot help to elect one. The last sentences name the links that are stuck now. Each line ends with a line feed. */
+/* Returns a NOTE_LEADER about the newest leader before a term, or NULL. */
+const struct note *verdict_leader_before(const struct inquiry *inquiry, raft_term term);
+
+/* Returns a note that was written during the election of this leader: its own, or else that of a vote for it. Returns
+ * NULL if there is none. A follower's NOTE_LEADER dates no election, because the node may have started later. */
+const struct note *verdict_witness(const struct inquiry *inquiry, const struct note *leader);
+
+/* Appends a line with the cause and the length of a long outage, and then the steps. Without a leader, sentences follow
+ * about the members that cannot help to elect one. The last sentences name the links that are stuck now. Each line ends
+ * with a line feed. */
 void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry);
 
 #endif

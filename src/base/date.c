@@ -5,7 +5,7 @@
 
 const char *date_format(int64_t wall_us, enum date_form form, char text[DATE_TEXT_MAX])
 {
-    static const char *const FORMATS[] = {"%F", "%FT%TZ", "%FT%T", "%FT%T", "%FT%H%M%SZ"};
+    static const char *const FORMATS[] = {"%F", "%FT%TZ", "%FT%T", "%FT%T", "%FT%H%M%SZ", "%T UTC"};
     struct tm utc;
     size_t used = strftime(text, DATE_TEXT_MAX, FORMATS[form], gmtime_r(&(time_t){wall_us / 1000000}, &utc));
     if (form == DATE_MILLISECONDS)

@@ -137,14 +137,10 @@ static bool is_permitted(struct session *session, const struct command *command,
 /* Returns whether this node may pass a command on to the store. Otherwise puts an error. */
 static bool may_pass_on(struct session *session)
 {
-    if (session->sessions->removed)
-        reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
-    else if (session->sessions->status.is_contradicted)
-        reply_put_error(session_reply(session), "CLUSTERDOWN other members were rolled back; not executed");
-    else if (session->sessions->status.holds_back)
-        reply_put_error(session_reply(session), "CLUSTERDOWN " OUTCOMES_NAMESAKE "; not executed");
-    else
+    enum hindrance hindrance = session->sessions->status.hindrance;
+    if (HINDRANCES[hindrance].may_end_soon && !session->sessions->removed)
         return true;
+    reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed", HINDRANCES[hindrance].reason);
     return false;
 }
 

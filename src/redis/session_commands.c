@@ -30,7 +30,7 @@ void run_ping(struct session *session, const struct text *arguments, size_t coun
     } else if (session->sessions->startup.lasts && !session->is_sentinel) {
         reply_put_error(reply, "LOADING Redis is loading the dataset in memory"); /* clients compare these words */
     } else if (session->sessions->outage.lasts && !session->is_sentinel) {
-        outage_refuse_ping(reply);
+        outage_refuse_ping(session->sessions, reply);
     } else if (session->subscriptions != NULL && !session_is_resp3(session)) { /* in the shape of a subscriber's news */
         reply_put_array(reply, 2);
         reply_put_text(reply, "pong");

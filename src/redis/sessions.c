@@ -385,11 +385,10 @@ static void take_status(struct sessions *sessions, const struct status *status)
     send_held(sessions);
     if (begins_to_wait) /* the readers in the line can go on now */
         give_turns(&sessions->waiting, 0, SIZE_MAX);
-    if (status->parted && !sessions->ended) /* this node's data is wrong, so clients must find another one */
-        disconnect_all(sessions, "this node stops");
-    if (removed && !sessions->ended)
-        disconnect_all(sessions, "this node is not a member");
-    sessions->ended = sessions->stopped || status->parted;
+    bool has_wrong_data = status->hindrance == HINDRANCE_WRONG_DATA;
+    if ((has_wrong_data || removed) && !sessions->ended) /* clients must find another node */
+        disconnect_all(sessions, HINDRANCES[status->hindrance].reason);
+    sessions->ended = sessions->stopped || has_wrong_data;
     drain_take_status(sessions);
     outage_decide_refusal(sessions);
 }

@@ -181,12 +181,13 @@ static void print_histories(struct tool *tool)
 
 /* ---- The whole ---- */
 
-/* Examines the cluster until all is well, or the time is over. A refused login or certificate ends the wait. */
+/* Examines the cluster until it is stable (admin/attention.h), or the time is over. A refused login or certificate ends
+ * the wait. */
 static struct json_object *await_health(struct tool *tool, int64_t deadline_us)
 {
     for (;;) {
         struct json_object *survey = examine(tool);
-        bool is_final = survey != NULL ? strcmp(text_at(field_at(survey, "summary"), "tone"), "good") == 0
+        bool is_final = survey != NULL ? flag_at(survey, "stable")
                                        : !error_is(&tool->err, &NETWORK_ERROR) || error_is(&tool->err, &PROTOCOL_ERROR);
         if (is_final || clock_now_us() >= deadline_us)
             return survey;

@@ -443,6 +443,10 @@ def a_small_learner_stops_instead_of_being_killed():
     await_state("ok")
     firsts = fill(2000, 0.5)
     await_state("memory-full")
+    reason = "the dataset does not fit this node's memory"
+    assert reason in error_of(member(2, client_name="mailraft-tool").get, "key")
+    assert f"Clients must find another node: {reason}" in Path("log2").read_text()
+    assert "the dataset does not fit its memory" in member(1).execute_command("RAFT SURVEY")
     restart(2048)
     await_state("ok")
     assert member(2).dbsize() == member(1).dbsize() and member(2).save()

@@ -45,8 +45,8 @@ def bars(selector):
 
 
 def last_roles(id):
-    return browser.value(f"[...document.querySelectorAll('.lane:nth-child({id}) i:not(.silent)')].slice(-2)"
-                         ".map(each => each.className)")
+    return browser.value(f"[...document.querySelectorAll('.lane:nth-child({id}) i:not(.silent, .unrecorded)')]"
+                         ".slice(-2).map(each => each.className)")
 
 
 def expect_one_leader_at_a_time():
@@ -173,6 +173,104 @@ def a_page_without_its_node_shows_no_text_of_another_term():
     cluster.type(f"restart {home}")
 
 
+def restart(id):
+    cluster.type(f"kill {id}")
+    wait_for("the kill", lambda: not survey(id))
+    cluster.type(f"restart {id}")
+    return settle()
+
+
+def a_restart_does_not_date_an_election():
+    leader, term, others = settle()
+    visit()
+    for id in others:
+        restart(id)
+    restart_s = time.time()
+    new_term = restart(leader)[1]
+    visit(others[0])
+    browser.expect(f'#elections [data-term="{term}"]', rf"^Term {term}, node {leader}\nno record$")
+    assert not bars(f'#flags [data-term="{term}"]') and bars(f'#flags [data-term="{new_term}"]')
+    assert restart_s - 0.1 < survey(others[0])["elections"][0]["at"] / 1000 < time.time()
+    assert not bars(".lane .silent"), "the nodes were well before their records begin"
+    choose(term)
+    browser.expect(".cause", rf"^Node {leader} was elected in term {term}\. Restarts .* have erased the details")
+    cluster.type(f"kill {others[1]}")
+    wait_for("a silent node", lambda: bars(f".lane:nth-child({others[1]}) .silent"))
+    unrecorded, silent = (browser.value(f"getComputedStyle(document.querySelector('{selector}')).background")
+                          for selector in (".track", ".track .silent"))
+    assert unrecorded != silent
+    browser.picture("rolling-restart")
+    cluster.type(f"restart {others[1]}")
+
+
+def an_outage_has_a_start_and_a_length():
+    leader, _, (home, other) = settle()
+    visit()
+    browser.call("Emulation.setTimezoneOverride", timezoneId="Asia/Tokyo")
+    began = time.time()
+    cluster.type(f"kill {other}\nkill {leader}")
+    time.sleep(3)
+    cluster.type(f"restart {leader}\nrestart {other}")
+    settle()
+    why = cluster.client(home).execute_command("RAFT", "WHY")[0]
+    length, utc = re.search(r"\. No leader for (\d+) s from (\S+) UTC\.$", why).groups()
+    assert 3 <= int(length) <= time.time() - began + 1
+    start = next(at for at in range(int(began), int(time.time())) if time.strftime("%T", time.gmtime(at)) == utc)
+    assert start < began + 2
+    visit(home)
+    in_tokyo = "|".join(time.strftime("%T", time.gmtime(start + 9 * 3600 + blur)) for blur in (-1, 0, 1))
+    browser.expect(".outage", rf"^No leader for \d+ s from ({in_tokyo})\.$")
+    browser.picture("outage")
+    browser.picture("phone-outage", 375)
+    cluster.client(home).execute_command("RAFT", "TRANSFER")
+    browser.expect(".cause", "an operator asked for it")
+    assert not bars(".outage")
+
+
+def a_chosen_term_hides_no_later_election():
+    _, first, (home, _) = settle()
+    visit(home)
+    choose(first)
+    terms = []
+    while len(terms) < 5:
+        old, _, others = settle()
+        if old == home:
+            cluster.client(home).execute_command("RAFT", "TRANSFER")
+            continue
+        cluster.type(f"kill {old}")
+        terms.append(settle(set(others))[1])
+        browser.expect("#summary", rf"Node {old} is not responding.*\(term {terms[-1]}\)")
+        cluster.type(f"restart {old}")
+    settle()
+    restart(home)  # its diary is the last one that reaches back
+    browser.expect("#link", "Live")
+    for term in terms:
+        choose(term)
+        browser.expect(".cause", f"in term {term} because")
+    browser.look(375, "light")
+    browser.value(f"choose({first})")
+    (left, right), = bars("#elections")
+    (chosen_left, chosen_right), = bars("#elections [aria-pressed=true]")
+    assert left <= chosen_left and chosen_right <= right, "the chosen election is out of view"
+    browser.picture("phone-chosen", 375)
+    browser.look(1040, "light")
+
+
+def dead_followers_are_not_said_to_run():
+    leader, _, others = settle()
+    visit(leader)
+    browser.expect("#summary", "All is well")
+    browser.value("window.texts = []; new MutationObserver(() => texts.push(document.body.innerText))"
+                  ".observe(document.body, {childList: true, subtree: true})")
+    cluster.type("\n".join(f"kill {id}" for id in others))
+    browser.expect("#summary", "1 of 3 voters is responding, and an election needs 2")
+    browser.expect(".cause", "lost its majority: node . closed its connection")
+    texts = "".join(browser.value("texts"))
+    assert not re.search("3 of 3|ran on|the cluster is up", texts), texts
+    assert "The cause is not known yet" in texts or "cannot reach a majority" in texts, texts
+    cluster.type("\n".join(f"restart {id}" for id in others))
+
+
 def a_hidden_tab_has_a_neutral_title():
     visit(settle()[0])
     browser.expect("title", "^All is well · example$")
@@ -187,14 +285,14 @@ def a_hidden_tab_has_a_neutral_title():
 
 def a_new_cluster_has_a_new_history():
     term = settle()[1]
-    browser.expect("#elections button", f"Term {term}")
+    browser.expect("#elections button", f"Term {term},")
     cluster.close()
     for id in IDS:
         shutil.rmtree(f"{cluster.folder}/data{id}")
     cluster.start()
     new_term = settle()[1]
     assert new_term < term
-    browser.expect("#elections button", rf"^Latest\|Term {new_term}$")
+    browser.expect("#elections button", rf"^Latest\|Term {new_term}, node \d\n\d\d:\d\d:\d\d$")
     browser.expect(".cause", "no earlier leader is on record")
 
 
@@ -204,8 +302,9 @@ with (tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, context
     for step in (a_survivor_says_what_to_do_and_shows_the_outage_later,
                  a_paused_leader_is_deposed_from_the_next_election_on, a_known_cause_stays,
                  one_cut_link_does_not_lose_the_leader, explanations_outlive_restarts,
-                 a_page_without_its_node_shows_no_text_of_another_term, a_hidden_tab_has_a_neutral_title,
-                 a_new_cluster_has_a_new_history):
+                 a_page_without_its_node_shows_no_text_of_another_term, a_restart_does_not_date_an_election,
+                 an_outage_has_a_start_and_a_length, a_chosen_term_hides_no_later_election,
+                 dead_followers_are_not_said_to_run, a_hidden_tab_has_a_neutral_title, a_new_cluster_has_a_new_history):
         print(step.__name__, flush=True)
         step()
     assert not browser.seen("Runtime.exceptionThrown"), browser.seen("Runtime.exceptionThrown")

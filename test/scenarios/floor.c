@@ -90,6 +90,7 @@ Test(floor, upgraded_nodes_neither_serve_nor_stand_until_the_holder_has_left)
         sim_restart(sim, 2);
         upgrade(sim, 1);
         cr_assert(sim_log_has(sim, 1, "Serving no clients: node 3 holds the cluster below feature level 11. Remove"));
+        cr_assert(sim_log_has(sim, 1, "Clients must find another node: the cluster's feature level is too low"));
         assert_list(sim, 1, false);
         assert_list(sim, 2, true);
         upgrade(sim, 2);
@@ -97,7 +98,7 @@ Test(floor, upgraded_nodes_neither_serve_nor_stand_until_the_holder_has_left)
         cr_assert_eq(sim_server(sim, 3)->configuration.feature_level, FEATURE_SERVED - 1);
         cr_assert_eq(sim_log_count(sim, 1, "Serving no clients"), 1);
         sim_power_cut(sim, 3);
-        sim_run_us(sim, 3 * SECOND);
+        sim_run_us(sim, 8 * SECOND); /* the holder counts until its connections time out */
         assert_list(sim, 1, true);
         cr_assert_eq(sim_server(sim, 1)->level_floor.holder_id, 0);
         sim_free(sim);

@@ -13,6 +13,7 @@ struct proposer {
     struct pile *pile; /* where the reply goes; must not be freed before the node. NULL: nobody wants a reply */
     uint64_t number;   /* chosen by the proposer; the reply repeats it */
     struct link link;  /* if another member has forwarded the request: over which connection. Otherwise peer is 0 */
+    uint64_t client;   /* the proposer's ID of a command's client, for reports to operators; 0: not known */
     struct stopwatch stopwatch;
     bool is_impatient; /* it has named VIEW_HERE */
     bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */

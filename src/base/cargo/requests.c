@@ -74,9 +74,7 @@ bool requests_next(const struct mailraft_buffer *body, size_t *at, struct reques
         return false;
     uint32_t kind = bytes_get_u32(head);
     uint64_t index = bytes_get_u64(head + 16);
-    bool has_index = kind == REQUEST_REPLICAS || kind == REQUEST_QUERY || kind == REQUEST_QUERY_BEHIND;
-    if (kind < REQUEST_COMMAND || kind > REQUEST_KIND_LAST || !is_index(index) ||
-        (!has_index && (index & ~(REQUEST_AWAITS_ENTRY | REQUEST_IS_ORDERED | REQUEST_IS_JOINED)) != 0))
+    if (kind < REQUEST_COMMAND || kind > REQUEST_KIND_LAST || !is_index(index))
         return false;
     *request = (struct request){
         .kind = (enum request_kind)kind,

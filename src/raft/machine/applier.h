@@ -61,6 +61,7 @@ void applier_end_queries(struct applier *applier); /* refuses those that wait fo
 void applier_try(struct applier *applier, struct letter *trial);
 void applier_cancel_trial(struct applier *applier);            /* asks the state machine to end it early */
 int64_t applier_trial_began_us(const struct applier *applier); /* CLOCK_NEVER: earlier letters still come first */
+const struct running_command *applier_running_command(const struct applier *applier); /* see trial_commands.h */
 bool applier_can_assume(const struct mailraft_machine *machine);
 
 /* Raises CONFIG_ERROR if the state machine was written for the machine.h that had no `size`. machine: may be NULL. */

@@ -1,5 +1,7 @@
 #include "raft/machine/trial_commands.h"
 
+#include <stdatomic.h>
+
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "raft/machine/applier.h"
@@ -44,13 +46,18 @@ static void refuse(struct letter *command, struct letter_list *tried)
 }
 
 /* Tries the next command. Returns the size of its answer, or TRIAL_BYTES if the trial must end. */
-static size_t try_command(const struct mailraft_machine *machine, struct letter *letter)
+static size_t try_command(const struct mailraft_machine *machine, struct letter *letter,
+                          struct running_command *running)
 {
     struct letter *command = letter->trial.untried.first;
     enum mailraft_verdict verdict = MAILRAFT_ONLY_READ;
     int64_t began_us = clock_now_us();
+    atomic_store_explicit(&running->peer, command->proposer.link.peer, memory_order_release);
+    atomic_store_explicit(&running->client, command->proposer.client, memory_order_release);
+    atomic_store_explicit(&running->began_us, command->proposer.is_joined ? 0 : began_us, memory_order_release);
     if (!command->is_refused)
         verdict = machine->trial_run(machine->context, command->request.bytes, command->request.size, &command->answer);
+    atomic_store_explicit(&running->began_us, 0, memory_order_release);
     stopwatch_note_run(&command->proposer.stopwatch, clock_now_us() - began_us);
     if (verdict == MAILRAFT_POSTPONED)
         return TRIAL_BYTES;
@@ -65,11 +72,12 @@ static size_t try_command(const struct mailraft_machine *machine, struct letter 
     return 0;
 }
 
-void trial_commands_run(const struct mailraft_machine *machine, struct letter *trial, int64_t began_us)
+void trial_commands_run(const struct mailraft_machine *machine, struct letter *trial, int64_t began_us,
+                        struct running_command *running)
 {
     size_t bytes = 0;
     do
-        bytes += try_command(machine, trial);
+        bytes += try_command(machine, trial, running);
     while (trial->trial.untried.first != NULL && bytes < TRIAL_BYTES &&
            clock_now_us() < began_us + trial->trial.slice_us);
 }

@@ -10,8 +10,17 @@
 #include "base/letter.h"
 #include "mailraft/machine.h"
 
+/* The command that the state machine is trying, unless it is only joined (trials.h). The applier's thread writes it,
+ * and any thread may read it. */
+struct running_command {
+    _Atomic int64_t began_us; /* 0: there is none. The other fields change only then */
+    _Atomic raft_id peer;     /* these two are its proposer's */
+    _Atomic uint64_t client;
+};
+
 /* Moves commands of a LETTER_TRY from `untried` to `tried`, with their answers, until the trial has taken long enough
  * or the state machine postpones one. began_us: when the trial began. */
-void trial_commands_run(const struct mailraft_machine *machine, struct letter *trial, int64_t began_us);
+void trial_commands_run(const struct mailraft_machine *machine, struct letter *trial, int64_t began_us,
+                        struct running_command *running);
 
 #endif

@@ -183,7 +183,6 @@ static void review_holding(struct server *server)
     if (holds_back == namesakes->holds_back)
         return;
     namesakes->holds_back = holds_back;
-    server->routing.members_changed = true; /* so the watcher is told */
     if (namesakes_have_replaced_us(server))
         log_error(server->log,
                   "Holding back: our cluster has been replaced by that of node %d; keep this node stopped, or stop "

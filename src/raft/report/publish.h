@@ -8,10 +8,12 @@ struct server;
 
 /* The server's state for publishing on the board. */
 struct publishing {
-    int64_t reports_us;        /* when the members may next be asked for their reports */
-    int64_t due_us;            /* of the next status */
-    int64_t letter_minute;     /* the present minute by our clock ... */
-    int64_t letter_wait_us[2]; /* ... and the longest wait of a letter in it, and in the one before */
+    int64_t reports_us;           /* when the members may next be asked for their reports */
+    int64_t due_us;               /* of the next status */
+    int64_t letter_minute;        /* the present minute by our clock ... */
+    int64_t letter_wait_us[2];    /* ... and the longest wait of a letter in it, and in the one before */
+    struct slow_trial slow_trial; /* the newest ... */
+    int64_t slow_trial_until_us;  /* ... which is reported until then */
 };
 
 /* Publishes a copy of the status if that is due. Returns when the next one is due, or CLOCK_NEVER. */

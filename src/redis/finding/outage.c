@@ -10,13 +10,16 @@
 #include "redis/waiting/tracking.h"
 #include "resp/reply.h"
 
-#define NO_LEADER "no leader answers this node"
+static const char *reason_of(const struct sessions *sessions)
+{
+    return HINDRANCES[sessions->status.hindrance].reason;
+}
 
 static void log_begin(const struct sessions *sessions)
 {
-    if (sessions->startup.lasts || sessions->status.stops)
+    if (sessions->startup.lasts || sessions->status.stops || sessions->status.hindrance != HINDRANCE_NONE)
         return;
-    log_put(sessions->log, sessions->count > 0 && !sessions->status.excluded ? LOG_WARN : LOG_INFO,
+    log_put(sessions->log, sessions->count > 0 ? LOG_WARN : LOG_INFO,
             "No leader answers: clients must find another node clients=%zu", sessions->count);
 }
 
@@ -32,6 +35,9 @@ static void end(struct sessions *sessions)
 
 void outage_take_status(struct sessions *sessions, const struct status *status)
 {
+    if (status->hindrance != sessions->status.hindrance && status->hindrance != HINDRANCE_NONE)
+        log_put(sessions->log, HINDRANCES[status->hindrance].may_end_soon ? LOG_INFO : LOG_WARN,
+                "Clients must find another node: %s", HINDRANCES[status->hindrance].reason);
     if (sessions->status.open && !status->open)
         sessions->outage.answered_us = status->answered_us;
     if (sessions->outage.lasts && sessions->status.view == 0)
@@ -51,22 +57,14 @@ static void send_away(struct session *session, const char *reason)
 /* Returns why this node cannot serve clients, or NULL if it can. */
 static const char *hindrance_of(const struct sessions *sessions)
 {
-    if (sessions->status.parted)
-        return "this node's data is wrong";
-    if (sessions->status.is_contradicted)
-        return "other members were rolled back";
-    if (sessions->status.is_memory_full)
-        return "the dataset does not fit this node's memory";
-    if (sessions->status.excluded)
-        return "this node is not a member";
-    if (sessions->status.holds_back)
-        return OUTCOMES_NAMESAKE;
+    if (sessions->status.hindrance != HINDRANCE_NONE && sessions->status.hindrance != HINDRANCE_RELOADING)
+        return reason_of(sessions);
     if (!sessions->outage.has_had_leader)
         return "no leader has answered this node yet";
     bool is_draining = sessions->drain.phase != DRAIN_NONE && sessions->drain.phase != DRAIN_DONE;
     if (!sessions->outage.lasts || (is_draining && !sessions->outage.refuses)) /* a drain has its own patience */
         return NULL;
-    return sessions->status.stops ? "this node stops" : NO_LEADER;
+    return sessions->status.stops ? "this node stops" : reason_of(sessions);
 }
 
 void outage_decide_refusal(struct sessions *sessions)
@@ -130,7 +128,7 @@ static void close_clients(struct sessions *sessions, int64_t now_us)
             return;
         }
         if (!doubt_lasts(session, now_us))
-            send_away(session, NO_LEADER);
+            send_away(session, reason_of(sessions));
     }
 }
 
@@ -151,13 +149,13 @@ bool outage_may_abort(const struct session *session, const struct command *comma
     return !is_at_operator_port && (command == NULL || !text_begins(text_from(command->name), "raft|"));
 }
 
-void outage_put_error(struct mailraft_buffer *reply)
+void outage_put_error(const struct sessions *sessions, struct mailraft_buffer *reply)
 {
-    reply_put_error(reply, "MASTERDOWN " NO_LEADER);
+    reply_put_error(reply, "MASTERDOWN %s", reason_of(sessions));
 }
 
 /* rueidis and valkey-go send PING behind UNSUBSCRIBE. They end their program after an error that lacks 'ping'. */
-void outage_refuse_ping(struct mailraft_buffer *reply)
+void outage_refuse_ping(const struct sessions *sessions, struct mailraft_buffer *reply)
 {
-    reply_put_error(reply, "MASTERDOWN " NO_LEADER ", so 'ping' fails");
+    reply_put_error(reply, "MASTERDOWN %s, so 'ping' fails", reason_of(sessions));
 }

@@ -8,7 +8,7 @@
  *            New clients are accepted, so that operators can ask for the state of this node.
  * End:       there is a route to a leader.
  * Refusing:  with refuse_without_leader, the port for clients takes no connections while this node cannot serve: in an
- *            outage, before its first leader, and while it is no member, has wrong data or holds back. The clients
+ *            outage, before its first leader, and while it has a hindrance (base/status.h). The clients
  *            that it has are disconnected at once. Those at the addresses for operators and for Sentinel are not
  *            refused, and are disconnected only at the moment when this node is removed or finds its data wrong.
  * Threads:   the clients' thread. */
@@ -32,7 +32,7 @@ void outage_go_on(struct sessions *sessions, int64_t now_us);
 bool outage_may_abort(const struct session *session, const struct command *command);
 
 /* Both put the error -MASTERDOWN. */
-void outage_put_error(struct mailraft_buffer *reply);
-void outage_refuse_ping(struct mailraft_buffer *reply);
+void outage_put_error(const struct sessions *sessions, struct mailraft_buffer *reply);
+void outage_refuse_ping(const struct sessions *sessions, struct mailraft_buffer *reply);
 
 #endif

@@ -245,7 +245,7 @@ static void finish_master(struct session *session)
     if (has_master(session))
         put_master(session);
     else
-        outage_put_error(session_reply(session));
+        outage_put_error(session->sessions, session_reply(session));
 }
 
 void run_sentinel_master(struct session *session, const struct text *arguments, size_t count)

@@ -78,7 +78,7 @@ static void answer_without_leader(struct session *session)
     else if (admin.verb == ADMIN_MEMBERS)
         session_ask_status(session, put_own_view, NULL, NULL);
     else
-        reply_put_error(reply, "CLUSTERDOWN no leader answers this node; not executed");
+        reply_put_error(reply, "CLUSTERDOWN %s; not executed", HINDRANCES[session->sessions->status.hindrance].reason);
 }
 
 /* ---- Asking ---- */

@@ -44,7 +44,7 @@ bool doubt_lasts(struct session *session, int64_t now_us)
     const struct sessions *sessions = session->sessions;
     const struct status *status = &sessions->status;
     if (sessions->settings.doubt_timeout_us == 0 || sessions->drain.phase != DRAIN_NONE || status->stops ||
-        status->excluded || status->parted || status->is_contradicted || status->holds_back)
+        status->hindrance != HINDRANCE_NONE)
         return false;
     if (session->doubt.until_us == 0 && session->queue.exchange_count > 0 && session->admin.stage == ADMIN_NEW &&
         is_application(session, NULL) && is_in_doubt(session, NULL))

@@ -9,8 +9,6 @@
 
 #include "redis/queue/session_state.h"
 
-#define OUTCOMES_NAMESAKE "another cluster has the same name" /* why requests fail while status.holds_back is set */
-
 #define OUTCOMES_UNLOGGABLE                                                                                            \
     "ERR the script's answer is too large for the log, so the script was undone. The leader can run it for its own "   \
     "clients"

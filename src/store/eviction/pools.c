@@ -76,6 +76,14 @@ uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings,
     return budget - flexible + (flexible * (((share - kept) << SCALE_BITS) / flexible_sum) >> SCALE_BITS);
 }
 
+bool pool_is_full(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t database)
+{
+    if (settings->budgets[database] == 0)
+        return false;
+    uint64_t limit = pool_limit(pools, settings, capacity, database);
+    return pool_kept_bytes(pools, settings, database) >= limit - limit / 10;
+}
+
 /* A small excess waits, so that one entry makes room for many writes. */
 uint64_t pool_shortage(const struct pools *pools, const struct maxmemory *settings, size_t pool)
 {

@@ -48,6 +48,9 @@ void pools_measure(struct pools *pools, const struct databases *databases, const
 /* Returns the size above which a pool evicts. */
 uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t pool);
 
+/* Returns whether the kept keys of a cache take at least 90% of its limit. Its writes then fail, or soon will. */
+bool pool_is_full(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t database);
+
 /* The data may exceed the growth limit by this much, so that the leader has time to choose victims. */
 static inline uint64_t pools_growth_slack(uint64_t growth_limit)
 {

@@ -24,7 +24,7 @@ static void show(_Atomic uint64_t *figure, uint64_t value)
 }
 
 static void show_to_operators(struct client_stats *stats, const struct databases *databases,
-                              const struct memory_view *view)
+                              const struct memory_view *view, uint64_t capacity)
 {
     show(&stats->maxmemory, view->settings.bytes);
     show(&stats->evicted_keys, maxmemory_evicted(&view->settings));
@@ -35,11 +35,13 @@ static void show_to_operators(struct client_stats *stats, const struct databases
         show(&cache->bytes, view->pools.list[i].bytes);
         show(&cache->keys, keyspace_count(databases_at(databases, i)));
         show(&cache->evicted_keys, view->settings.evicted[i]);
+        atomic_store_explicit(&cache->is_full, pool_is_full(&view->pools, &view->settings, capacity, i),
+                              memory_order_relaxed);
     }
 }
 
 void memory_publish(struct memory_publisher *publisher, const struct databases *databases,
-                    const struct maxmemory *settings, uint64_t growth_limit)
+                    const struct maxmemory *settings, uint64_t capacity, uint64_t growth_limit)
 {
     struct memory_view view = {.version = publisher->version + 1, .settings = *settings};
     pools_measure(&view.pools, databases, settings);
@@ -52,7 +54,7 @@ void memory_publish(struct memory_publisher *publisher, const struct databases *
     show(&publisher->fixed_bytes, pools_fixed_bytes(&view.pools, settings));
     publisher->evicts = maxmemory_evicts(settings);
     if (publisher->stats != NULL)
-        show_to_operators(publisher->stats, databases, &view);
+        show_to_operators(publisher->stats, databases, &view, capacity != 0 ? capacity : UINT64_MAX);
 }
 
 void memory_set_capacity_max(struct memory_publisher *publisher, uint64_t bytes)

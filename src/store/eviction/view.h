@@ -35,8 +35,9 @@ struct memory_publisher {
 void memory_publisher_init(struct memory_publisher *publisher);
 void memory_publisher_fini(struct memory_publisher *publisher);
 
+/* capacity: 0 if no entry has named it yet. */
 void memory_publish(struct memory_publisher *publisher, const struct databases *databases,
-                    const struct maxmemory *settings, uint64_t growth_limit);
+                    const struct maxmemory *settings, uint64_t capacity, uint64_t growth_limit);
 
 /* Lets maxmemory raise the capacity up to this size. That is only for a lone node; all others set 0. */
 void memory_set_capacity_max(struct memory_publisher *publisher, uint64_t bytes);

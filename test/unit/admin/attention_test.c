@@ -81,6 +81,38 @@ Test(attention, a_learner_in_another_cluster_matters_even_if_only_voters_are_jud
     json_object_put(survey);
 }
 
+Test(attention, only_the_three_strains_leave_a_cluster_stable)
+{
+    static const struct {
+        const char *figures, *words;
+        bool is_stable;
+    } CASES[] = {
+        {"memory_bytes:91,memory_bytes_max:100", "90% of its memory limit", true},
+        {"caches:[{database:1},{database:2,full:true}]", "Database 2 has filled", true},
+        {"slow_script:{node:3,client:17,took_us:4500000}", "client 17 on node 3 has held up all other commands for 4 s",
+         true},
+        {"slow_script:{node:3,took_us:1000000}", "A script of a client on node 3", true},
+        {"memory_critical:true", "low on memory", false},
+        {"memory_bytes:91,memory_bytes_max:100,snapshot_failed:true", "90% of its memory limit", false},
+        {"memory_bytes:91,memory_bytes_max:100,failure_tolerance_wanted:1", "is unhealthy", false},
+    };
+    for (size_t i = 0; i < 2 * sizeof CASES / sizeof *CASES; i++) {
+        char text[512];
+        bool only_voters = i % 2, is_stable = CASES[i / 2].is_stable;
+        snprintf(text, sizeof text,
+                 "{id:1,members:[{id:1,voter:true,answers:true,figures:{" LEADING VIEWS("ok", "ok") ",%s}}]}",
+                 CASES[i / 2].figures);
+        struct json_object *survey = parse(text);
+        add_flag(survey, "only_voters", only_voters);
+        attention_add(survey);
+        struct json_object *summary = field_at(survey, "summary");
+        cr_assert_not_null(strstr(json_object_to_json_string(summary), CASES[i / 2].words), "%zu", i);
+        cr_assert_eq(flag_at(survey, "stable"), is_stable, "%zu", i);
+        cr_assert_str_eq(text_at(summary, "tone"), is_stable && only_voters ? "good" : "warn", "%zu", i);
+        json_object_put(survey);
+    }
+}
+
 Test(attention, the_tolerance_is_told_with_what_lowers_it)
 {
     cr_assert_str_eq(
@@ -102,9 +134,10 @@ Test(attention, the_figures_of_each_member_are_judged)
         summary_of(LEADING VIEWS("ok", "ok") ",memory_bytes:91,memory_bytes_max:100",
                    FOLLOWING ",failures:{log:'it lags'},reload_failed:true",
                    FOLLOWING ",free_bytes:1572864,surplus_bytes:0"),
-        "warn|Several things need attention|The dataset uses more than 90% of its memory limit. At the limit, writes "
-        "are rejected.|Node 2: it lags.|Node 2 could not reload its config, certificates or passwords; see its "
-        "log.|Node 3 is low on disk space: only 1.5 MiB is free.|Node 1 is the leader (term 5). 3 of 3 voters are "
+        "warn|Several things need attention|Node 2: it lags.|Node 2 could not reload its config, certificates or "
+        "passwords; see its "
+        "log.|Node 3 is low on disk space: only 1.5 MiB is free.|The dataset uses more than 90% of its memory limit. "
+        "At the limit, writes are rejected.|Node 1 is the leader (term 5). 3 of 3 voters are "
         "responding.");
 }
 

@@ -28,7 +28,8 @@ Test(pages, an_old_status_proves_no_leader)
 
 Test(pages, livez_fails_only_if_the_disk_the_machine_or_the_loop_hangs)
 {
-    status = (struct status){.role = "CANDIDATE", .parted = true, .excluded = true, .vitals.disk_owes_us = 29999999};
+    status = (struct status){
+        .role = "CANDIDATE", .hindrance = HINDRANCE_WRONG_DATA, .excluded = true, .vitals.disk_owes_us = 29999999};
     check_page(page_livez, 200, "ok");
     check_page(page_readyz, 503, "[-]member");
     check_page(page_readyz, 503, "[-]data");
@@ -47,12 +48,27 @@ Test(pages, healthz_needs_no_leader_but_a_vote_and_a_recent_log)
     board.published_us = clock_now_us();
     check_page(page_healthz, 200, "ok");
     check_page(page_readyz, 503, "[-]leader");
-    status.parted = true;
+    status.hindrance = HINDRANCE_WRONG_DATA;
     check_page(page_healthz, 503, "[-]data");
     status.vitals.is_counted = false;
     check_page(page_healthz, 503, "[-]vote");
     status.vitals.caught_up_until_us = clock_now_us();
     check_page(page_healthz, 503, "[-]log");
+}
+
+Test(pages, healthz_gives_each_reason_for_not_serving)
+{
+    board.published_us = clock_now_us();
+    for (enum hindrance each = HINDRANCE_NONE + 1; each < HINDRANCE_COUNT; each++) {
+        status = (struct status){.role = "FOLLOWER",
+                                 .hindrance = each,
+                                 .excluded = each == HINDRANCE_NOT_MEMBER,
+                                 .vitals = {.is_counted = true,
+                                            .caught_up_until_us = CLOCK_NEVER,
+                                            .yields_to_namesake = each == HINDRANCE_NAMESAKE}};
+        cr_assert_gt(strlen(HINDRANCES[each].diagnosis), 0);
+        check_page(page_healthz, 503, HINDRANCES[each].diagnosis);
+    }
 }
 
 Test(pages, metrics_escape_their_labels)

@@ -206,7 +206,7 @@ Test(requests, a_request_whose_fields_are_out_of_range_is_refused)
     cr_assert_not(check_with_u32(4, UINT32_MAX, false)); /* longer than the body */
     cr_assert_not(check_with_u64(16, INT64_MAX, false));
     cr_assert_not(check_with_u64(16, UINT64_MAX, false));
-    cr_assert_not(check_with_u32(0, REQUEST_COMMAND, false)); /* must not have an index */
+    cr_assert(check_with_u32(0, REQUEST_COMMAND, false)); /* it has its client in place of the index */
     cr_assert(check_with_u64(16, 0, false));
     cr_assert(check_with_u64(8, 0, false));
 }

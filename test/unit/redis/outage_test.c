@@ -1,5 +1,6 @@
 #include "redis/finding/outage.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -158,12 +159,49 @@ Test(outage, begins_at_once_on_a_node_that_is_not_a_member)
 {
     desk_serve_tools();
     struct client *old = client_open();
-    desk_tells(&(struct status){.view = 2, .answered_us = clock_now_us(), .excluded = true, .configured.count = 1});
+    desk_tells(&(struct status){.view = 2,
+                                .answered_us = clock_now_us(),
+                                .excluded = true,
+                                .hindrance = HINDRANCE_NOT_MEMBER,
+                                .configured.count = 1});
     desk_pass(0);
     cr_assert(client_is_closing(old));
     struct client *later = client_open();
     client_says(later, "PING\r\nGET a\r\n");
-    cr_assert_str_eq(client_hears(later), DOWN "-CLUSTERDOWN this node is not a member; not executed\r\n");
+    cr_assert_str_eq(client_hears(later), "-MASTERDOWN this node is not a member, so 'ping' fails\r\n"
+                                          "-CLUSTERDOWN this node is not a member; not executed\r\n");
+}
+
+Test(outage, the_error_and_the_log_give_each_reason_for_not_serving)
+{
+    desk_serve_tools();
+    for (enum hindrance each = HINDRANCE_NONE + 1; each < HINDRANCE_COUNT; each++) {
+        char error[128];
+        snprintf(error, sizeof error, "-CLUSTERDOWN %s; not executed\r\n", HINDRANCES[each].reason);
+        desk_status(2 * each, true);
+        struct client *client = client_open();
+        if (each == HINDRANCE_WRONG_DATA) /* which ends all connections immediately */
+            client_says(client, "GET a\r\n");
+        desk_tells(&(struct status){.view = 2 * each + 1,
+                                    .role = "FOLLOWER",
+                                    .hindrance = each,
+                                    .excluded = each == HINDRANCE_NOT_MEMBER,
+                                    .answered_us = clock_now_us()});
+        if (each != HINDRANCE_WRONG_DATA)
+            client_says(client, "GET a\r\n");
+        if (each == HINDRANCE_NOT_MEMBER || each == HINDRANCE_RELOADING) {
+            cr_assert_str_empty(client_hears(client), "the node may serve again soon");
+            desk_pass(5 * SECOND);
+        }
+        cr_assert_gt(strlen(HINDRANCES[each].reason), 0);
+        cr_assert_str_eq(client_hears(client), error);
+    }
+    for (enum hindrance each = HINDRANCE_NONE + 1; each < HINDRANCE_COUNT; each++) {
+        char line[128];
+        snprintf(line, sizeof line, "Clients must find another node: %s", HINDRANCES[each].reason);
+        cr_assert_eq(desk_count_lines(line), 1, "%s", line);
+    }
+    cr_assert_eq(desk_count_lines("No leader answers"), 0);
 }
 
 /* ---- Refusing ---- */
@@ -208,9 +246,10 @@ Test(outage, refuses_and_disconnects_clients_at_once_but_never_an_operator)
 
 Test(outage, refuses_while_the_node_cannot_serve_for_another_reason)
 {
-    static const struct status HINDERED[] = {{.view = 2, .role = "FOLLOWER", .excluded = true},
-                                             {.view = 2, .role = "FOLLOWER", .parted = true},
-                                             {.view = 2, .role = "FOLLOWER", .holds_back = true}};
+    static const struct status HINDERED[] = {
+        {.view = 2, .role = "FOLLOWER", .excluded = true, .hindrance = HINDRANCE_NOT_MEMBER},
+        {.view = 2, .role = "FOLLOWER", .hindrance = HINDRANCE_WRONG_DATA},
+        {.view = 2, .role = "FOLLOWER", .hindrance = HINDRANCE_NAMESAKE}};
     allow_refusing();
     for (size_t i = 0; i < sizeof HINDERED / sizeof *HINDERED; i++) {
         struct client *client = client_open();
