@@ -170,7 +170,6 @@ bitnami() { # bitnami NAME: prints REDIS_NAME, or else VALKEY_NAME
 
 # Prints the settings of such a setup that may protect its server, and that we do not read.
 unread_protection() {
-    [ -z "$(bitnami ACLFILE)" ] || echo REDIS_ACLFILE
     ! is_yes "$(bitnami TLS_ENABLED)" || echo REDIS_TLS_ENABLED
     for file in /opt/bitnami/*/mounted-etc/*.conf; do
         case $* in *"$file"*) ;; *) [ ! -e "$file" ] || echo "$file" ;; esac
@@ -179,11 +178,6 @@ unread_protection() {
 
 # Refuses to start a new node with less protection than the variables ask for. A node with data only warns.
 refuse_unread_protection() {
-    if [ -n "$(bitnami ACLFILE)" ]; then
-        say "REDIS_ACLFILE is not supported, so the node would serve without those users. Remove the variable, set" \
-            "REDIS_PASSWORD, and create the users with ACL SETUSER"
-        exit 2
-    fi
     if is_yes "$(bitnami TLS_ENABLED)" && [ -z "$(setting cert_file '')" ]; then
         say "REDIS_TLS_ENABLED is not supported, so the node would serve without TLS. Set tls-port, tls-cert-file," \
             "tls-key-file and tls-ca-cert-file with flags or in a config, or remove the variable"
@@ -195,7 +189,8 @@ refuse_unread_protection() {
 take_bitnami_password() {
     MAILRAFT_DEFAULT_PASSWORD=$(bitnami PASSWORD)
     MAILRAFT_DEFAULT_PASSWORD_FILE=$(bitnami PASSWORD_FILE)
-    export MAILRAFT_DEFAULT_PASSWORD MAILRAFT_DEFAULT_PASSWORD_FILE
+    MAILRAFT_DEFAULT_ACLFILE=$(bitnami ACLFILE)
+    export MAILRAFT_DEFAULT_PASSWORD MAILRAFT_DEFAULT_PASSWORD_FILE MAILRAFT_DEFAULT_ACLFILE
 }
 
 warn_if_set() { # warn_if_set NAME...

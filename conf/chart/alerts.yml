@@ -165,6 +165,14 @@ groups:
           summary: >-
             {{ $labels.job }} is almost at its memory limit, where writes fail with -OOM. Delete keys or add memory.
 
+      - alert: MailraftBudgetFull
+        expr: sum by (job, db) (increase(mailraft_cache_rejected_writes_total[2m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Writes to database {{ $labels.db }} of {{ $labels.job }} fail with -OOM, because its budget is full. Delete
+            keys or raise the budget.
+
       - alert: MailraftMemoryShort
         expr: >
           mailraft_memory_critical == 1

@@ -16,8 +16,9 @@ struct cache_stats {
     _Atomic uint64_t budget_bytes; /* 0: the database is no cache, and the other figures mean nothing */
     _Atomic uint64_t bytes, keys;
     _Atomic uint64_t hits, misses;
-    _Atomic uint64_t evicted_keys; /* by the whole cluster */
-    _Atomic bool is_full;          /* see pool_is_full() */
+    _Atomic uint64_t evicted_keys;    /* by the whole cluster */
+    _Atomic uint64_t rejected_writes; /* of this node's clients */
+    _Atomic bool is_full;             /* see pool_is_full() */
 };
 
 struct client_stats {                /* all zeros at first */

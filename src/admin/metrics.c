@@ -316,6 +316,8 @@ static const struct cache_metric {
      "Cache misses while this node was the leader. Sum over all nodes for the cluster's total."},
     {"mailraft_cache_evicted_keys_total", offsetof(struct cache_stats, evicted_keys),
      "Keys that the cluster has evicted from the cache database."},
+    {"mailraft_cache_rejected_writes_total", offsetof(struct cache_stats, rejected_writes),
+     "Writes of this node's clients that got -OOM because of the database's budget."},
 };
 
 /* Lists the databases that have a budget. Without one, even the head is left out. */

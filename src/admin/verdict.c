@@ -374,44 +374,48 @@ static void put_cause(struct mailraft_buffer *lines, const struct change *change
     buffer_fini(&missed.fates);
 }
 
-/* Returns the note with which a node last lost the old leader, or NULL. */
-static const struct note *loss_of(const struct change *change, raft_id id)
+/* When and how a node has lost the old leader, or that leader its majority. */
+struct loss {
+    raft_id id;
+    int64_t at_us;   /* CLOCK_NEVER: it has noted none */
+    bool is_certain; /* the leader itself has stopped working. Otherwise only this node may have been cut off */
+};
+
+/* A node that stands still notes its loss only when it wakes, so the beginning of the standstill counts. */
+static struct loss loss_of(const struct change *change, const struct testimony *testimony)
 {
-    static const enum note_kind KINDS[] = {NOTE_RESIGNED, NOTE_CLOSED, NOTE_SILENT};
-    const struct note *first = NULL;
-    for (size_t i = 0; i < sizeof KINDS / sizeof *KINDS; i++) {
-        const struct note *note = find(change, id, KINDS[i], change->old->peer);
-        if (note != NULL && (first == NULL || note->at_us < first->at_us))
-            first = note;
+    struct loss loss = {.id = testimony->id, .at_us = CLOCK_NEVER};
+    for (const struct note *note = testimony->diary.notes; note < testimony->diary.notes + testimony->diary.count;
+         note++) {
+        bool is_end = (note->kind == NOTE_RESIGNED || note->kind == NOTE_CLOSED) && note->peer == change->old->peer;
+        bool is_standstill =
+            note->value_us > 0 && (note->kind == NOTE_STEP || note->kind == NOTE_PAUSED || note->kind == NOTE_STALLED);
+        int64_t at_us = note->at_us - (is_standstill ? note->value_us : 0);
+        if (note->term == change->old->term && (is_end || is_standstill || note->kind == NOTE_SILENT) &&
+            at_us < loss.at_us)
+            loss = (struct loss){testimony->id, at_us, is_end || testimony->id == change->old->peer};
     }
-    return first;
+    return loss;
 }
 
-/* The outage begins when the old leader resigns, or else when the last node on record loses it. If that node has only
- * heard nothing, it may have been cut off while the others worked. */
+/* The outage begins with the old leader's own loss, or else when the last of its followers on record has lost it. */
 static void put_outage(struct mailraft_buffer *lines, const struct change *change)
 {
-    const struct note *began = find(change, change->old->peer, NOTE_RESIGNED, change->old->peer);
     const struct note *ended = verdict_witness(change->inquiry, change->next);
-    raft_id observer = NO_ONE;
-    bool has_resigned = began != NULL;
-    for (size_t i = 0; i < change->inquiry->count && !has_resigned; i++) {
-        raft_id id = change->inquiry->testimonies[i]->id;
-        const struct note *loss = loss_of(change, id);
-        if (loss == NULL && find(change, id, NOTE_LEADER, change->old->peer) != NULL)
-            return; /* it followed that leader to the end */
-        if (loss != NULL && (began == NULL || loss->at_us > began->at_us)) {
+    struct loss began = {.id = NO_ONE, .at_us = CLOCK_NEVER};
+    for (size_t i = 0; i < change->inquiry->count && began.id != change->old->peer; i++) {
+        struct loss loss = loss_of(change, change->inquiry->testimonies[i]);
+        bool has_followed = find(change, loss.id, NOTE_LEADER, change->old->peer) != NULL;
+        if (has_followed && (began.id == NO_ONE || loss.id == change->old->peer || loss.at_us > began.at_us))
             began = loss;
-            observer = id;
-        }
     }
-    if (began == NULL || ended == NULL || ended->at_us - began->at_us < OUTAGE_LEAST_US)
+    if (began.at_us == CLOCK_NEVER || ended == NULL || ended->at_us - began.at_us < OUTAGE_LEAST_US)
         return;
     char time[DATE_TEXT_MAX];
-    buffer_print(lines, " No leader for %.0f s from %s", (double)(ended->at_us - began->at_us) / 1e6,
-                 date_format(began->at_us + clock_wall_us() - clock_now_us(), DATE_TIME_OF_DAY, time));
-    if (began->kind == NOTE_SILENT)
-        buffer_print(lines, ", as seen by node %d", observer);
+    buffer_print(lines, " No leader for %.0f s from %s", (double)(ended->at_us - began.at_us) / 1e6,
+                 date_format(began.at_us + clock_wall_us() - clock_now_us(), DATE_TIME_OF_DAY, time));
+    if (!began.is_certain)
+        buffer_print(lines, ", as seen by node %d", began.id);
     buffer_print(lines, ".");
 }
 

@@ -403,7 +403,7 @@ static int serve(struct config *config)
 }
 
 /* Prints a config that takes over the same data as the lone node. take_over is left out if it would say nothing. */
-static int print_lone_config(const struct config *config, struct json_object *object)
+static int print_lone_config(const struct config *config, const struct lone *lone, struct json_object *object)
 {
     char source[DISK_PATH_MAX];
     struct mailraft_error err;
@@ -412,6 +412,10 @@ static int print_lone_config(const struct config *config, struct json_object *ob
         return die(STATUS_CONFIG, "--print-config cannot convert an ephemeral node, because a node with a JSON config "
                                   "always keeps its data; add --ephemeral no");
     }
+    if (config->service.sessions.declared_users != NULL)
+        line_print(stderr, "mailraftd: warning: a JSON config declares no users. Apply them with mailraft users FILE");
+    if (lone->is_guarded_by_users)
+        json_object_object_del(object, "trusted_network");
     if (!redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
         line_print(stderr, "mailraftd: warning: %s", err.message);
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
@@ -462,7 +466,7 @@ static int serve_alone(const struct program_options *options, struct config *con
         redis_dir_choose(&config->take_over, config->node.data_dir);
     json_object_object_add(object, "data_dir", json_object_new_string(config->node.data_dir));
     if (options->print_config)
-        return print_lone_config(config, object);
+        return print_lone_config(config, &lone, object);
     int status = options->check ? 0 : consult_image(config, object);
     json_object_put(object);
     if (status != 0)

@@ -125,7 +125,7 @@ static bool is_permitted(struct session *session, const struct command *command,
     if (session->login->state != LOGIN_CONFIRMED)
         login_review(session);
     if (!session->must_log_in || (command->flags & CMD_NO_AUTH) != 0)
-        return acl_permits(session, command, words, count);
+        return acl_permits(session, transaction_database(session, command), command, words, count);
     if (sentinel_is_public(session, command, words, count)) {
         session->early_requests--; /* only rejected requests count */
         return true;
@@ -298,7 +298,7 @@ static bool may_fill_cache(struct session *session, struct text input)
 {
     struct sessions *sessions = session->sessions;
     struct session_list *line = &sessions->cache_writers;
-    bool is_cache = pool_of(&throttle_memory(sessions)->settings, session->database) != POOL_COMMON;
+    bool is_cache = pool_is_cache(&throttle_memory(sessions)->settings, session->database);
     const struct command *command = is_cache ? peek_command(input) : NULL;
     bool is_exec = command != NULL && command->run == run_exec;
     bool grows = command != NULL && (may_grow(command) || is_exec);

@@ -42,7 +42,9 @@
 #include "redis/operating/other_clients.h"
 #include "redis/operating/roll_call.h"
 #include "redis/session.h"
+#include "redis/statistics/rejections.h"
 #include "redis/statistics/statistics.h"
+#include "redis/users/declared_users.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/sweeper.h"
 #include "redis/waiting/tracking.h"
@@ -132,6 +134,8 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sweeper_init(sessions);
     evictor_init(sessions);
     tidier_init(sessions);
+    sessions->rejections = memory_new(sizeof *sessions->rejections);
+    declared_users_init(sessions);
     accounts_init(sessions);
     config_apply(sessions);
     saved_settings_init(sessions);
@@ -177,6 +181,8 @@ void sessions_free(struct sessions *sessions)
     sweeper_fini(sessions);
     evictor_fini(sessions);
     accounts_fini(sessions);
+    declared_users_fini(sessions);
+    memory_free(sessions->rejections);
     acl_log_free(sessions->denials);
     precedence_fini(sessions);
     local_reads_fini(sessions);
@@ -569,6 +575,7 @@ static int64_t deadline_us(void *context)
     until_us = clock_earlier(clock_earlier(until_us, local_reads_due_us(sessions)), drain_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, receipts_due_us(sessions)), tracking_send_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, idle_due_us(sessions)), abandoned_due_us(sessions));
+    until_us = clock_earlier(until_us, rejections_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -589,6 +596,8 @@ static void due(void *context, int64_t now_us)
         sessions->status_asked_us = 0;
         finish_awaiting(sessions, NEEDS_STATUS);
     }
+    if (rejections_due_us(sessions) <= now_us)
+        rejections_go_on(sessions, now_us);
     if (startup_due_us(sessions) <= now_us)
         startup_go_on(sessions, now_us);
     if (outage_due_us(sessions) <= now_us) {

@@ -6,6 +6,7 @@
 #include "store/feature.h"
 #include "store/scripts/functions.h"
 #include "store/scripts/trial.h"
+#include "store/users/client_limits.h"
 
 struct store {
     size_t memory_bytes_max;     /* as given to store_new() */
@@ -40,8 +41,9 @@ struct store {
     struct collection ready;    /* for waiters.h; empty between entries */
     struct line_index *lines;   /* valid from FEATURE_LINE_INDEX on */
     struct maxmemory maxmemory; /* as of the last entry that was applied for good */
-    bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
-    uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
+    struct client_limits client_limits;
+    bool has_new_settings; /* KEYSPACE_SETTINGS may have changed since */
+    uint64_t capacity;     /* of the present entry; UINT64_MAX: it has executed no request */
     struct machine_pins flushes;
     uint64_t flushed_bytes;                    /* by the newest entry that has flushed */
     uint64_t growth_limit;                     /* of the present entry; 0: none */

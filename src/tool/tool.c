@@ -3,7 +3,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -40,6 +42,33 @@ bool tool_option_number(struct tool *tool, const char *name, int64_t least, int6
     const char *text = tool_option(tool, name);
     snprintf(what, sizeof what, "--%s", name);
     return text == NULL || tool_number(tool, what, text, least, most, number);
+}
+
+/* ---- Questions ---- */
+
+/* Returns the terminal that can answer a question, or NULL. A password may have taken the place of standard input. */
+static FILE *open_terminal(const struct tool *tool)
+{
+    const char *password_file = tool_option(tool, "password-file");
+    if (isatty(STDIN_FILENO))
+        return fdopen(dup(STDIN_FILENO), "r");
+    bool is_taken = password_file != NULL && (strcmp(password_file, "-") == 0 || !strcmp(password_file, "/dev/stdin"));
+    return is_taken ? fopen("/dev/tty", "re") : NULL;
+}
+
+bool tool_confirm(struct tool *tool)
+{
+    char line[64] = "", answer[8] = "";
+    FILE *terminal = open_terminal(tool);
+    if (terminal == NULL)
+        return error_raise(
+            &tool->err, &CONFIG_ERROR,
+            "Nothing was changed, because there is no terminal on which to ask for confirmation. Use --yes");
+    fputs("Apply this plan? [y/N] ", stderr);
+    bool agrees = fgets(line, sizeof line, terminal) != NULL && sscanf(line, "%7s", answer) == 1 &&
+                  (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
+    fclose(terminal);
+    return agrees || error_raise(&tool->err, &SERVER_ERROR, "Nothing was changed");
 }
 
 /* ---- Output ---- */

@@ -83,6 +83,9 @@ bool tool_number(struct tool *tool, const char *what, const char *text, int64_t 
 /* Reads the value of an option as a whole number. Leaves *number as it is if the option was not given. */
 bool tool_option_number(struct tool *tool, const char *name, int64_t least, int64_t most, int64_t *number);
 
+/* Asks on the terminal whether to apply the plan that was just printed. Any answer but yes is an error. */
+bool tool_confirm(struct tool *tool);
+
 /* ---- Output ---- */
 
 /* These print a line, and add its end. Control characters are escaped, but the format of the first may begin with an

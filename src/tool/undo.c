@@ -416,31 +416,6 @@ static uint64_t planned_count(const struct undo *undo)
            (undo->replaces ? changed_count(undo) : 0);
 }
 
-/* Returns the terminal that can answer a question, or NULL. A password may have taken the place of standard input. */
-static FILE *open_terminal(const struct tool *tool)
-{
-    const char *password_file = tool_option(tool, "password-file");
-    if (isatty(STDIN_FILENO))
-        return fdopen(dup(STDIN_FILENO), "r");
-    bool is_taken = password_file != NULL && (strcmp(password_file, "-") == 0 || !strcmp(password_file, "/dev/stdin"));
-    return is_taken ? fopen("/dev/tty", "re") : NULL;
-}
-
-static bool confirm(struct tool *tool)
-{
-    char line[64] = "", answer[8] = "";
-    FILE *terminal = open_terminal(tool);
-    if (terminal == NULL)
-        return error_raise(
-            &tool->err, &CONFIG_ERROR,
-            "Nothing was changed, because there is no terminal on which to ask for confirmation. Use --yes");
-    fputs("Apply this plan? [y/N] ", stderr);
-    bool agrees = fgets(line, sizeof line, terminal) != NULL && sscanf(line, "%7s", answer) == 1 &&
-                  (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
-    fclose(terminal);
-    return agrees || error_raise(&tool->err, &SERVER_ERROR, "Nothing was changed");
-}
-
 /* ---- Carrying it out ---- */
 
 static void note_sent(void *context)
@@ -501,7 +476,8 @@ static int take_back(struct undo *undo)
     show_plan(undo);
     bool asks = planned_count(undo) > 0 && !tool_flag(tool, "yes");
     bool records = undo->keys.mergeable != 0 && (asks || tool_flag(tool, "yes"));
-    if ((asks && !confirm(tool)) || (records && !write_record(undo)) || (planned_count(undo) > 0 && !send_keys(undo)))
+    if ((asks && !tool_confirm(tool)) || (records && !write_record(undo)) ||
+        (planned_count(undo) > 0 && !send_keys(undo)))
         return tool_failed(tool);
     uint64_t kept = undo->overtaken + (undo->replaces ? 0 : changed_count(undo));
     add_number(tool->result, "restored", undo->sent - undo->overtaken);

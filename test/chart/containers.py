@@ -327,15 +327,16 @@ def a_new_node_refuses_bitnami_variables_that_it_would_ignore() -> None:
     run = 'docker run -v ./old:/bitnami/redis/data -e REDIS_PASSWORD=sesame'
     do('mkdir -m 777 old; openssl req -x509 -newkey ed25519 -noenc -subj /CN=node -keyout pem -out pem; chmod 644 pem',
        WORK)
-    for variable in 'REDIS_ACLFILE=/users.acl', 'VALKEY_ACLFILE=/users.acl', 'REDIS_TLS_ENABLED=yes':
-        is_refused(f'{run} -e {variable} mailraft', 'is not supported, so the node would serve without', WORK)
+    is_refused(f'{run} -e REDIS_TLS_ENABLED=yes mailraft', 'is not supported, so the node would serve without', WORK)
     assert not any((WORK / 'old').iterdir())
     do(f'{run} -d --name raft -p 6379:6379 -v ./pem:/pem -e REDIS_TLS_ENABLED=yes mailraft --tls-port 6443 '
        '--tls-cert-file /pem --tls-key-file /pem --tls-auth-clients no', WORK)
     expect('SET color blue', 'OK', 'sesame')
-    do(f'docker rm -f raft; {run} -d --name raft -p 6379:6379 -e REDIS_ACLFILE=/users.acl mailraft', WORK)
+    (WORK / 'users.acl').write_text('user default on >from-the-file ~* &* +@all\n')
+    do(f'docker rm -f raft; {run} -d --name raft -p 6379:6379 -v ./users.acl:/users.acl -e REDIS_ACLFILE=/users.acl '
+       'mailraft', WORK)
+    expect('GET color', 'blue', 'from-the-file')
     expect('GET color', 'blue', 'sesame')
-    assert 'REDIS_ACLFILE is ignored' in do('docker logs raft')
 
 
 @test(quick=True, needs='image')

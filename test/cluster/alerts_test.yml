@@ -156,6 +156,21 @@ tests:
               summary: >-
                 mailraft is almost at its memory limit, where writes fail with -OOM. Delete keys or add memory.
 
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_cache_rejected_writes_total{job="mailraft",instance="a",db="1"}', values: 0 0 5 5 5 5 5}
+      - {series: 'mailraft_cache_rejected_writes_total{job="mailraft",instance="a",db="2"}', values: 7x6}
+    alert_rule_test:
+      - alertname: MailraftBudgetFull
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, db: "1", severity: warning}
+            exp_annotations:
+              summary: >-
+                Writes to database 1 of mailraft fail with -OOM, because its budget is full. Delete keys or raise the
+                budget.
+      - {alertname: MailraftBudgetFull, eval_time: 6m, exp_alerts: []}
+
   # The lower of the two limits counts.
   - interval: 1m
     input_series:

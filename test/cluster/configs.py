@@ -49,7 +49,7 @@ def names_in(page, heading):
 # test: NEEDS("the last release")
 def v1_4_makes_the_same_of_json_configs():
     accepted = 0
-    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"}:
+    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - {"max_clients_by_user"}:
         for value in JSON_VALUES:
             settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
             outer, _, inner = path.partition(".")
@@ -63,7 +63,7 @@ def v1_4_makes_the_same_of_json_configs():
 def v1_4_makes_the_same_of_directives():
     names = [*names_in("redis-server.md", "## The directives"), "commandlog-slow-execution-max-len", "unknown"]
     newer = {"maxclients-reserved", "preload-file", "tls-alt-cert-file", "tls-alt-key-file", "tls-alt-key-file-pass",
-             "tls-expected-peer-name", "tls-groups"}
+             "tls-expected-peer-name", "tls-groups", "maxclients-by-user", "aclfile", "user"}
     accepted = 0
     for name in set(names) - newer:
         for value in REDIS_VALUES:

@@ -289,11 +289,10 @@ def a_command_with_the_empty_name_is_unknown_everywhere() -> None:
 def what_cannot_be_honoured_is_refused_by_name() -> None:
     for line, words in (
         ("maxmemory-policy lru", 'maxmemory-policy "lru": expected noeviction, allkeys-lru, '),
-        ("user bob on >sesame", "user: is not supported"),
+        ("user bob on >open sesame", "user: Syntax error"),
         ("rename-command CONFIG sesame", "rename-command: is not supported"),
         ("rename-command FLUSHAL ''", "rename-command: disabled_commands: there is no command"),
         ("rename-command FLUSHALL", "rename-command: is not supported"),
-        ("aclfile users", 'aclfile "users": is not supported'),
         ("replicaof old 6379", 'replicaof "old 6379": is not supported'),
         ("cluster-enabled YES", "cluster-enabled"), ("loadmodule json.so", "loadmodule"), ("databases 17", "databases"),
         ("tls-key-file-pass sesame", "tls-key-file-pass: is not supported"), ("colour red", "unknown directive colour"),
@@ -319,7 +318,7 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
     refused(2, "no client port or socket", "--port", "0")
     refused(2, "--sentinel: is not supported", "--sentinel")
     refused(2, "input:1: sentinel: is not supported", "-", "--sentinel", text="sentinel monitor main 127.0.0.1 6380 2")
-    refused(2, "input:1: user: is not supported", "-", text='user default on >sesame\naclfile ""')
+    refused(2, "/users: No such file", "--aclfile", "users")
     refused(2, "--save: expected only numbers", "--save 60 1 --requirepass sesame")
     refused(2, "--save: expected only numbers", "--save", "", "settings")
 

@@ -40,11 +40,13 @@ def a_full_budget_needs_attention_and_a_cache_that_evicts_does_not():
     assert status("--wait", "30", exit_status=0)["headline"] == "All is well"
     for database in 2, 3:
         fill(member(2, db=database))
-        check_strain(f"Database {database} has filled at least 90% of its budget")
+        check_strain(f"Database {database} has at most 10% of its budget left, and its keys cannot be evicted")
         member(1, db=database).flushdb()
         status("--wait", "30", exit_status=0)
     fill(member(2))
-    assert "90% of its memory limit" in json.dumps(status("--wait", "60", "--voters", exit_status=0))
+    report = json.dumps(status("--wait", "60", "--voters", exit_status=0))
+    assert "90% of its memory limit" in report and "cannot be evicted" not in report
+    assert "Database 2 has at most 10% of its budget left, because other databases need the memory" in report
 
 
 def a_running_script_is_reported_with_its_client():

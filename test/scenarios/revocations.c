@@ -73,6 +73,7 @@ Test(revocations, a_waiter_takes_no_job_after_its_right_has_ended_although_its_n
         {"ACL DELUSER bob", ADD_JOBS},
         {"ACL SETUSER bob -@blocking", SCRIPT_JOBS},
         {"ACL SETUSER bob resetkeys ~jobs", ADD_JOBS},
+        {"ACL SETUSER bob db=1", ADD_JOBS},
         {"ACL SETUSER bob reset", BOB, ADD_JOBS},
         {"MULTI", ADD_JOBS, "ACL DELUSER bob", BOB, "EXEC"},
         {"MULTI", "ACL DELUSER bob", SCRIPT_JOBS, "EXEC"},

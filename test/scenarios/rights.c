@@ -1,5 +1,6 @@
 /* Scenarios about the users of ACL in a cluster. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -288,6 +289,42 @@ Test(rights, a_node_that_applies_nothing_checks_each_command_of_a_transaction_ag
     cr_assert_not_null(strstr(answer, "NOPERM"), "a revoked command is executed: %s", answer);
     cr_assert_str_eq(ask_once(sim, leader, "EXISTS a1 a2"), "0");
     caller_close(bob);
+    sim_free(sim);
+}
+
+Test(rights, a_node_that_applies_nothing_checks_the_database_of_each_command_again)
+{
+    struct sim *sim = open_with_bob(1);
+    raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+    struct caller *bob = log_in(sim, follower), *plain = log_in(sim, follower);
+    cr_assert_str_eq(caller_ask(bob, "SELECT 1"), "OK");
+    sim_disk_hang(sim, follower, true);
+    cr_assert_str_eq(caller_ask(bob, "MULTI"), "OK");
+    cr_assert_str_eq(caller_ask(bob, "SET a1 revoked"), "QUEUED");
+    cr_assert_str_eq(caller_ask(bob, "SELECT 0"), "QUEUED");
+    cr_assert_str_eq(caller_ask(bob, "SET a2 allowed"), "QUEUED");
+    cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER bob db=0"), "OK");
+    cr_assert_not_null(strstr(caller_ask(bob, "EXEC"), "NOPERM No permissions to access database"));
+    cr_assert_str_eq(caller_ask(plain, "EXISTS a1 a2"), "0");
+    caller_close(bob);
+    caller_close(plain);
+    sim_free(sim);
+}
+
+Test(rights, a_list_of_users_counts_at_every_node_as_a_whole)
+{
+    struct sim *sim = open_with_bob(1);
+    struct caller *bob = log_in(sim, 1);
+    cr_assert_str_eq(ask_once(sim, 2, "RAFT USERS \"user eve on nopass\\nuser bad +gett\" PLAN"),
+                     "-ERR line:2: +gett: Unknown command or category name in ACL");
+    long version = strtol(ask_once(sim, 2, "RAFT USERS \"user eve on nopass db=1\" PLAN") + 1, NULL, 10);
+    struct caller *admin = caller_open(sim, 2);
+    cr_assert_str_eq(caller_ask(admin, "RAFT USERS \"user eve on nopass db=1\" %ld", version), "OK");
+    restart_all(sim);
+    for (raft_id id = 1; id <= 3; id++)
+        cr_assert_str_eq(ask_once(sim, id, "ACL USERS"), "[\"default\", \"eve\"]");
+    caller_close(bob);
+    caller_close(admin);
     sim_free(sim);
 }
 

@@ -457,3 +457,25 @@ Test(why, a_node_gathers_reports_only_while_they_are_wanted)
     memory_free(board.status);
     sim_free(sim);
 }
+
+Test(why, an_outage_begins_when_a_node_stands_still_and_not_when_it_wakes)
+{
+    for (int way = 0; way < 2; way++) {
+        struct sim *sim = served_cluster(1, 3);
+        sim_run_us(sim, SECOND);
+        raft_id leader = sim_leader(sim), follower = leader % 3 + 1, witness = follower % 3 + 1;
+        raft_id paused = way == 0 ? leader : follower;
+        sim_pause(sim, paused);
+        sim_kill(sim, way == 0 ? follower : leader);
+        sim_run_us(sim, 6 * SECOND);
+        if (way == 0) { /* otherwise the leader would go on in its term */
+            sim_restart(sim, follower);
+            sim_run_us(sim, SECOND);
+        }
+        sim_continue(sim, paused);
+        sim_run_us(sim, 2 * SECOND);
+        const char *answer = ask(sim, witness, "RAFT WHY");
+        cr_assert(says(answer, ". No leader for 6 s from ") || says(answer, ". No leader for 7 s from "), "%s", answer);
+        sim_free(sim);
+    }
+}

@@ -23,6 +23,7 @@
 #include "mailraftd/supervisor.h"
 #include "mailraftd/words.h"
 #include "resp/number.h"
+#include "store/users/acl_user.h"
 
 #define CLUSTER_NAME "mailraft"
 #define HOSTS_MAX    ((1 + ADDRESSES_MAX) / 2) /* of `bind`; each may have two ports */
@@ -132,7 +133,7 @@ static bool is_usual_user(const struct translation *work, const struct given_dir
         if (word != NULL)
             memmove(word, word + length, strlen(word + length) + 1);
     }
-    return given->directive == directive_find("user") && strcmp(line, usual) == 0;
+    return strcmp(line, usual) == 0;
 }
 
 /* Returns the length of NAME if this is `rename-command NAME ""`, and otherwise 0. */
@@ -147,8 +148,7 @@ static size_t forbidden_length(const struct given_directive *given)
 static bool check_refused(const struct translation *work)
 {
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
-        if (given->directive->treatment == DIRECTIVE_REFUSED && !is_usual(given) && !is_usual_user(work, given) &&
-            forbidden_length(given) == 0)
+        if (given->directive->treatment == DIRECTIVE_REFUSED && !is_usual(given) && forbidden_length(given) == 0)
             return redis_conf_refuse(given, work->err, "is not supported: %s", given->directive->reason);
     return true;
 }
@@ -279,6 +279,51 @@ static bool translate_password(struct translation *work)
     if (is_set(variable))
         put(work, "requirepass.env", json_object_new_string("MAILRAFT_PASSWORD"));
     return !is_set(file) || put_whole_path(work, "requirepass.file", file);
+}
+
+/* The line that CONFIG REWRITE adds is skipped, because it would undo ACL SETUSER default at each startup. */
+static bool read_users(struct translation *work)
+{
+    struct lone *lone = work->lone;
+    const char *variable = getenv("MAILRAFT_DEFAULT_ACLFILE");
+    if (!find_path(work, "aclfile", lone->aclfile))
+        return false;
+    if (lone->aclfile[0] == '\0' && is_set(variable) && realpath(variable, lone->aclfile) == NULL)
+        return error_raise_os(work->err, &CONFIG_ERROR, "Couldn't open %s", variable);
+    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next) {
+        if (given->directive != directive_find("user") || is_usual_user(work, given))
+            continue;
+        if (lone->aclfile[0] != '\0')
+            return redis_conf_refuse(given, work->err, "cannot be used with an aclfile; move the user into that file");
+        if (!user_list_add(&lone->users, text_from(given->value), work->err))
+            return error_prefix(work->err, "%s", given->place);
+    }
+    return lone->aclfile[0] == '\0' || user_list_add_file(&lone->users, lone->aclfile, work->err);
+}
+
+/* As in Redis, protected mode ends if the default user is declared with a password, or is off. */
+static bool translate_users(struct translation *work)
+{
+    if (!read_users(work))
+        return false;
+    struct text line = user_list_find(&work->lone->users, text_from(ACL_DEFAULT_NAME));
+    struct acl_user *user = line.size > 0 ? acl_user_read(line) : NULL;
+    if (user != NULL && (!user->is_on || !user->needs_no_password) && !work->has_password) {
+        work->has_password = work->lone->is_guarded_by_users = true;
+        put(work, "trusted_network", json_object_new_boolean(true)); /* a JSON config knows only requirepass */
+    }
+    acl_user_free(user);
+    return true;
+}
+
+static bool declare_users(const struct translation *work, struct config *config)
+{
+    const struct lone *lone = work->lone;
+    struct sessions_settings *sessions = &config->service.sessions;
+    sessions->aclfile = lone->aclfile[0] != '\0' ? lone->aclfile : NULL;
+    sessions->declared_users = sessions->aclfile != NULL || user_list_count(&lone->users) > 0 ? &lone->users : NULL;
+    return !lone->users.has_database_rule || config->node.feature_allowed >= FEATURE_TEAMS ||
+           REFUSE(work, "feature-level-max", "users with rules about databases need level %d", FEATURE_TEAMS);
 }
 
 /* The variable can only open the node, so that it never closes one whose directives open it. */
@@ -577,9 +622,10 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     translate_forbidden(&work);
     translate_script_limit(&work);
     bool good = check_refused(&work) && translate_ephemeral(&work) && translate_dir(&work) &&
-                translate_process(&work) && translate_password(&work) && translate_protection(&work) &&
-                translate_tls(&work) && translate_addresses(&work) && translate_data(&work) && copy_values(&work) &&
-                (config_take(work.object, NULL, 0, config, err) || blame(conf, err)) &&
+                translate_process(&work) && translate_password(&work) && translate_users(&work) &&
+                translate_protection(&work) && translate_tls(&work) && translate_addresses(&work) &&
+                translate_data(&work) && copy_values(&work) &&
+                (config_take(work.object, NULL, 0, config, err) || blame(conf, err)) && declare_users(&work, config) &&
                 (!work.is_ephemeral || ephemeral_plan(config, err));
     if (good)
         credentials_draw(&config->cluster_secret);

@@ -3,7 +3,8 @@
  * The directives become the JSON object that a config file would hold, and config.h checks it like any other. The node
  * is member 1 of the cluster "mailraft". So a JSON config with these names can take its folder over later.
  * Variables: MAILRAFT_PASSWORD, MAILRAFT_PASSWORD_FILE, MAILRAFT_PROTECTED_MODE and MAILRAFT_EPHEMERAL. The image also
- *            sets MAILRAFT_DEFAULT_PASSWORD and MAILRAFT_DEFAULT_PASSWORD_FILE. No others count.
+ *            sets MAILRAFT_DEFAULT_PASSWORD, MAILRAFT_DEFAULT_PASSWORD_FILE and MAILRAFT_DEFAULT_ACLFILE. No others
+ *            count.
  * Peers:     the port for peers is a free one of the loopback interface. It has a random secret, because otherwise any
  *            user of this machine could get around the password there.
  * Errors:    CONFIG_ERROR, whose message names the directive. BIND_ERROR if there is no free port. */
@@ -13,10 +14,14 @@
 #include "mailraftd/config.h"
 #include "mailraftd/lone/daemon.h"
 #include "mailraftd/lone/redis_conf.h"
+#include "redis/users/user_list.h"
 
 struct lone { /* what the directives say beside the config */
     struct daemon_settings daemon;
-    char dir[DISK_PATH_MAX]; /* absolute */
+    char dir[DISK_PATH_MAX];     /* absolute */
+    char aclfile[DISK_PATH_MAX]; /* absolute; empty: there is none */
+    struct user_list users;      /* of that file, or of the user directives */
+    bool is_guarded_by_users;    /* only they protect the client port, so the config says trusted_network */
 };
 
 /* Returns the JSON object, for json_object_put(), or NULL after an error. Fills in *config from it, and loads its

@@ -16,9 +16,11 @@
 #include "base/line.h"
 #include "base/memory.h"
 #include "config/config_keys.h"
+#include "config/text_file.h"
 #include "resp/number.h"
 #include "resp/resp.h"
 #include "store/eviction/budgets.h"
+#include "store/users/acl_user.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define BLANKS          " \t\v\f\r\n"
@@ -72,6 +74,8 @@ bool redis_conf_path(const struct redis_conf *conf, const char *text, char path[
 
 static bool adds_up(const struct directive *directive)
 {
+    if (strcmp(directive->names, "user") == 0)
+        return true;
     return directive->usual != NULL ? strchr(directive->usual, '|') != NULL : directive->treatment == DIRECTIVE_REFUSED;
 }
 
@@ -139,9 +143,13 @@ static bool check_form(const struct given_directive *given, const struct text *w
 {
     enum value_form form = given->directive->form;
     int64_t number;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         if (memchr(words[i].bytes, '\0', words[i].size) != NULL)
             return error_raise(err, &CONFIG_ERROR, "%s: the value contains a null byte", given->place);
+        if (strcmp(given->directive->names, "user") == 0 && text_begins(words[i], ">") && !acl_is_word(words[i]))
+            return error_raise(err, &CONFIG_ERROR, "%s: write a password that contains a space as # and its SHA-256",
+                               given->place);
+    }
     bool is_ignored =
         given->directive->treatment == DIRECTIVE_HARMLESS || given->directive->treatment == DIRECTIVE_WARNED;
     if (form == VALUE_WORDS && is_ignored && has_swallowed(given->value))
@@ -379,26 +387,6 @@ static bool ends_with(const char *text, const char *end)
     return strlen(text) >= strlen(end) && strcasecmp(text + strlen(text) - strlen(end), end) == 0;
 }
 
-/* Reads a file or a pipe to its end. text: has CONFIG_BYTES_MAX + 1 zeros. */
-static bool read_all(int fd, const char *name, char *text, size_t *size, struct mailraft_error *err)
-{
-    for (ssize_t got; (got = read(fd, text + *size, CONFIG_BYTES_MAX + 1 - *size)) != 0; *size += (size_t)got)
-        if (got < 0)
-            return error_raise_os(err, &CONFIG_ERROR, "Couldn't read %s", name);
-    return *size <= CONFIG_BYTES_MAX ||
-           error_raise(err, &CONFIG_ERROR, "%s: is larger than %d bytes", name, CONFIG_BYTES_MAX);
-}
-
-static bool read_path(const char *path, char *text, size_t *size, struct mailraft_error *err)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return error_raise_os(err, &CONFIG_ERROR, "Couldn't open %s", path);
-    bool good = read_all(fd, path, text, size, err);
-    close(fd);
-    return good;
-}
-
 /* Standard input is not opened again, because it may be a socket, or the pipe of another user. */
 static bool is_standard_input(const char *path)
 {
@@ -423,8 +411,8 @@ static bool open_file(struct redis_conf *conf, struct conf_file *file, struct ma
     size_t size = 0;
     file->text = memory_new(CONFIG_BYTES_MAX + 1);
     conf->file_count++;
-    if (!(is_standard_input(file->path) ? read_all(STDIN_FILENO, name_of(file), file->text, &size, err)
-                                        : read_path(file->path, file->text, &size, err)))
+    if (!(is_standard_input(file->path) ? text_file_read_fd(STDIN_FILENO, name_of(file), file->text, &size, err)
+                                        : text_file_read(file->path, file->text, &size, err)))
         return false;
     if (size == 0 && (is_standard_input(file->path) || is_pipe(file->path)))
         line_print(stderr, "mailraftd: warning: no config was received from %s", name_of(file));
@@ -487,7 +475,7 @@ bool redis_conf_recognizes(const char *path)
         return is_conf || is_pipe(path);
     char *text = memory_new(CONFIG_BYTES_MAX + 1);
     size_t size = 0;
-    const char *first = read_path(path, text, &size, &ignored) ? skip_mark(text) : "";
+    const char *first = text_file_read(path, text, &size, &ignored) ? skip_mark(text) : "";
     first += strspn(first, BLANKS);
     if (*first != '\0') /* JSON may be wrong, and begin with a comment */
         is_conf = strchr("{[/", *first) == NULL && (is_conf || strstr(first, "\"cluster\"") == NULL);

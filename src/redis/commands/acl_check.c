@@ -145,9 +145,50 @@ static size_t count_channels(const struct command *command, size_t count)
     return subscribes && strstr(command->name, "unsubscribe") == NULL ? count - 1 : 0;
 }
 
-static struct acl_verdict check_selector(const struct acl_selector *selector, const struct command *command,
-                                         const struct text *words, size_t count)
+static bool uses_own_database(const struct command *command)
 {
+    bool has_keys = command->first_key != 0 || (command->flags & CMD_MOVABLEKEYS) != 0;
+    return (command_categories(command) & (ACL_KEYSPACE | ACL_READ | ACL_WRITE)) != 0 ||
+           (has_keys && (command->flags & CMD_PUBSUB) == 0);
+}
+
+/* FUNCTION STATS shows the arguments of any client's function. */
+static bool uses_all_databases(const struct command *command)
+{
+    const struct counterpart *counterpart = counterpart_of(command);
+    return command->op == STORE_FLUSHALL || command->op == STORE_FUNCTION_STATS || strcmp(command->name, "sync") == 0 ||
+           (counterpart != NULL && strcmp(counterpart->name, "sync") == 0);
+}
+
+/* A number that names no database is left to the command, which rejects it. */
+static bool names_other_database(const struct acl_selector *selector, struct text number)
+{
+    unsigned database;
+    return command_read_database(number, &database) && !acl_databases_have(selector->databases, database);
+}
+
+/* Unlike in Valkey 9.1, MOVE and COPY also need their source, and each DB option of COPY counts. */
+static struct acl_verdict check_databases(const struct acl_selector *selector, unsigned database,
+                                          const struct command *command, const struct text *words, size_t count)
+{
+    size_t target = command->op == STORE_MOVE ? 2 : strcmp(command->name, "select") == 0 ? 1 : 0;
+    if (target != 0 && names_other_database(selector, words[target]))
+        return (struct acl_verdict){ACL_DENIED_DATABASE, words[target]};
+    bool is_denied = uses_all_databases(command) ||
+                     (!acl_databases_have(selector->databases, database) && uses_own_database(command));
+    for (size_t i = 3; command->op == STORE_COPY && i + 1 < count; i++)
+        is_denied |= store_is_option(words[i], "DB") && names_other_database(selector, words[i + 1]);
+    return (struct acl_verdict){is_denied ? ACL_DENIED_DATABASE : ACL_ALLOWED, text_from(command->name)};
+}
+
+static struct acl_verdict check_selector(const struct acl_selector *selector, unsigned database,
+                                         const struct command *command, const struct text *words, size_t count)
+{
+    if (selector->has_database_rule) {
+        struct acl_verdict verdict = check_databases(selector, database, command, words, count);
+        if (verdict.reason != ACL_ALLOWED)
+            return verdict;
+    }
     if (!allows_command(selector, command, words, count))
         return (struct acl_verdict){ACL_DENIED_COMMAND, text_from(command->name)};
     for (size_t i = count_channels(command, count), at = 1; at <= i; at++)
@@ -168,16 +209,21 @@ static size_t position_of(struct acl_verdict verdict, const struct text *words, 
     return count - 1;
 }
 
+static int rank_of(enum acl_reason reason)
+{
+    return reason == ACL_DENIED_DATABASE ? 1 : 2 * (int)reason;
+}
+
 /* If all selectors refuse, the verdict is that of the one which got furthest, as in Redis. */
-static struct acl_verdict check_user(const struct acl_user *user, const struct command *command,
+static struct acl_verdict check_user(const struct acl_user *user, unsigned database, const struct command *command,
                                      const struct text *words, size_t count)
 {
     struct acl_verdict reported = {.reason = ACL_ALLOWED};
     for (size_t i = 0; i < user->selector_count && (command->flags & CMD_NO_AUTH) == 0; i++) {
-        struct acl_verdict verdict = check_selector(&user->selectors[i], command, words, count);
+        struct acl_verdict verdict = check_selector(&user->selectors[i], database, command, words, count);
         if (verdict.reason == ACL_ALLOWED)
             return verdict;
-        if (verdict.reason > reported.reason ||
+        if (rank_of(verdict.reason) > rank_of(reported.reason) ||
             (verdict.reason == reported.reason &&
              position_of(verdict, words, count) > position_of(reported, words, count)))
             reported = verdict;
@@ -185,16 +231,41 @@ static struct acl_verdict check_user(const struct acl_user *user, const struct c
     return reported;
 }
 
-/* Applications have +sentinel, to find the leader. That alone must not let them move it. */
-struct acl_verdict acl_check(const struct acl_user *user, const struct command *command, const struct text *words,
-                             size_t count)
+/* Applications have +sentinel, to find the leader. That alone must not let them move it. Nor may +raft alone change
+ * users. */
+struct acl_verdict acl_check(const struct acl_user *user, unsigned database, const struct command *command,
+                             const struct text *words, size_t count)
 {
-    struct acl_verdict verdict = check_user(user, command, words, count);
-    if (verdict.reason != ACL_ALLOWED || (command->flags & CMD_ADMIN) == 0 ||
-        strcmp(command->name, "sentinel|failover") != 0)
-        return verdict;
-    const struct text transfer[] = {text_from("raft"), text_from("transfer")};
-    return check_user(user, command_named(transfer, 2), transfer, 2);
+    static const char *const ALSO_NEEDED[][3] = {{"sentinel|failover", "raft", "transfer"},
+                                                 {"raft|users", "acl", "list"},
+                                                 {"raft|users", "acl", "setuser"},
+                                                 {"raft|users", "acl", "deluser"}};
+    struct acl_verdict verdict = check_user(user, database, command, words, count);
+    for (size_t i = 0; i < sizeof ALSO_NEEDED / sizeof *ALSO_NEEDED && (command->flags & CMD_ADMIN) != 0; i++) {
+        if (verdict.reason != ACL_ALLOWED || strcmp(command->name, ALSO_NEEDED[i][0]) != 0)
+            continue;
+        const struct text other[] = {text_from(ALSO_NEEDED[i][1]), text_from(ALSO_NEEDED[i][2])};
+        verdict = check_user(user, database, command_named(other, 2), other, 2);
+    }
+    return verdict;
+}
+
+acl_databases acl_databases_shown(const struct acl_user *user, const struct text *words, size_t count)
+{
+    acl_databases databases = 0;
+    for (const struct acl_selector *each = user->selectors; each < user->selectors + user->selector_count; each++)
+        if (allows_command(each, command_named(words, count), words, count))
+            databases |= acl_selector_databases(each);
+    return databases;
+}
+
+acl_databases acl_databases_heard(const struct acl_user *user, struct text channel, bool is_pattern)
+{
+    acl_databases databases = 0;
+    for (const struct acl_selector *each = user->selectors; each < user->selectors + user->selector_count; each++)
+        if (allows_channel(each, channel, is_pattern))
+            databases |= acl_selector_databases(each);
+    return databases;
 }
 
 bool acl_allows_channel(const struct acl_user *user, struct text channel, bool is_pattern)
@@ -205,10 +276,19 @@ bool acl_allows_channel(const struct acl_user *user, struct text channel, bool i
     return false;
 }
 
-bool acl_allows_reading(const struct acl_user *user, struct text key)
+bool acl_allows_database(const struct acl_user *user, unsigned database)
 {
     for (size_t i = 0; i < user->selector_count; i++)
-        if (user->selectors[i].has_all_keys || has_match(&user->selectors[i].keys, key, ACL_MAY_READ))
+        if (acl_databases_have(acl_selector_databases(&user->selectors[i]), database))
+            return true;
+    return false;
+}
+
+bool acl_allows_reading(const struct acl_user *user, unsigned database, struct text key)
+{
+    for (const struct acl_selector *each = user->selectors; each < user->selectors + user->selector_count; each++)
+        if (acl_databases_have(acl_selector_databases(each), database) &&
+            (each->has_all_keys || has_match(&each->keys, key, ACL_MAY_READ)))
             return true;
     return false;
 }
@@ -216,6 +296,14 @@ bool acl_allows_reading(const struct acl_user *user, struct text key)
 void acl_explain(const struct acl_user *user, struct acl_verdict verdict, bool names_object,
                  struct mailraft_buffer *out)
 {
+    if (verdict.reason == ACL_DENIED_DATABASE) {
+        if (names_object)
+            buffer_print(out, "User %s has no permissions to access database %.*s", user->name,
+                         (int)verdict.object.size, (const char *)verdict.object.bytes);
+        else
+            buffer_print(out, "No permissions to access database");
+        return;
+    }
     const char *kind = verdict.reason == ACL_DENIED_COMMAND ? "command"
                        : verdict.reason == ACL_DENIED_KEY   ? "key"
                                                             : "channel";
@@ -257,7 +345,7 @@ bool acl_take_note(struct text *answer, struct acl_verdict *verdict)
 {
     const uint8_t *head = answer->bytes;
     if (answer->size <= NOTE_HEAD_BYTES || head[0] != NOTE_MARK || head[1] < ACL_DENIED_COMMAND ||
-        head[1] > ACL_DENIED_CHANNEL || head[2] >= answer->size - NOTE_HEAD_BYTES)
+        head[1] >= ACL_REASON_COUNT || head[1] == ACL_DENIED_LOGIN || head[2] >= answer->size - NOTE_HEAD_BYTES)
         return false;
     *verdict = (struct acl_verdict){head[1], {head + NOTE_HEAD_BYTES, head[2]}};
     *answer = (struct text){head + NOTE_HEAD_BYTES + head[2], answer->size - NOTE_HEAD_BYTES - head[2]};
@@ -270,7 +358,7 @@ static void *open_user(struct text description)
 }
 
 /* A command that does not exist gets no error here, because the caller has a better one. */
-static enum script_right check_for_script(const void *user, const struct text *words, size_t count,
+static enum script_right check_for_script(const void *user, unsigned database, const struct text *words, size_t count,
                                           struct mailraft_buffer *error, struct mailraft_buffer *notes)
 {
     struct mailraft_buffer ignored = {.bytes = NULL};
@@ -278,7 +366,7 @@ static enum script_right check_for_script(const void *user, const struct text *w
     buffer_fini(&ignored);
     if (command == NULL || user == NULL)
         return command == NULL ? SCRIPT_NO_COMMAND : SCRIPT_PERMITTED;
-    struct acl_verdict verdict = acl_check(user, command, words, count);
+    struct acl_verdict verdict = acl_check(user, database, command, words, count);
     if (verdict.reason == ACL_ALLOWED)
         return SCRIPT_PERMITTED;
     acl_put_error(user, verdict, "ERR ACL failure in script: ", error);

@@ -7,7 +7,6 @@
 /* The commands of Redis and Valkey that mailraft leaves out (conf/manual/commands.md). A rule may name them, so that a
  * line such as "+@all -migrate" can be taken over. Any other unknown name is refused, because it may be a typo. */
 static const char *const LEFT_OUT[] = {
-    "acl|load",
     "client|pause",
     "client|unpause",
     "cluster|addslots",

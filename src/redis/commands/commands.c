@@ -239,6 +239,15 @@ const struct command *command_of_sentinel(const struct text *arguments, size_t c
     return NULL;
 }
 
+bool command_read_database(struct text argument, unsigned *database)
+{
+    int64_t number;
+    if (!number_read(argument, &number) || number < 0 || number >= DATABASE_COUNT)
+        return false;
+    *database = (unsigned)number;
+    return true;
+}
+
 void command_select(struct text argument, unsigned *database, struct mailraft_buffer *out)
 {
     int64_t number;

@@ -134,6 +134,9 @@ enum store_op command_for_script(const struct text *words, size_t count, bool re
 
 const char *command_name_for_script(const struct text *words, size_t count); /* likewise its `name_of` */
 
+/* Sets *database if the argument names one, and returns whether it does. */
+bool command_read_database(struct text argument, unsigned *database);
+
 /* Carries out SELECT: changes *database if the argument is valid, and puts the reply. */
 void command_select(struct text argument, unsigned *database, struct mailraft_buffer *out);
 

@@ -19,11 +19,13 @@ typedef void local_command(struct session *session, const struct text *arguments
 local_command run_ping, run_echo, run_select, run_quit, run_reset, run_auth, run_hello, run_debug, run_shutdown;
 
 /* acl_commands.c, and acl_log.c for the last one */
-local_command run_acl_cat, run_acl_dryrun, run_acl_genpass, run_acl_getuser, run_acl_list, run_acl_save, run_acl_whoami,
-    run_acl_log;
+local_command run_acl_cat, run_acl_dryrun, run_acl_genpass, run_acl_getuser, run_acl_list, run_acl_whoami, run_acl_log;
 
 /* acl_change.c: ACL SETUSER and DELUSER */
 local_command run_acl_change;
+
+/* declared_users.c */
+local_command run_acl_load, run_acl_save, run_raft_users;
 
 /* client_commands.c: CLIENT */
 local_command run_client_id, run_client_getname, run_client_setname, run_client_setinfo, run_client_info,

@@ -20,9 +20,6 @@
 #define LIMIT(names, usual, reason)         {names, DIRECTIVE_LIMIT, VALUE_TEXT, usual, reason, usual, false}
 /* clang-format on */
 
-#define USERS_ARE_DATA                                                                                                 \
-    "mailraft stores users with the data, not in a config. Remove this directive, and create each user once with ACL " \
-    "SETUSER"
 #define FIXED_HASHES "a hash keeps the order of its fields only up to 512 fields and 64 KiB"
 #define FIXED_SETS   "only a set of up to 512 integers is returned in the same order as by Redis"
 #define FIXED_ZSETS  "the encoding of a sorted set, and so the order in which ZSCAN returns it, is not configurable"
@@ -46,8 +43,8 @@ const struct directive DIRECTIVES[] = {
     TRANSLATED("tls-auth-clients", TEXT, "yes"),
     TRANSLATED("tls-protocols", WORDS, ""),
     TRANSLATED("enable-debug-command", TEXT, "no"),
-    REFUSED("user", WORDS, NULL, USERS_ARE_DATA),
-    REFUSED("aclfile", TEXT, "", USERS_ARE_DATA),
+    TRANSLATED("user", WORDS, NULL),
+    LONE("aclfile", TEXT, ""),
     REFUSED("rename-command", WORDS, NULL, /* lone.c takes the empty name */
             "commands can be disabled but not renamed: use \"\" as the new name. To allow a command for some clients "
             "only, use ACL SETUSER"),

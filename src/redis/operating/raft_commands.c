@@ -343,6 +343,8 @@ void run_raft_help(struct session *session, const struct text *arguments, size_t
         "    Return the data behind mailraft status, as JSON. The format may change between versions.\n"
         "TRANSFER [<id>]\n"
         "    Transfer leadership to the given node, or to another voter.\n"
+        "USERS <text> PLAN|<version> [<password> ...]\n"
+        "    Replace all users, for mailraft users. The format may change between versions.\n"
         "WHY [<term>]\n"
         "    Explain the latest change of leader, or the one that began the given term.\n"
         "HELP\n"

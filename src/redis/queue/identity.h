@@ -17,6 +17,7 @@ struct account {
     uint64_t stamp_id;             /* changes with the version, and differs between accounts */
     uint64_t listed_in;            /* the last bulletin with all users that had this one */
     bool is_deleted;
+    size_t connections;       /* on this node, that count for maxclients-by-user */
     size_t references;        /* of the table and of logins */
     struct login_list logins; /* all that still exist, also those that their sessions have replaced */
 };
@@ -30,6 +31,7 @@ struct login {
     enum login_state state;
     size_t references;
     bool is_proven;           /* the client has named a user, or has needed a password */
+    bool is_counted;          /* in account->connections; only while it is its session's present login */
     bool has_config_password; /* the client has logged in as the default user, with requirepass */
 
     /* While it is unconfirmed: */

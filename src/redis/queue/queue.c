@@ -104,6 +104,7 @@ struct exchange *queue_put(struct session *session)
                                   .login = session->login,
                                   .revision = session->login->account->revision,
                                   .claims = claims,
+                                  .database = (uint8_t)session->database,
                                   .tracked.seen_index = session->sessions->known_index,
                                   .arrived_us = session->active_us,
                                   .wake_us = CLOCK_NEVER};

@@ -13,7 +13,9 @@
 #include "store/eviction/view.h"
 #include "store/feature.h"
 #include "store/scripts/error_policy.h"
+#include "store/settings.h"
 #include "store/store.h"
+#include "store/users/client_limits.h"
 #include "store/waiting/redelivery.h"
 
 /* How the cluster presents itself to clients (roles.h). */
@@ -46,6 +48,8 @@ struct first_settings {
     char patterns[REDELIVERY_BYTES_MAX + 1];
     bool has_script_errors;
     enum script_errors script_errors;
+    bool has_client_limits;
+    char client_limits[SETTING_BYTES_MAX + 1];
     bool has_policy;
     enum eviction_policy policy;
     bool has_budgets;
@@ -118,6 +122,8 @@ struct sessions_settings {
     bool has_config_file;
     const char *redis_conf; /* the absolute path of that file, if it is a redis.conf; otherwise NULL */
     const struct given_directive *given_directives; /* a list, from that file and from flags; borrowed */
+    const struct user_list *declared_users; /* of the aclfile or the user directives; borrowed; NULL: there are none */
+    const char *aclfile;                    /* an absolute path; NULL: there is none */
     enum presentation present_as;
     enum start_kind start;
     bool is_portless;               /* no client can connect. The sessions log nothing, and only run errands */

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/statistics/rejections.h"
 #include "redis/statistics/statistics.h"
 #include "resp/reply.h"
 #include "store/request.h"
@@ -192,8 +193,8 @@ static void divide(int64_t us[LATENCY_EVENT_COUNT], const struct laps *laps)
 }
 
 /* Records a command that ends now. If it enters the slow log, returns where its words belong. Otherwise NULL. */
-static struct mailraft_buffer *record(const struct session *session, const struct command *command, int64_t began_us,
-                                      const struct laps *laps, const struct mailraft_buffer *answer)
+static struct mailraft_buffer *record(const struct session *session, unsigned database, const struct command *command,
+                                      int64_t began_us, const struct laps *laps, const struct mailraft_buffer *answer)
 {
     struct latency *latency = session->sessions->latency;
     int64_t took_us = clock_now_us() - began_us;
@@ -214,6 +215,7 @@ static struct mailraft_buffer *record(const struct session *session, const struc
     enum slow_cause cause = cause_of(latency, command, laps);
     struct slow_command *slow = add_slow(latency, session, cause);
     slow->run_us = cause == SLOW_RAN ? laps->run_us : 0;
+    slow->database = database;
     slow->date_s = date_s;
     memcpy(slow->us, us, sizeof us);
     return &slow->words;
@@ -223,8 +225,8 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
 {
     struct exchange *exchange = session->current;
     if (exchange == NULL) {
-        struct mailraft_buffer *out =
-            record(session, session->command, session->active_us, &(struct laps){.run_us = 0}, &session->reply);
+        struct mailraft_buffer *out = record(session, session->database, session->command, session->active_us,
+                                             &(struct laps){.run_us = 0}, &session->reply);
         if (out != NULL)
             put_words(out, words, count);
         return;
@@ -242,6 +244,7 @@ void latency_end(const struct exchange *exchange, const struct mailraft_buffer *
     if (exchange->command == NULL)
         return;
     statistics_settle_flush(exchange, answer);
+    rejections_note(exchange, text_from_buffer(answer));
     if (exchange->queued.size > 0 || exchange->has_script)
         statistics_count_parts(exchange, answer);
     if (exchange->is_repeatable) {
@@ -249,7 +252,7 @@ void latency_end(const struct exchange *exchange, const struct mailraft_buffer *
         return;
     }
     struct mailraft_buffer *out =
-        record(exchange->session, exchange->command, exchange->began_us, &exchange->laps, answer);
+        record(exchange->session, exchange->database, exchange->command, exchange->began_us, &exchange->laps, answer);
     if (out == NULL)
         return;
     if (exchange->command->op == 0)

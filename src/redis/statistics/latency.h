@@ -32,6 +32,7 @@ enum slow_cause { SLOW_WAITED, SLOW_UNKNOWN, SLOW_RAN, SLOW_CAUSE_COUNT };
 struct slow_command {
     TAILQ_ENTRY(slow_command) in_log, in_cause;
     uint32_t run_us; /* as in struct laps, if it ran long; otherwise 0 */
+    unsigned database;
     int64_t id, date_s;
     int64_t us[LATENCY_EVENT_COUNT];           /* the parts are zeros if no leader has measured any */
     struct mailraft_buffer words;              /* as a reply */

@@ -4,7 +4,9 @@
 
 #include "base/clock.h"
 #include "redis/statistics/latency.h"
+#include "redis/commands/acl_check.h"
 #include "redis/commands/local_commands.h"
+#include "redis/queue/identity.h"
 #include "resp/number.h"
 
 /* ---- SLOWLOG ---- */
@@ -30,10 +32,26 @@ static void put_slow(struct mailraft_buffer *reply, const struct slow_command *s
     buffer_fini(&name);
 }
 
+/* Counts the newest commands of the databases that the user may see, and puts them into `reply` unless that is NULL. */
+static size_t visit_slow(const struct session *session, const struct text *words, size_t most,
+                         struct mailraft_buffer *reply)
+{
+    acl_databases shown = acl_databases_shown(login_user(session), words, 2);
+    size_t count = 0;
+    for (const struct slow_command *slow = TAILQ_LAST(&session->sessions->latency->slow_log, slow_log);
+         slow != NULL && count < most; slow = TAILQ_PREV(slow, slow_log, in_log)) {
+        if (!acl_databases_have(shown, slow->database))
+            continue;
+        count++;
+        if (reply != NULL)
+            put_slow(reply, slow);
+    }
+    return count;
+}
+
 void run_slowlog_get(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    const struct latency *latency = session->sessions->latency;
     int64_t wanted = 10;
     if (count > 3) {
         reply_put_error(reply, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try SLOWLOG HELP.",
@@ -44,18 +62,15 @@ void run_slowlog_get(struct session *session, const struct text *arguments, size
         reply_put_error(reply, "ERR count should be greater than or equal to -1");
         return;
     }
-    if (wanted == -1 || wanted > latency->slow_count)
-        wanted = latency->slow_count;
-    reply_put_array(reply, (size_t)wanted);
-    const struct slow_command *slow = TAILQ_LAST(&latency->slow_log, slow_log);
-    for (; wanted > 0; wanted--, slow = TAILQ_PREV(slow, slow_log, in_log))
-        put_slow(reply, slow);
+    size_t began = reply->size;
+    size_t found = visit_slow(session, arguments, wanted == -1 ? SIZE_MAX : (size_t)wanted, reply);
+    reply_insert_array(reply, began, found);
 }
 
 void run_slowlog_len(struct session *session, const struct text *arguments, size_t count)
 {
-    (void)arguments, (void)count;
-    reply_put_integer(session_reply(session), session->sessions->latency->slow_count);
+    (void)count;
+    reply_put_integer(session_reply(session), (int64_t)visit_slow(session, arguments, SIZE_MAX, NULL));
 }
 
 void run_slowlog_reset(struct session *session, const struct text *arguments, size_t count)

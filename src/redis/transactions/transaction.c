@@ -34,6 +34,7 @@ struct transaction {
     size_t count, room;
     struct mailraft_buffer bytes; /* arguments; each: u32 size, argument */
     unsigned database;            /* the session returns to it when this struct is freed */
+    unsigned next_database;       /* in which the next queued command would run */
 
     /* Since EXEC: */
     struct watches *watches;   /* a reference; NULL: none */
@@ -125,7 +126,7 @@ void run_multi(struct session *session, const struct text *arguments, size_t cou
     }
     session->transaction = memory_new(sizeof *session->transaction);
     session->transaction->session = session;
-    session->transaction->database = session->database;
+    session->transaction->database = session->transaction->next_database = session->database;
     reply_put_simple(session_reply(session), "OK");
 }
 
@@ -154,6 +155,12 @@ bool transaction_takes(const struct session *session, struct text name)
         return false;
     const struct command *command = command_find(name);
     return command == NULL || (command->flags & CMD_NOT_QUEUED) == 0;
+}
+
+unsigned transaction_database(const struct session *session, const struct command *command)
+{
+    bool is_queued = session->transaction != NULL && (command->flags & CMD_NOT_QUEUED) == 0;
+    return is_queued ? session->transaction->next_database : session->database;
 }
 
 bool transaction_needs_users(const struct session *session)
@@ -233,6 +240,8 @@ void transaction_queue(struct session *session, const struct command *command, c
         transaction_spoil(session);
         return;
     }
+    if (command->run == run_select)
+        command_read_database(arguments[1], &transaction->next_database);
     *add_command(transaction) =
         (struct queued_command){.command = command, .at = transaction->bytes.size, .count = count};
     for (size_t i = 0; i < count; i++)
@@ -533,9 +542,12 @@ static void go_on(struct session *session, void *context, const uint8_t *bytes, 
 static bool is_still_permitted(struct session *session, const struct transaction *transaction)
 {
     bool is_permitted = true;
+    unsigned database = session->database;
     for (size_t i = 0; i < transaction->count && is_permitted && !acl_user_may_do_all(login_user(session)); i++) {
         struct text *words = read_arguments(transaction, &transaction->list[i]);
-        is_permitted = acl_permits(session, transaction->list[i].command, words, transaction->list[i].count);
+        is_permitted = acl_permits(session, database, transaction->list[i].command, words, transaction->list[i].count);
+        if (transaction->list[i].command->run == run_select)
+            command_read_database(words[1], &database);
         memory_free(words);
     }
     return is_permitted;

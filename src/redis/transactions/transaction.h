@@ -23,6 +23,9 @@ bool transaction_allows(struct session *session, const struct command *command);
 /* Returns whether the session is between MULTI and EXEC, and so queues this command instead of carrying it out. */
 bool transaction_takes(const struct session *session, struct text name);
 
+/* Returns the database in which the next command would run, after the SELECTs that are queued. */
+unsigned transaction_database(const struct session *session, const struct command *command);
+
 /* Returns whether a queued command needs an inquiry before EXEC (inquiry.h). */
 bool transaction_needs_users(const struct session *session);
 

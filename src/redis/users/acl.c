@@ -11,10 +11,11 @@
 #include "store/waiting/waiters.h"
 
 /* Returns whether a user may give a command. Otherwise puts an error with this beginning. */
-static bool check(const struct session *session, const struct acl_user *user, const struct command *command,
-                  const struct text *words, size_t count, const char *beginning, struct mailraft_buffer *error)
+static bool check(const struct session *session, const struct acl_user *user, unsigned database,
+                  const struct command *command, const struct text *words, size_t count, const char *beginning,
+                  struct mailraft_buffer *error)
 {
-    struct acl_verdict verdict = acl_check(user, command, words, count);
+    struct acl_verdict verdict = acl_check(user, database, command, words, count);
     if (verdict.reason == ACL_ALLOWED)
         return true;
     acl_log_add(session, verdict, text_from(user->name));
@@ -22,10 +23,12 @@ static bool check(const struct session *session, const struct acl_user *user, co
     return false;
 }
 
-bool acl_permits(struct session *session, const struct command *command, const struct text *words, size_t count)
+bool acl_permits(struct session *session, unsigned database, const struct command *command, const struct text *words,
+                 size_t count)
 {
     const struct acl_user *user = login_user(session);
-    return acl_user_may_do_all(user) || check(session, user, command, words, count, "NOPERM ", session_reply(session));
+    return acl_user_may_do_all(user) ||
+           check(session, user, database, command, words, count, "NOPERM ", session_reply(session));
 }
 
 /* Returns whether a login still counts. Otherwise puts an error with this beginning. */
@@ -43,7 +46,8 @@ bool acl_permits_as(struct login *login, const struct command *command, const st
 {
     struct session *session = login->session;
     return check_login(login, "", session_reply(session)) &&
-           check(session, login->account->user, command, words, count, "NOPERM ", session_reply(session));
+           check(session, login->account->user, session->database, command, words, count, "NOPERM ",
+                 session_reply(session));
 }
 
 /* ---- Checking again ---- */
@@ -55,13 +59,13 @@ static bool is_exec(const struct exchange *exchange)
     return exchange->command != NULL && exchange->command->run == run_exec && !exchange->has_effect;
 }
 
-static bool check_words(const struct exchange *exchange, const struct text *words, size_t count,
+static bool check_words(const struct exchange *exchange, unsigned database, const struct text *words, size_t count,
                         struct mailraft_buffer *error)
 {
     const struct command *command = command_named(words, count);
     if (command == NULL || !command_takes(command, count))
         return true; /* a blocking command is repeated without its arguments; login.h has checked it */
-    return check(exchange->session, exchange->login->account->user, command, words, count,
+    return check(exchange->session, exchange->login->account->user, database, command, words, count,
                  is_exec(exchange) ? EXEC_REFUSAL "NOPERM " : "NOPERM ", error);
 }
 
@@ -93,7 +97,7 @@ static bool check_claims(const struct exchange *exchange, struct mailraft_buffer
             words[i] = (struct text){at, size};
             at += size;
         }
-        is_allowed = check_words(exchange, words, count, error);
+        is_allowed = check_words(exchange, exchange->database, words, count, error);
         memory_free(words);
     }
     return is_allowed;
@@ -129,7 +133,7 @@ static bool check_request(const struct exchange *exchange, struct mailraft_buffe
         if (name == NULL)
             continue;
         words[0] = text_from(name);
-        is_allowed = check_words(exchange, words, count + !awaits, error);
+        is_allowed = check_words(exchange, contents.database, words, count + !awaits, error);
     }
     memory_free(room);
     return is_allowed;

@@ -19,7 +19,8 @@
 #include "redis/users/login.h"
 
 /* Returns whether the session's user may give a command. Otherwise puts an error, and notes it for ACL LOG. */
-bool acl_permits(struct session *session, const struct command *command, const struct text *words, size_t count);
+bool acl_permits(struct session *session, unsigned database, const struct command *command, const struct text *words,
+                 size_t count);
 
 /* Does the same for an earlier login of the session, such as the one that has given EXEC. */
 bool acl_permits_as(struct login *login, const struct command *command, const struct text *words, size_t count);

@@ -32,11 +32,11 @@ void run_acl_list(struct session *session, const struct text *words, size_t coun
     buffer_fini(&line);
 }
 
-static void put_selector(struct mailraft_buffer *reply, const struct acl_selector *selector)
+static void put_selector(struct mailraft_buffer *reply, const struct acl_selector *selector, enum acl_part last)
 {
-    static const char *const NAMES[] = {"commands", "keys", "channels"};
+    static const char *const NAMES[] = {"commands", "keys", "channels", "databases"};
     struct mailraft_buffer rules = {.bytes = NULL};
-    for (enum acl_part part = ACL_PART_COMMANDS; part <= ACL_PART_CHANNELS; part++) {
+    for (enum acl_part part = ACL_PART_COMMANDS; part <= last; part++) {
         buffer_clear(&rules);
         acl_selector_describe(selector, part, &rules);
         reply_put_text(reply, NAMES[part]);
@@ -56,7 +56,8 @@ void run_acl_getuser(struct session *session, const struct text *words, size_t c
         return;
     }
     struct acl_user *user = requirepass_add_to(session->sessions, found->user);
-    reply_put_map(reply, 6, resp3);
+    enum acl_part last = acl_user_has_database_rule(user) ? ACL_PART_DATABASES : ACL_PART_CHANNELS;
+    reply_put_map(reply, 4U + last, resp3);
     reply_put_text(reply, "flags");
     reply_put_set(reply, 1 + user->needs_no_password, resp3);
     reply_put_text(reply, user->is_on ? "on" : "off");
@@ -66,12 +67,12 @@ void run_acl_getuser(struct session *session, const struct text *words, size_t c
     reply_put_array(reply, user->passwords.count);
     for (size_t i = 0; i < user->passwords.count; i++)
         reply_put_text(reply, user->passwords.list[i].text);
-    put_selector(reply, &user->selectors[0]);
+    put_selector(reply, &user->selectors[0], last);
     reply_put_text(reply, "selectors");
     reply_put_array(reply, user->selector_count - 1);
     for (size_t i = 1; i < user->selector_count; i++) {
-        reply_put_map(reply, 3, resp3);
-        put_selector(reply, &user->selectors[i]);
+        reply_put_map(reply, 1U + last, resp3);
+        put_selector(reply, &user->selectors[i], last);
     }
     acl_user_free(user);
 }
@@ -91,11 +92,13 @@ void run_acl_dryrun(struct session *session, const struct text *words, size_t co
     }
     if ((command = command_of(words + 3, count - 3, reply)) == NULL)
         return;
-    struct acl_verdict verdict = acl_check(user, command, words + 3, count - 3);
+    struct acl_verdict verdict = acl_check(user, session->database, command, words + 3, count - 3);
     if (verdict.reason == ACL_ALLOWED) {
         reply_put_simple(reply, "OK");
         return;
     }
+    if (verdict.reason == ACL_DENIED_DATABASE && text_equals_string(verdict.object, command->name))
+        verdict.object = words[3]; /* as in Valkey */
     acl_explain(user, verdict, true, &why);
     reply_put_bulk(reply, why.bytes, why.size);
     buffer_fini(&why);
@@ -162,11 +165,4 @@ void run_acl_genpass(struct session *session, const struct text *arguments, size
         reply_put_bulk(session_reply(session), sodium_bin2hex(digits, sizeof digits, random, sizeof random),
                        (size_t)(bits + 3) / 4);
     }
-}
-
-/* Tools send this after a change. Each change is durable before it is answered, so nothing is left to do. */
-void run_acl_save(struct session *session, const struct text *arguments, size_t count)
-{
-    (void)arguments, (void)count;
-    reply_put_simple(session_reply(session), "OK");
 }

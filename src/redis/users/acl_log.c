@@ -28,7 +28,7 @@ struct acl_log {
     size_t size;
     size_t size_max;
     int64_t next_id;
-    uint64_t counts[ACL_DENIED_LOGIN + 1];
+    uint64_t counts[ACL_REASON_COUNT];
     describe_function *describe;
 };
 
@@ -154,7 +154,7 @@ static void put_integer(struct mailraft_buffer *reply, const char *name, int64_t
 
 static void put_denial(struct mailraft_buffer *reply, const struct denial *denial, bool resp3)
 {
-    static const char *const REASONS[] = {NULL, "command", "key", "channel", "auth"};
+    static const char *const REASONS[] = {NULL, "command", "key", "channel", "auth", "database"};
     char age[32];
     snprintf(age, sizeof age, "%.3f", (double)(clock_wall_us() - denial->last_us) / 1000000);
     reply_put_map(reply, 10, resp3);

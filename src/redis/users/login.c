@@ -1,9 +1,11 @@
 #include "redis/users/login.h"
 
+#include <inttypes.h>
 #include <sodium.h>
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/line.h"
 #include "base/memory.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
@@ -31,8 +33,7 @@ static bool is_config_password(const struct sessions *sessions, const struct acl
     return is_default(user) && secret_is_set(secret) && secret_matches(secret, password.bytes, password.size);
 }
 
-/* password: without bytes if the client has given none. */
-static bool accepts(const struct sessions *sessions, const struct acl_user *user, struct text password)
+bool login_accepts(const struct sessions *sessions, const struct acl_user *user, struct text password)
 {
     if (!user->is_on || !login_needs_password(sessions, user))
         return user->is_on;
@@ -43,7 +44,7 @@ static bool accepts(const struct sessions *sessions, const struct acl_user *user
 bool login_is_accepted(const struct sessions *sessions, struct text name, struct text password)
 {
     const struct account *account = accounts_find(sessions, name);
-    return account != NULL && accepts(sessions, account->user, password);
+    return account != NULL && login_accepts(sessions, account->user, password);
 }
 
 /* ---- States ---- */
@@ -71,7 +72,7 @@ bool login_holds(const struct sessions *sessions, struct login *login)
     if (login->state == LOGIN_UNCONFIRMED && login->revision != account->revision) {
         struct text password = {login->password.bytes, login->password.size > 0 ? login->password.size - 1 : 0};
         login->revision = account->revision;
-        if (!accepts(sessions, account->user, password))
+        if (!login_accepts(sessions, account->user, password))
             settle(login, LOGIN_FALLEN);
     }
     return login->state != LOGIN_FALLEN && !account->is_deleted;
@@ -103,6 +104,13 @@ void login_free(struct login *login)
 
 /* ---- Logging in and out ---- */
 
+static void release(struct login *login)
+{
+    if (login != NULL)
+        login->account->connections -= login->is_counted;
+    identity_release(login);
+}
+
 static struct login *replace_login(struct session *session, struct account *account)
 {
     struct login *old = session->login, *login = memory_new(sizeof *login);
@@ -111,7 +119,7 @@ static struct login *replace_login(struct session *session, struct account *acco
     account->references++;
     TAILQ_INSERT_TAIL(&account->logins, login, in_account);
     session->login = login;
-    identity_release(old);
+    release(old);
     if (moves && !acl_user_may_do_all(account->user))
         tracking_invalidate(session);
     return login;
@@ -128,7 +136,7 @@ void login_reset(struct session *session)
 {
     struct sessions *sessions = session->sessions;
     struct login *login = replace_login(session, sessions->accounts->default_account);
-    session->must_log_in = !accepts(sessions, login->account->user, (struct text){NULL, 0});
+    session->must_log_in = !login_accepts(sessions, login->account->user, (struct text){NULL, 0});
     if (session->must_log_in)
         login_confirm(login); /* it gives no right, so it has none to lose */
     else
@@ -137,7 +145,7 @@ void login_reset(struct session *session)
 
 void login_end(struct session *session)
 {
-    identity_release(session->login);
+    release(session->login);
     session->login = NULL;
 }
 
@@ -175,6 +183,32 @@ void login_demand(struct session *session)
                         : "NOAUTH Authentication required.");
 }
 
+/* Workers may use the Unix socket, so that is not exempt. */
+static bool is_limited(const struct session *session)
+{
+    return !session->is_operator || session_is_unix(session);
+}
+
+/* Returns whether the user may have this connection. Otherwise puts an error, and closes the connection. */
+static bool check_limit(struct session *session, const struct account *account)
+{
+    struct sessions *sessions = session->sessions;
+    if (!is_limited(session) || sessions->settings.store == NULL || sessions->status.feature_level < FEATURE_TEAMS ||
+        (session->login->account == account && session->login->is_counted))
+        return true;
+    uint64_t limit = client_limits_of(store_figures(sessions->settings.store)->client_limits, account->user->name);
+    if (account->connections < limit)
+        return true;
+    char name[LINE_MAX_BYTES / 4];
+    struct mailraft_error err;
+    error_raise(&err, &NETWORK_ERROR, "the user %s has %zu connections, and maxclients-by-user allows %" PRIu64,
+                line_escape(account->user->name, name, sizeof name), account->connections, limit);
+    complaints_warn(&sessions->complaints, &err, "Refused the login of client %s", session->peer);
+    reply_put_error(session_reply(session), "ERR max number of clients reached");
+    session->closing = true;
+    return false;
+}
+
 bool login_begin(struct session *session, struct text name, struct text password)
 {
     struct sessions *sessions = session->sessions;
@@ -183,7 +217,12 @@ bool login_begin(struct session *session, struct text name, struct text password
         refuse(session, name);
         return false;
     }
-    struct login *login = replace_login(session, accounts_find(sessions, name));
+    struct account *account = accounts_find(sessions, name);
+    if (!check_limit(session, account))
+        return false;
+    struct login *login = replace_login(session, account);
+    login->is_counted = is_limited(session);
+    account->connections += login->is_counted;
     login->is_proven = !is_default(login->account->user) || login_needs_password(sessions, login->account->user);
     login->has_config_password = is_config_password(sessions, login->account->user, password);
     session->must_log_in = false;
@@ -244,19 +283,20 @@ static bool may_last(const struct account *changed, struct login *began, const s
     const struct command *command = command_named(words, count);
     if (began->account == changed)
         return login_holds(session->sessions, began) &&
-               acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
+               acl_check(changed->user, session->database, command, words, count).reason == ACL_ALLOWED;
     if (session->login->account != changed || command->run == run_client_tracking)
         return true;
     if (command->run == run_subscription)
         return acl_allows_channel(changed->user, words[1], text_is(words[0], "psubscribe"));
-    return acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
+    return acl_check(changed->user, session->database, command, words, count).reason == ACL_ALLOWED;
 }
 
 /* A request in flight may still confirm the login of a blocked client. */
 static bool may_block(const struct account *changed, struct login *began, const struct text *words, size_t count)
 {
     return began->account != changed ||
-           acl_check(changed->user, command_named(words, count), words, count).reason == ACL_ALLOWED;
+           acl_check(changed->user, began->session->database, command_named(words, count), words, count).reason ==
+               ACL_ALLOWED;
 }
 
 static bool keeps_rights(const struct session *session, const struct account *changed)

@@ -10,6 +10,8 @@
  * Fallen:    a client without a password must log in. Any other is disconnected, and so is one that listens.
  * Changes:   a session is disconnected at once if its user is deleted. So it is if it subscribes, monitors, tracks or
  *            is blocked, and the login that gave this command could not give it any more.
+ * Limits:    a login beyond maxclients-by-user closes the connection. Only AUTH and HELLO count, and not on the
+ *            operator port.
  * Default:   requirepass is one of the default user's passwords, and takes the place of nopass (requirepass.h).
  * Ownership: a session holds a reference. So do its exchanges, its subscriptions, its monitor and its tracker,
  *            because the client may log in as another user meanwhile.
@@ -27,6 +29,9 @@ void login_reset(struct session *session); /* makes it the default user, as for 
 void login_end(struct session *session);   /* the client is gone */
 
 bool login_needs_password(const struct sessions *sessions, const struct acl_user *user);
+
+/* password: without bytes if the client has given none. */
+bool login_accepts(const struct sessions *sessions, const struct acl_user *user, struct text password);
 
 /* Returns whether a login would succeed, and changes nothing. */
 bool login_is_accepted(const struct sessions *sessions, struct text name, struct text password);

@@ -117,3 +117,25 @@ struct acl_user *requirepass_add_to(const struct sessions *sessions, const struc
     buffer_fini(&line);
     return copy;
 }
+
+static bool is_from_config(const struct secret_hash_texts *hashes, struct text word)
+{
+    return hashes->count > 0 && (text_equals_string(word, "nopass") || read_rule(hashes, word).values != 0);
+}
+
+void requirepass_put_saved(const struct sessions *sessions, struct text stored, struct text old_line,
+                           struct mailraft_buffer *out)
+{
+    struct secret_hash_texts hashes = secret_hash_texts(sessions->settings.password);
+    bool has_nopass = memmem(stored.bytes, stored.size, " nopass ", strlen(" nopass ")) != NULL;
+    for (size_t i = 0; stored.size > 0; i++) {
+        struct text word = text_take_until(&stored, ' ');
+        if (!is_from_config(&hashes, word))
+            buffer_print(out, "%s%.*s", i > 0 ? " " : "", (int)word.size, (const char *)word.bytes);
+        while (i == 1 && old_line.size > 0) { /* behind on or off */
+            word = text_take_until(&old_line, ' ');
+            if (is_from_config(&hashes, word) && (has_nopass || word.bytes[0] == '#'))
+                buffer_print(out, " %.*s", (int)word.size, (const char *)word.bytes);
+        }
+    }
+}

@@ -1,10 +1,12 @@
 #include "redis/waiting/monitor.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "redis/commands/acl_check.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/identity.h"
 #include "redis/queue/queue.h"
@@ -109,13 +111,28 @@ static size_t shift(size_t offset, size_t size)
     return offset > size ? offset - size : 0;
 }
 
+/* Copies the lines of the databases that a monitor's user may see. begin_line() has their format. */
+static void copy_lines(const struct session *monitor, struct text lines, struct mailraft_buffer *copy)
+{
+    acl_databases shown =
+        acl_databases_shown(monitor->monitor.login->account->user, (struct text[]){text_from("monitor")}, 1);
+    if (shown == ACL_ALL_DATABASES)
+        mailraft_buffer_put(copy, lines.bytes, lines.size);
+    while (shown != ACL_ALL_DATABASES && lines.size > 0) {
+        struct text line = text_take_until(&lines, '\n');
+        if (acl_databases_have(shown,
+                               (unsigned)strtoul((const char *)memchr(line.bytes, '[', line.size) + 1, NULL, 10)))
+            mailraft_buffer_put(copy, line.bytes, line.size + 1);
+    }
+}
+
 static void send_first(struct sessions *sessions, size_t size)
 {
     struct mailraft_buffer lines = sessions->monitor_lines, copy = {.bytes = NULL};
     struct session *each;
     TAILQ_FOREACH (each, &sessions->monitors, in_monitors) {
         buffer_clear(&copy);
-        mailraft_buffer_put(&copy, lines.bytes + each->monitor.from, shift(size, each->monitor.from));
+        copy_lines(each, (struct text){lines.bytes + each->monitor.from, shift(size, each->monitor.from)}, &copy);
         each->monitor.from = shift(each->monitor.from, size);
         if (!each->closing && copy.size > 0 && !queue_push(each, &copy))
             session_disconnect(each, "too many messages wait behind its commands or answers");

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "redis/waiting/allowance.h"
 #include "redis/waiting/census.h"
+#include "redis/commands/acl_check.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/identity.h"
 #include "redis/queue/queue.h"
@@ -573,6 +574,19 @@ static bool hears_events(const struct session *session, enum subscription_kind k
            session->sessions->settings.present_as == PRESENT_REPLICAS;
 }
 
+/* Returns whether a message is a keyspace event of a database that the subscription's user may not see. */
+static bool is_hidden(const struct subscription *subscription, enum subscription_kind kind, struct text name,
+                      struct text channel)
+{
+    if (!text_begins(channel, "__keyspace@") && !text_begins(channel, "__keyevent@"))
+        return false;
+    const struct acl_user *user = subscription->login->account->user;
+    unsigned database;
+    text_take_until(&channel, '@');
+    return acl_user_has_database_rule(user) && command_read_database(text_take_until(&channel, '_'), &database) &&
+           !acl_databases_have(acl_databases_heard(user, name, kind == SUBSCRIPTION_PATTERN), database);
+}
+
 static bool is_for(const struct delivery *delivery, const struct subscription *subscription)
 {
     return !subscription->session->closing &&
@@ -623,7 +637,8 @@ static void tell_all(const struct topic *topic, enum subscription_kind kind, str
 {
     const struct subscription *each;
     LIST_FOREACH (each, &topic->subscriptions, in_topic)
-        if (is_for(delivery, each) && (delivery->is_logged || hears_events(each->session, kind, name)))
+        if (is_for(delivery, each) && (delivery->is_logged || hears_events(each->session, kind, name)) &&
+            !is_hidden(each, kind, name, delivery->channel))
             tell(each, kind, name, delivery);
 }
 

@@ -81,7 +81,7 @@ bool pool_is_full(const struct pools *pools, const struct maxmemory *settings, u
     if (settings->budgets[database] == 0)
         return false;
     uint64_t limit = pool_limit(pools, settings, capacity, database);
-    return pool_kept_bytes(pools, settings, database) >= limit - limit / 10;
+    return minus(limit, pool_kept_bytes(pools, settings, database)) <= budget_bytes(settings->budgets[database]) / 10;
 }
 
 /* A small excess waits, so that one entry makes room for many writes. */

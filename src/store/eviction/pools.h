@@ -43,12 +43,19 @@ static inline enum eviction_policy pool_policy(const struct maxmemory *settings,
     return settings != NULL && maxmemory_has_policy(settings) ? settings->policy : POLICY_NOEVICTION;
 }
 
+/* Returns whether a database evicts keys to fit its budget. A budget with noeviction is only a *quota*, whose data is
+ * as valuable as that of the common pool. */
+static inline bool pool_is_cache(const struct maxmemory *settings, size_t keyspace)
+{
+    return pool_of(settings, keyspace) != POOL_COMMON && pool_policy(settings, keyspace) != POLICY_NOEVICTION;
+}
+
 void pools_measure(struct pools *pools, const struct databases *databases, const struct maxmemory *settings);
 
 /* Returns the size above which a pool evicts. */
 uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t pool);
 
-/* Returns whether the kept keys of a cache take at least 90% of its limit. Its writes then fail, or soon will. */
+/* Returns whether kept keys and other pools leave at most 10% of a budget. Its writes then fail, or soon will. */
 bool pool_is_full(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t database);
 
 /* The data may exceed the growth limit by this much, so that the leader has time to choose victims. */

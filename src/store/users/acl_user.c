@@ -6,8 +6,11 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "data/keyspace.h"
 #include "resp/glob.h"
+#include "resp/number.h"
 #include "resp/reply.h"
+#include "store/feature.h"
 
 #define HASH_DIGITS      (2 * crypto_hash_sha256_BYTES)
 #define RULE_BYTES_SHOWN 200
@@ -26,6 +29,7 @@ static const char NO_SUCH_PASSWORD[] = "The password you are trying to remove fr
 /* How rules are applied. */
 struct reading {
     bool is_stored;        /* they come from acl_user_describe(), so none repeats or replaces another */
+    bool is_below_teams;   /* the feature level has no rules about databases */
     acl_resolver *resolve; /* NULL: rules about commands may have any name */
 };
 
@@ -151,6 +155,24 @@ static const char *add_commands(struct acl_rules *rules, struct text text, struc
     return reason;
 }
 
+/* Takes the numbers of db=1,2, or none for resetdbs. They replace the selector's earlier ones. */
+static const char *limit_databases(struct acl_selector *selector, struct text numbers, struct reading how)
+{
+    static_assert(DATABASE_COUNT == 8 * sizeof(acl_databases) && FEATURE_TEAMS == 12);
+    if (how.is_below_teams)
+        return "Rules about databases need feature level 12. Finish the upgrade of all nodes";
+    selector->has_database_rule = true;
+    for (selector->databases = 0; numbers.size > 0;) {
+        int64_t number;
+        if (numbers.bytes[numbers.size - 1] == ',' || !number_read(text_take_until(&numbers, ','), &number))
+            return SYNTAX;
+        if (number < 0 || number >= DATABASE_COUNT)
+            return "The provided database ID is out of range";
+        selector->databases |= (acl_databases)(1U << number);
+    }
+    return NULL;
+}
+
 static const char *change_selector(struct acl_selector *selector, struct text rule, struct reading how)
 {
     if (rule.size == 0 || !acl_is_word(rule))
@@ -163,8 +185,14 @@ static const char *change_selector(struct acl_selector *selector, struct text ru
         return reset_rules(&selector->commands, &selector->has_all_commands, true);
     if (text_is(rule, "nocommands") || text_is(rule, "-@all"))
         return reset_rules(&selector->commands, &selector->has_all_commands, false);
-    if (text_is(rule, "alldbs")) /* Valkey 9.1 lists this. Here every user has all databases */
+    if (text_is(rule, "alldbs")) {
+        selector->has_database_rule = false;
         return NULL;
+    }
+    if (text_is(rule, "resetdbs"))
+        return limit_databases(selector, text_from(""), how);
+    if (rule.size > strlen("db=") && text_is((struct text){rule.bytes, strlen("db=")}, "db="))
+        return limit_databases(selector, text_behind(rule, strlen("db=")), how);
     if (rule.bytes[0] == '~' || rule.bytes[0] == '%')
         return add_keys(selector, rule, how);
     if (rule.bytes[0] == '+' || rule.bytes[0] == '-')
@@ -352,7 +380,7 @@ void acl_rule_hide_password(struct text rule, struct mailraft_buffer *out)
     mailraft_buffer_put(out, rule.bytes, rule.size);
 }
 
-bool acl_line_change(struct text name, struct text line, const struct text *rules, size_t count,
+bool acl_line_change(struct text name, struct text line, const struct text *rules, size_t count, uint32_t feature_level,
                      struct mailraft_buffer *new_line, struct mailraft_buffer *error)
 {
     if (line.size == 0)
@@ -363,7 +391,8 @@ bool acl_line_change(struct text name, struct text line, const struct text *rule
         return false;
     }
     size_t began = new_line->size;
-    bool is_changed = change_all(user, rules, count, (struct reading){.is_stored = false}, error);
+    bool is_changed =
+        change_all(user, rules, count, (struct reading){.is_below_teams = feature_level < FEATURE_TEAMS}, error);
     acl_user_describe(user, true, new_line);
     acl_user_free(user);
     if (is_changed && new_line->size - began >= ACL_RULES_BYTES_MAX) {
@@ -429,6 +458,14 @@ void acl_selector_describe(const struct acl_selector *selector, enum acl_part pa
         buffer_print(out, "%s", selector->has_all_channels ? " &*" : "");
         for (size_t i = 0; i < selector->channels.count; i++)
             put_rule(out, "&", &selector->channels.list[i]);
+    } else if (part == ACL_PART_DATABASES) {
+        const char *mark = " db=";
+        for (unsigned i = 0; i < DATABASE_COUNT && selector->has_database_rule; i++)
+            if (acl_databases_have(selector->databases, i)) {
+                buffer_print(out, "%s%u", mark, i);
+                mark = ",";
+            }
+        buffer_print(out, "%s", selector->has_database_rule ? "" : " alldbs");
     } else {
         buffer_print(out, " %c@all", selector->has_all_commands ? '+' : '-');
         for (size_t i = 0; i < selector->commands.count; i++)
@@ -436,8 +473,17 @@ void acl_selector_describe(const struct acl_selector *selector, enum acl_part pa
     }
 }
 
+bool acl_user_has_database_rule(const struct acl_user *user)
+{
+    for (size_t i = 0; i < user->selector_count; i++)
+        if (user->selectors[i].has_database_rule)
+            return true;
+    return false;
+}
+
 void acl_user_describe(const struct acl_user *user, bool has_login, struct mailraft_buffer *out)
 {
+    bool shows_databases = acl_user_has_database_rule(user); /* other users keep the text that 1.4 stores */
     buffer_print(out, "%s", user->name);
     if (has_login)
         buffer_print(out, " %s%s", user->is_on ? "on" : "off", user->needs_no_password ? " nopass" : "");
@@ -449,6 +495,9 @@ void acl_user_describe(const struct acl_user *user, bool has_login, struct mailr
         acl_selector_describe(selector, ACL_PART_KEYS, out);
         buffer_print(out, "%s", selector->has_all_channels ? "" : " resetchannels");
         acl_selector_describe(selector, ACL_PART_CHANNELS, out);
+        buffer_print(out, "%s", acl_selector_databases(selector) != 0 ? "" : " resetdbs");
+        if (shows_databases)
+            acl_selector_describe(selector, ACL_PART_DATABASES, out);
         acl_selector_describe(selector, ACL_PART_COMMANDS, out);
         if (i == 0)
             continue;

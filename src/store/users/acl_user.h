@@ -3,7 +3,7 @@
  *
  * Rules:     those of Redis 7.0 (https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl). The
  *            rules about commands are kept in their order, and the last one that fits decides. So a category also
- *            covers the commands that a later version adds to it.
+ *            covers the commands that a later version adds to it. The rules about databases are those of Valkey 9.1.
  * Text:      acl_user_describe() writes rules from which acl_user_read() makes the same user. They have only the
  *            SHA-256 of each password. No rule contains a space or a zero.
  * Levels:    the store applies changes with these functions, so their results are part of FEATURE_USERS. They must not
@@ -22,6 +22,14 @@
 #define ACL_RULES_BYTES_MAX (32 * 1024) /* of one user, because a new rule is compared with the earlier ones */
 
 struct command; /* redis/commands/commands.h */
+
+typedef uint16_t acl_databases; /* one bit for each database */
+#define ACL_ALL_DATABASES UINT16_MAX
+
+static inline bool acl_databases_have(acl_databases databases, unsigned number)
+{
+    return (databases >> number & 1U) != 0;
+}
 
 enum acl_access { ACL_MAY_READ = 1, ACL_MAY_WRITE = 2, ACL_MAY_BOTH = 3 };
 
@@ -42,7 +50,14 @@ struct acl_selector {      /* a request is allowed if one selector allows all of
     bool has_all_commands; /* unless a rule says otherwise */
     bool has_all_keys, has_all_channels;
     struct acl_rules commands, keys, channels;
+    bool has_database_rule;  /* db= or resetdbs is in effect ... */
+    acl_databases databases; /* ... and allows only these */
 };
+
+static inline acl_databases acl_selector_databases(const struct acl_selector *selector)
+{
+    return selector->has_database_rule ? selector->databases : ACL_ALL_DATABASES;
+}
 
 struct acl_user {
     char *name;
@@ -74,10 +89,12 @@ void acl_rule_hide_password(struct text rule, struct mailraft_buffer *out);
 
 /* Applies the rules of ACL SETUSER to the user of a line, and appends its new line. An empty line stands for a user
  * who was never changed. If a rule is wrong, or the result is too long, puts Redis's error and returns false. */
-bool acl_line_change(struct text name, struct text line, const struct text *rules, size_t count,
+bool acl_line_change(struct text name, struct text line, const struct text *rules, size_t count, uint32_t feature_level,
                      struct mailraft_buffer *new_line, struct mailraft_buffer *error);
 
-enum acl_part { ACL_PART_COMMANDS, ACL_PART_KEYS, ACL_PART_CHANNELS };
+enum acl_part { ACL_PART_COMMANDS, ACL_PART_KEYS, ACL_PART_CHANNELS, ACL_PART_DATABASES };
+
+bool acl_user_has_database_rule(const struct acl_user *user); /* in any selector */
 
 /* Appends the name and the rules. has_login: with the passwords, and whether the user is on. */
 void acl_user_describe(const struct acl_user *user, bool has_login, struct mailraft_buffer *out);

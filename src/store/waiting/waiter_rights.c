@@ -52,7 +52,8 @@ bool waiter_rights_allow(const struct acl_user *user, struct blocked_command com
 {
     size_t steps = STEPS_MAX;
     for (size_t i = 0; i < user->selector_count; i++)
-        if (allows_command(&user->selectors[i], command) && allows_keys(&user->selectors[i], command, &steps))
+        if (acl_databases_have(acl_selector_databases(&user->selectors[i]), command.database) &&
+            allows_command(&user->selectors[i], command) && allows_keys(&user->selectors[i], command, &steps))
             return true;
     return false;
 }

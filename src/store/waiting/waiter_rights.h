@@ -14,6 +14,7 @@ struct blocked_command {
     enum store_op op;             /* one that blocks */
     const struct tree *arguments; /* as the names of its items */
     size_t first_key, key_count;  /* the arguments for which it waits */
+    unsigned database;
 };
 
 bool waiter_rights_allow(const struct acl_user *user, struct blocked_command command);

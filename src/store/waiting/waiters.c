@@ -614,7 +614,8 @@ static bool must_lapse(const struct review *review, const struct collection *sto
         return true;
     if (!text_equals(text_behind(head, FIELD_COUNT * sizeof(uint64_t)), review->name))
         return false;
-    struct blocked_command command = {op, &stored->items, text_u64(head, FIRST_KEY), text_u64(head, KEY_COUNT)};
+    struct blocked_command command = {op, &stored->items, text_u64(head, FIRST_KEY), text_u64(head, KEY_COUNT),
+                                      (unsigned)text_u64(head, DATABASE) % DATABASE_COUNT};
     return review->user == NULL || !waiter_rights_allow(review->user, command);
 }
 

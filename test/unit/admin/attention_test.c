@@ -88,7 +88,9 @@ Test(attention, only_the_three_strains_leave_a_cluster_stable)
         bool is_stable;
     } CASES[] = {
         {"memory_bytes:91,memory_bytes_max:100", "90% of its memory limit", true},
-        {"caches:[{database:1},{database:2,full:true}]", "Database 2 has filled", true},
+        {"caches:[{database:1},{database:2,full:true,memory_bytes:9,budget_bytes:10}]",
+         "2 has at most 10% of its budget left, and", true},
+        {"caches:[{database:2,full:true,memory_bytes:0,budget_bytes:10}]", "other databases need the memory", true},
         {"slow_script:{node:3,client:17,took_us:4500000}", "client 17 on node 3 has held up all other commands for 4 s",
          true},
         {"slow_script:{node:3,took_us:1000000}", "A script of a client on node 3", true},

@@ -75,7 +75,7 @@ static void assert_refused(const struct command *command, const char *user, cons
         client_hears(client);
     }
     cr_assert_eq(
-        ACL_SCRIPT_RIGHTS.check(accounts_find(desk_sessions(), text_from(user))->user, words, count, &error, NULL),
+        ACL_SCRIPT_RIGHTS.check(accounts_find(desk_sessions(), text_from(user))->user, 0, words, count, &error, NULL),
         SCRIPT_DENIED, "%s", line);
     buffer_fini(&error);
     cr_assert_str_eq(desk_asked(), "", "%s", line);

@@ -41,7 +41,7 @@ static enum acl_reason reason_for(const struct acl_user *user, const char *reque
     size_t count = split(request, words);
     const struct command *command = command_of(words, count, &error);
     cr_assert_not_null(command, "%s", request);
-    return acl_check(user, command, words, count).reason;
+    return acl_check(user, 0, command, words, count).reason;
 }
 
 /* Returns the user after an ACL SETUSER, as a node checks it and the store applies it. NULL: the error is put. */
@@ -49,20 +49,23 @@ static struct acl_user *changed(const char *line, const struct text *rules, size
 {
     struct mailraft_buffer new_line = {.bytes = NULL};
     bool is_valid = acl_rules_check(text_from(line), rules, count, acl_resolve, error) &&
-                    acl_line_change(text_from("bob"), text_from(line), rules, count, &new_line, error);
+                    acl_line_change(text_from("bob"), text_from(line), rules, count, FEATURE_HIGHEST, &new_line, error);
     struct acl_user *user = is_valid ? acl_user_load((struct text){new_line.bytes, new_line.size}) : NULL;
     buffer_fini(&new_line);
     return user;
 }
 
-Test(acl_user, a_line_of_valkey_is_taken_unless_it_limits_the_databases)
+Test(acl_user, a_line_of_valkey_is_taken_with_its_databases)
 {
     struct acl_user *user = acl_user_read(text_from("bob on sanitize-payload ~a alldbs -@all (~b alldbs +get)"));
     cr_assert_not_null(user);
     cr_assert_str_eq(described(user), "bob on ~a resetchannels -@all (~b resetchannels -@all +get)");
     acl_user_free(user);
-    cr_assert_null(acl_user_read(text_from("bob db=1")));
-    cr_assert_null(acl_user_read(text_from("bob resetdbs")));
+    user = acl_user_read(text_from("bob db=2,1 (~b resetdbs +get)"));
+    cr_assert_not_null(user);
+    cr_assert_str_eq(described(user), "bob off resetchannels db=1,2 -@all (~b resetchannels resetdbs -@all +get)");
+    acl_user_free(user);
+    cr_assert_null(acl_user_read(text_from("bob db=16")));
 }
 
 Test(acl_user, the_text_has_only_hashes_and_the_rules_that_still_count)

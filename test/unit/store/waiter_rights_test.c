@@ -49,8 +49,8 @@ static bool compare(struct text line, size_t which)
         tree_splice(&forest, &arguments, i - 1, 0, &(struct item){.name = words[i]});
     struct acl_user *of_node = acl_user_load(line), *of_store = acl_user_read(line);
     const struct command *command = command_named(words, count);
-    struct blocked_command blocked = {command->op, &arguments, BLOCKING[which].first_key, BLOCKING[which].key_count};
-    bool is_allowed = acl_check(of_node, command, words, count).reason == ACL_ALLOWED;
+    struct blocked_command blocked = {command->op, &arguments, BLOCKING[which].first_key, BLOCKING[which].key_count, 0};
+    bool is_allowed = acl_check(of_node, 0, command, words, count).reason == ACL_ALLOWED;
     cr_assert_eq(waiter_rights_allow(of_store, blocked), is_allowed, "%s as %.*s", BLOCKING[which].line, QUOTED(line));
     acl_user_free(of_node);
     acl_user_free(of_store);
