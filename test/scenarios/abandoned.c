@@ -15,6 +15,7 @@ static struct sim *sim;
 static raft_id leader, follower, other;
 static int64_t client_timeout_us = 60 * SECOND;
 static size_t flight_bytes_max;
+static int64_t disk_stall_us; /* 0: the default */
 
 /* timeout_us: the minimum election timeout. With a long one, a leader outlasts the outages. */
 static void begin_with(int count, int64_t timeout_us)
@@ -29,6 +30,7 @@ static void begin_with(int count, int64_t timeout_us)
         settings.segment_bytes = 1024 * 1024;
         settings.election_timeout_min_us = timeout_us;
         settings.election_timeout_max_us = 2 * timeout_us;
+        settings.disk_stall_us = disk_stall_us != 0 ? disk_stall_us : settings.disk_stall_us;
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
@@ -176,7 +178,7 @@ Test(abandoned, a_write_that_waits_behind_an_unanswered_one_is_dropped_and_that_
     sim_free(sim);
 }
 
-Test(abandoned, a_write_that_waits_for_room_behind_timed_out_requests_is_dropped)
+static void abandon_behind_timed_out_requests(void)
 {
     client_timeout_us = 200 * MS;
     begin_steady();
@@ -199,6 +201,17 @@ Test(abandoned, a_write_that_waits_for_room_behind_timed_out_requests_is_dropped
     for (int i = 0; i < 12; i++)
         caller_close(crowd[i]);
     sim_free(sim);
+}
+
+Test(abandoned, a_write_that_waits_for_room_behind_timed_out_requests_is_dropped)
+{
+    abandon_behind_timed_out_requests();
+}
+
+Test(abandoned, a_write_that_waits_for_room_is_dropped_before_the_leader_reports_a_stall)
+{
+    disk_stall_us = 60 * SECOND;
+    abandon_behind_timed_out_requests();
 }
 
 Test(abandoned, a_job_that_was_popped_for_a_departed_worker_is_put_back)

@@ -67,8 +67,19 @@ static const struct exchange *oldest_request(const struct session *session)
 static bool awaits_room_in_vain(const struct session *session, int64_t now_us)
 {
     const struct sessions *sessions = session->sessions;
-    return session->line != NULL && sessions->status.writes_may_wait &&
-           now_us - MAX(sessions->abandoned.stalled_us, sessions->flowing_us) > SERVICE_GAP_US;
+    const struct abandoned *state = &sessions->abandoned;
+    if (session->line == NULL)
+        return false;
+    if (state->timed_out_us > sessions->flowing_us &&
+        now_us - state->timed_out_us + sessions->settings.client_timeout_us > SERVICE_GAP_US)
+        return true;
+    return sessions->status.writes_may_wait && now_us - MAX(state->stalled_us, sessions->flowing_us) > SERVICE_GAP_US;
+}
+
+void abandoned_note_time_out(struct sessions *sessions, int64_t now_us)
+{
+    if (sessions->abandoned.timed_out_us <= sessions->flowing_us)
+        sessions->abandoned.timed_out_us = now_us;
 }
 
 static bool is_unserved(const struct session *session, int64_t now_us)

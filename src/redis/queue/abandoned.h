@@ -30,6 +30,8 @@ void abandoned_take_status(struct sessions *sessions, const struct status *statu
 /* Notes that the client sends nothing more. The caller then calls queue_flush(). */
 void abandoned_note_hang_up(struct session *session);
 
+void abandoned_note_time_out(struct sessions *sessions, int64_t now_us); /* a request has waited in vain */
+
 /* Asks the connection whether the client has hung up, because it has waited through an interruption. */
 void abandoned_check_connection(struct session *session);
 
