@@ -169,7 +169,7 @@ $(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wf
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(if $(STATIC),$(B)/conf/archive/no_unwinder.o) $(NODE_A)
 	@touch $@.hasty
 	$(call step,LD)$(HERE) $(CC) $(if $(LINK_LTO),$(filter-out -fno-lto,$(LDFLAGS)) -flto=auto,$(LDFLAGS)) \
-	    -Wframe-larger-than=131072 -o $@ $(filter-out FORCE,$^) $(MALLOC_LIBS) $(LIBS)
+	    -Wframe-larger-than=131072 -Wl,--wrap=__assert_fail -o $@ $(filter-out FORCE,$^) $(MALLOC_LIBS) $(LIBS)
 	$(if $(HASTY),,@rm $@.hasty)
 $(if $(HASTY),,$(basename $(wildcard $(B)/mailraftd.hasty))): FORCE
 

@@ -5,11 +5,20 @@
 #ifndef ADMIN_CLIENT_STATS_H
 #define ADMIN_CLIENT_STATS_H
 
+#include <string.h>
+
 #include "base/board.h"
 
 #define STATS_COMMANDS_MAX 512
 
 #define STATS_DATABASES 16
+
+/* The codes of errors that are counted apart. Scripts can invent codes, so the list is fixed. */
+static const char *const STATS_CODES[] = {"BUSYGROUP", "BUSYKEY",    "CLUSTERDOWN", "ERR",      "EXECABORT",
+                                          "LOADING",   "MASTERDOWN", "MISCONF",     "NOAUTH",   "NOGROUP",
+                                          "NOPERM",    "NOSCRIPT",   "OOM",         "READONLY", "UNBLOCKED",
+                                          "UNCERTAIN", "WRONGPASS",  "WRONGTYPE",   "other"};
+enum { STATS_CODE_COUNT = sizeof STATS_CODES / sizeof *STATS_CODES };
 
 /* A database, as a cache (store/eviction/pools.h). Hits and misses are counted only while this node leads. */
 struct cache_stats {
@@ -31,12 +40,23 @@ struct client_stats {                /* all zeros at first */
     _Atomic uint64_t maxmemory;        /* 0: not set */
     _Atomic uint64_t capacity_max;     /* up to which maxmemory raises the capacity of a lone node */
     _Atomic uint64_t keys, evictable_bytes, evicted_keys, returned_elements;
+    _Atomic uint64_t rejected_writes;          /* of this node's clients, at the memory limit */
+    _Atomic uint64_t errors[STATS_CODE_COUNT]; /* replies to them */
     struct cache_stats caches[STATS_DATABASES];
     struct command_times {
         const char *_Atomic name; /* a constant; NULL: the command was never used */
         struct histogram times;
     } commands[STATS_COMMANDS_MAX];
 };
+
+/* Returns the position of an error's code in STATS_CODES. */
+static inline size_t client_stats_code(const char *code)
+{
+    size_t i = 0;
+    while (i < STATS_CODE_COUNT - 1 && strcmp(STATS_CODES[i], code) != 0)
+        i++;
+    return i;
+}
 
 /* Returns how much memory the data may take. capacity: the least that a voter has. */
 static inline uint64_t client_stats_limit(const struct client_stats *stats, uint64_t capacity)

@@ -1,6 +1,6 @@
 /* json_fields.h - adds fields to a JSON object, and reads them.
  *
- * Adding:    keys and texts are copied.
+ * Adding:    keys and texts are copied. If memory runs out, the process ends, as in base/memory.h.
  * Reading:   any object may be NULL, or have another type. A missing field is NULL, 0, false or "". Results are
  *            borrowed. */
 #ifndef ADMIN_JSON_FIELDS_H
@@ -10,10 +10,32 @@
 #include <stdio.h>
 
 #include "base/cargo/member.h"
+#include "base/notice.h"
+
+/* Takes the result of a json_object_new function, and returns it. */
+static inline struct json_object *json_made(struct json_object *value)
+{
+    if (value == NULL)
+        notice_out_of_memory();
+    return value;
+}
+
+/* These two take over a reference to the value. */
+static inline void add_value(struct json_object *object, const char *key, struct json_object *value)
+{
+    if (json_object_object_add(object, key, json_made(value)) != 0)
+        notice_out_of_memory();
+}
+
+static inline void append_value(struct json_object *list, struct json_object *value)
+{
+    if (json_object_array_add(list, json_made(value)) != 0)
+        notice_out_of_memory();
+}
 
 static inline void add_number(struct json_object *object, const char *key, uint64_t number)
 {
-    json_object_object_add(object, key, json_object_new_uint64(number));
+    add_value(object, key, json_object_new_uint64(number));
 }
 
 /* Adds a number with three decimals. */
@@ -21,17 +43,17 @@ static inline void add_decimal(struct json_object *object, const char *key, doub
 {
     char text[32];
     snprintf(text, sizeof text, "%.3f", number);
-    json_object_object_add(object, key, json_object_new_double_s(number, text));
+    add_value(object, key, json_object_new_double_s(number, text));
 }
 
 static inline void add_flag(struct json_object *object, const char *key, bool flag)
 {
-    json_object_object_add(object, key, json_object_new_boolean(flag));
+    add_value(object, key, json_object_new_boolean(flag));
 }
 
 static inline void add_text(struct json_object *object, const char *key, const char *text)
 {
-    json_object_object_add(object, key, json_object_new_string(text));
+    add_value(object, key, json_object_new_string(text));
 }
 
 static inline void add_address(struct json_object *object, const char *key, const struct address *address)
@@ -44,21 +66,21 @@ static inline void add_address(struct json_object *object, const char *key, cons
 static inline struct json_object *add_list(struct json_object *object, const char *key)
 {
     struct json_object *list = json_object_new_array();
-    json_object_object_add(object, key, list);
+    add_value(object, key, list);
     return list;
 }
 
 static inline struct json_object *add_object(struct json_object *object, const char *key)
 {
     struct json_object *inner = json_object_new_object();
-    json_object_object_add(object, key, inner);
+    add_value(object, key, inner);
     return inner;
 }
 
 static inline struct json_object *add_item(struct json_object *list)
 {
     struct json_object *item = json_object_new_object();
-    json_object_array_add(list, item);
+    append_value(list, item);
     return item;
 }
 

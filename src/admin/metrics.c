@@ -362,6 +362,11 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_connections_received_total", stats->connections, "Client connections accepted.");
     put(out, "mailraft_failed_logins_total", stats->failed_logins,
         "Failed logins, with a wrong user name or password.");
+    put(out, "mailraft_memory_rejected_writes_total", stats->rejected_writes,
+        "Writes of this node's clients that were rejected because the memory was full.");
+    put_head(out, "mailraft_errors_total", "Error replies to this node's clients, by their first word.");
+    for (size_t i = 0; i < STATS_CODE_COUNT; i++)
+        put_sample(out, "mailraft_errors_total", LABELS("code", STATS_CODES[i]), stats->errors[i]);
     put_head(out, COMMANDS, "Time from the arrival of a command at this node to its reply.");
     for (const struct command_times *each = stats->commands; each < stats->commands + STATS_COMMANDS_MAX; each++) {
         const char *name = each->name;

@@ -1,12 +1,10 @@
 #include "base/line.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/date.h"
 
 #define ESCAPE_BYTES 4 /* \xNN. No character of UTF-8 is longer */
 
@@ -23,13 +21,7 @@ bool log_level_from_name(const char *name, enum log_level *level)
     return false;
 }
 
-/* Writes "2026-11-23T06:31:12.345678Z node=1 term=2 role=CANDIDATE ", and returns its length. */
-static size_t put_head(char *line, size_t size, const struct line_head *head)
-{
-    char date[DATE_TEXT_MAX];
-    return (size_t)snprintf(line, size, "%s node=%" PRId32 " term=%" PRIu64 " role=%s ",
-                            date_format(head->wall_us, DATE_MICROSECONDS, date), head->node_id, head->term, head->role);
-}
+/* ---- Escapes ---- */
 
 /* Returns whether a character is written as it is. The others end a line, steer a terminal, or change the direction of
  * the text behind them. character: negative if the bytes are not UTF-8. */
@@ -92,6 +84,80 @@ void line_print(FILE *out, const char *format, ...)
     free(line);
 }
 
+/* ---- The frame. A signal handler can call neither printf() nor gmtime() ---- */
+
+static char *put_number(char *out, const char *before, uint64_t number, int digits_min)
+{
+    char digits[24] = "", *at = digits + sizeof digits - 1;
+    for (int i = 0; i < digits_min || number > 0; i++, number /= 10)
+        *--at = (char)('0' + number % 10);
+    return stpcpy(stpcpy(out, before), at);
+}
+
+/* Writes a time such as 2026-11-23T06:31:12.345678Z. */
+static char *put_time(char *out, uint64_t wall_us)
+{
+    uint64_t seconds = wall_us / 1000000, day = seconds / 86400, year = 1970, month = 0;
+    for (uint64_t days;; day -= days, year += month == 11, month = (month + 1) % 12) {
+        bool is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+        days = (uint64_t[]){31, is_leap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}[month];
+        if (day < days)
+            break;
+    }
+    out = put_number(out, "", year, 4);
+    out = put_number(out, "-", month + 1, 2);
+    out = put_number(out, "-", day + 1, 2);
+    out = put_number(out, "T", seconds / 3600 % 24, 2);
+    out = put_number(out, ":", seconds / 60 % 60, 2);
+    out = put_number(out, ":", seconds % 60, 2);
+    return stpcpy(put_number(out, ".", wall_us % 1000000, 6), "Z");
+}
+
+static char *put_text_head(char *out, const struct line_head *head)
+{
+    out = put_time(out, (uint64_t)head->wall_us);
+    out = put_number(out, " node=", (uint64_t)head->node_id, 1);
+    out = put_number(out, " term=", head->term, 1);
+    return stpcpy(stpcpy(stpcpy(out, " role="), head->role), " ");
+}
+
+static char *put_json_head(char *out, const struct line_head *head)
+{
+    out = put_time(stpcpy(out, "{\"time\":\""), (uint64_t)head->wall_us);
+    out = stpcpy(stpcpy(out, "\",\"level\":\""), LOG_LEVEL_NAMES[head->level]);
+    out = put_number(out, "\",\"node\":", (uint64_t)head->node_id, 1);
+    out = put_number(out, ",\"term\":", head->term, 1);
+    return stpcpy(stpcpy(stpcpy(out, ",\"role\":\""), head->role), "\",\"message\":\"");
+}
+
+/* Writes the end of a line with a final zero, and returns where that is. */
+static char *put_tail(char *out, const struct line_head *head)
+{
+    if (head->format == LOG_JSON)
+        out = stpcpy(out, "\"}");
+    else if (head->level != LOG_INFO)
+        out = stpcpy(stpcpy(out, " level="), LOG_LEVEL_NAMES[head->level]);
+    return stpcpy(out, "\n");
+}
+
+/* An escaped event is UTF-8 without control characters, so JSON needs only its quotes and backslashes marked. */
+size_t line_frame(char *line, const struct line_head *head, const char *event, size_t size)
+{
+    char tail[32], *out = head->format == LOG_JSON ? put_json_head(line, head) : put_text_head(line, head);
+    const char *end = line + LINE_MAX_BYTES - (put_tail(tail, head) - tail);
+    for (size_t at = 0, length; at < size; at += length) {
+        bool is_marked = head->format == LOG_JSON && (event[at] == '"' || event[at] == '\\');
+        for (length = 1; at + length < size && (event[at + length] & 0xc0) == 0x80;)
+            length++;
+        if (out + is_marked + length > end)
+            break;
+        out = mempcpy(is_marked ? stpcpy(out, "\\") : out, event + at, length);
+    }
+    return (size_t)(stpcpy(out, tail) - line);
+}
+
+/* ---- Events ---- */
+
 /* Formats an event into LINE_MAX_BYTES, with a zero byte for each quote of the format itself. Returns its length. The
  * event is formatted a second time, with apostrophes for these quotes. Quotes of the arguments are the same in both. */
 static size_t format_event(char *event, const char *format, va_list arguments)
@@ -114,9 +180,10 @@ static size_t format_event(char *event, const char *format, va_list arguments)
     return size;
 }
 
-/* Appends an event from format_event(), but nothing behind position end, and returns the new length. */
-static size_t put_event(char *line, size_t used, size_t end, const char *event, size_t size)
+/* Escapes an event from format_event(), but writes nothing behind position end. Returns the length. */
+static size_t put_event(char *line, size_t end, const char *event, size_t size)
 {
+    size_t used = 0;
     for (const char *at = event;;) {
         used += put_escaped(line + used, end - used, at, strlen(at), false);
         at += strlen(at);
@@ -135,13 +202,7 @@ static size_t put_event(char *line, size_t used, size_t end, const char *event, 
 
 size_t line_format(char *line, const struct line_head *head, const char *format, va_list arguments)
 {
-    char event[LINE_MAX_BYTES];
-    size_t size = format_event(event, format, arguments);
-    char end[32] = "\n";
-    if (head->level != LOG_INFO)
-        snprintf(end, sizeof end, " level=%s\n", LOG_LEVEL_NAMES[head->level]);
-    size_t used = put_head(line, LINE_MAX_BYTES, head);
-    used = put_event(line, used, LINE_MAX_BYTES - strlen(end), event, size);
-    strcpy(line + used, end);
-    return used + strlen(end);
+    char event[LINE_MAX_BYTES], escaped[LINE_MAX_BYTES + 1];
+    size_t size = format_event(event, format, arguments), room = LINE_MAX_BYTES - line_frame(line, head, "", 0);
+    return line_frame(line, head, escaped, put_event(escaped, room, event, size));
 }

@@ -2,7 +2,10 @@
  *
  *     TIME node=N term=T role=ROLE EVENT key=value ... [level=LEVEL]
  *
- * TIME is UTC with microseconds. Only lines that are not at level info end with their level.
+ * TIME is UTC with microseconds. Only lines that are not at level info end with their level. In the JSON format, a line
+ * is one object, whose message is the event with its escapes:
+ *
+ *     {"time":"TIME","level":"LEVEL","node":N,"term":T,"role":"ROLE","message":"EVENT key=value ..."}
  *
  * Escapes:   an event may contain text from outside, so some bytes are written as \xNN: those that are not UTF-8, and
  *            those of control characters, of Unicode's line ends, and of characters that change the text's direction.
@@ -23,17 +26,23 @@ enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG, LOG_TRACE };
 extern const char *const LOG_LEVEL_NAMES[5];                       /* "error", "warn", "info", "debug", "trace" */
 bool log_level_from_name(const char *name, enum log_level *level); /* false: there is no such level */
 
+enum log_format { LOG_TEXT, LOG_JSON };
+
 struct line_head {
     int64_t wall_us; /* microseconds since 1970 */
     int32_t node_id;
     uint64_t term;
     const char *role;
     enum log_level level;
+    enum log_format format;
 };
 
 /* Writes a line with a newline and a final zero, and returns its length without the zero. line has LINE_MAX_BYTES + 1
  * bytes. format and arguments: the event, as for vprintf. */
 size_t line_format(char *line, const struct line_head *head, const char *format, va_list arguments);
+
+/* Does the same for an event that has its escapes already. Calls only functions that a signal handler may call. */
+size_t line_frame(char *line, const struct line_head *head, const char *event, size_t size);
 
 /* Escapes a value as line_format() does between quotes, for a caller that puts the quotes into an argument. Returns
  * `out`, which has `size` bytes. A value that does not fit is cut. */

@@ -20,6 +20,7 @@ struct log {
     int fd;
     bool owns_fd;
     int32_t node_id;
+    enum log_format format;
     struct thread writer; /* writes the ring to fd */
 
     atomic_int level;      /* enum log_level */
@@ -54,7 +55,7 @@ static void put_bytes(struct log *log, const char *bytes, size_t size)
 static bool put_line(struct log *log, enum log_level level, const char *format, va_list arguments)
 {
     char line[LINE_MAX_BYTES + 1];
-    struct line_head head = {clock_wall_us(), log->node_id, log->term, log->role, level};
+    struct line_head head = {clock_wall_us(), log->node_id, log->term, log->role, level, log->format};
     size_t size = line_format(line, &head, format, arguments);
     if (RING_BYTES - log->used < size)
         return false;
@@ -221,6 +222,11 @@ struct log *log_open(int fd, int32_t node_id, enum log_level level, struct mailr
     return NULL;
 }
 
+void log_set_format(struct log *log, enum log_format format)
+{
+    log->format = format;
+}
+
 void log_adopt_fd(struct log *log)
 {
     log->owns_fd = true;
@@ -258,5 +264,5 @@ void log_drain(struct log *log)
 
 struct line_head log_peek_head(const struct log *log)
 {
-    return (struct line_head){clock_wall_us(), log->node_id, log->term, log->role, LOG_ERROR};
+    return (struct line_head){clock_wall_us(), log->node_id, log->term, log->role, LOG_ERROR, log->format};
 }

@@ -24,6 +24,8 @@ struct log;
  * thread cannot be started. */
 struct log *log_open(int fd, int32_t node_id, enum log_level level, struct mailraft_error *err);
 
+void log_set_format(struct log *log, enum log_format format); /* before the first line */
+
 /* Makes the descriptor the log's own. It is closed after the last write, which may be later than log_close(). */
 void log_adopt_fd(struct log *log);
 

@@ -5,10 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/wording.h"
+#include "base/notice.h"
 
 #define MAPPED_BYTES_LEAST (2 * 1024 * 1024)
 #define MAPPINGS_MAX       128 /* further blocks stay with malloc */
@@ -22,17 +21,6 @@ static struct mapping {
 
 static bool maps_large_blocks;
 
-/* Ends the process without stdio and exit handlers, because they may need memory. */
-static void end_process(void)
-{
-    static char text[] = ": out of memory\n";
-    const char *program = wording_get()->program;
-    const struct iovec line[] = {{(char *)program, strlen(program)}, {text, sizeof text - 1}};
-    ssize_t written = writev(STDERR_FILENO, line, 2);
-    (void)written;
-    _exit(1);
-}
-
 /* jemalloc's calloc(3) clears a block of several pages by returning them to the system. For a few pages, that takes
  * much longer than writing zeros. With memset(3), the compiler would turn the two calls back into calloc(). */
 void *memory_new(size_t size)
@@ -40,7 +28,7 @@ void *memory_new(size_t size)
     bool has_few_pages = size > PAGE_BYTES_LEAST && size <= 32 * PAGE_BYTES_LEAST;
     void *memory = has_few_pages ? malloc(size) : calloc(1, size > 0 ? size : 1);
     if (memory == NULL)
-        end_process();
+        notice_out_of_memory();
     if (has_few_pages)
         explicit_bzero(memory, size);
     return memory;
@@ -74,7 +62,7 @@ bool memory_is_mapped(void *memory)
 static void *fill_slot(struct mapping *slot, void *block, size_t size)
 {
     if (block == MAP_FAILED)
-        end_process();
+        notice_out_of_memory();
     slot->size = size;
     slot->block = block;
     return block;
@@ -100,7 +88,7 @@ void *memory_resize(void *memory, size_t size)
         return move_to_mapping(slot, memory, size);
     void *resized = realloc(memory, size);
     if (resized == NULL)
-        end_process();
+        notice_out_of_memory();
     return resized;
 }
 

@@ -142,8 +142,7 @@ struct text remote_take_line(struct remote *remote)
 
 /* ---- Replies ---- */
 
-/* Takes the first line of a reply. */
-static struct answer take_head(struct remote *remote)
+struct answer remote_take_head(struct remote *remote)
 {
     struct text line = remote_take_line(remote);
     if (remote->failed)
@@ -171,7 +170,7 @@ static struct answer take_body(struct remote *remote, struct answer answer)
 
 struct answer remote_take(struct remote *remote)
 {
-    return take_body(remote, take_head(remote));
+    return take_body(remote, remote_take_head(remote));
 }
 
 static void keep(struct remote *remote, struct answer answer)
@@ -205,7 +204,7 @@ static struct answer take_rest(struct remote *remote, struct answer head)
 
 struct answer remote_take_whole(struct remote *remote)
 {
-    return take_rest(remote, take_head(remote));
+    return take_rest(remote, remote_take_head(remote));
 }
 
 const char *answer_string(struct answer answer)
@@ -230,7 +229,7 @@ struct answer remote_ask(struct remote *remote, const char *const *words)
     struct text first = remote_peek(remote, 1); /* another protocol may never end a line */
     if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$\n", first.bytes[0]) == NULL)
         return refuse_reply(remote, "is not a mailraft client port");
-    struct answer head = take_head(remote);
+    struct answer head = remote_take_head(remote);
     if (head.type == '$' && (uint64_t)head.number > SNAPSHOT_PART_BYTES)
         return refuse_reply(remote, "sent a reply that is too long");
     return take_rest(remote, head);

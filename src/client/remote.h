@@ -62,9 +62,10 @@ void remote_flush(struct remote *remote);
 
 /* All of these first send what is in `out`. */
 struct answer remote_take(struct remote *remote);
-struct answer remote_take_whole(struct remote *remote);       /* only the last element of an array may be an array */
-struct answer remote_expect(struct remote *remote);           /* a reply that is an error fails the remote */
-struct text remote_take_line(struct remote *remote);          /* without its end; passes over empty ones */
+struct answer remote_take_head(struct remote *remote);  /* leaves the bytes of a bulk, and their end, to the caller */
+struct answer remote_take_whole(struct remote *remote); /* only the last element of an array may be an array */
+struct answer remote_expect(struct remote *remote);     /* a reply that is an error fails the remote */
+struct text remote_take_line(struct remote *remote);    /* without its end; passes over empty ones */
 struct text remote_peek(struct remote *remote, size_t least); /* returns all bytes that have come, but at least these */
 bool remote_has_input(struct remote *remote, int wait_ms);
 

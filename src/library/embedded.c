@@ -119,10 +119,12 @@ static struct log *open_log(int given_fd, const struct setup *setup, struct mail
         return NULL;
     }
     struct log *log = log_open(fd, setup->node.id, setup->log_level, err);
-    if (log != NULL)
-        log_adopt_fd(log);
-    else
+    if (log == NULL) {
         close(fd);
+        return NULL;
+    }
+    log_adopt_fd(log);
+    log_set_format(log, setup->log_format);
     return log;
 }
 

@@ -13,6 +13,7 @@
 struct setup {
     struct node_settings node; /* without watcher and board; owns its secret and its certificate */
     enum log_level log_level;
+    enum log_format log_format;
     char idle_keys[400]; /* the warning about settings without an effect; empty: there is none */
     char about[64];      /* node.about points here */
 

@@ -47,6 +47,7 @@ struct config {
     char disabled_commands[CONFIG_COMMANDS_MAX + 1]; /* names with spaces between them */
     bool reads_by_lease;                             /* otherwise node.lease_us is 0 */
     enum log_level log_level;
+    enum log_format log_format;
     struct config_paths paths; /* has the warning about paths */
     unsigned named_sizes;      /* those that the file names */
 

@@ -4,13 +4,14 @@
 #include <link.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
+#include "base/notice.h"
 #include "base/thread.h"
 #include "store/activity.h"
 #include "store/operations.h"
@@ -19,6 +20,7 @@
 #define REPORT_US_MAX 500000 /* includes the wait of log_drain() */
 #define FRAMES_MAX    64
 #define OBJECTS_MAX   32
+#define FRAME_BYTES   160 /* of a line, around its event */
 
 /* Only a program with a sanitizer has this function. */
 void sanitizer_print_stack(void) __asm__("__sanitizer_print_stack_trace") __attribute__((weak));
@@ -44,7 +46,7 @@ struct line {
 /* Appends as much of the text as leaves room for end_line(). */
 static void put(struct line *line, const char *text)
 {
-    size_t size = MIN(strlen(text), sizeof line->bytes - sizeof "\" level=error\n" - line->size);
+    size_t size = MIN(strlen(text), sizeof line->bytes - FRAME_BYTES - line->size);
     memcpy(line->bytes + line->size, text, size);
     line->size += size;
 }
@@ -58,44 +60,22 @@ static void put_number(struct line *line, const char *before, uint64_t number, u
     put(line, at);
 }
 
-/* Writes the time as base/line.c does. */
-static void put_time(struct line *line, uint64_t wall_us)
-{
-    uint64_t seconds = wall_us / 1000000, day = seconds / 86400, year = 1970, month = 0;
-    for (uint64_t days;; day -= days, year += month == 11, month = (month + 1) % 12) {
-        bool is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-        days = (uint64_t[]){31, is_leap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}[month];
-        if (day < days)
-            break;
-    }
-    put_number(line, "", year, 10, 4);
-    put_number(line, "-", month + 1, 10, 2);
-    put_number(line, "-", day + 1, 10, 2);
-    put_number(line, "T", seconds / 3600 % 24, 10, 2);
-    put_number(line, ":", seconds / 60 % 60, 10, 2);
-    put_number(line, ":", seconds % 60, 10, 2);
-    put_number(line, ".", wall_us % 1000000, 10, 6);
-}
-
-static void begin_line(struct line *line, const struct log *log, const char *event)
+static void begin_line(struct line *line, const char *event)
 {
     line->size = 0;
-    if (log != NULL) {
-        struct line_head head = log_peek_head(log);
-        put_time(line, (uint64_t)head.wall_us);
-        put_number(line, "Z node=", (uint64_t)head.node_id, 10, 1);
-        put_number(line, " term=", head.term, 10, 1);
-        put(line, " role=");
-        put(line, head.role);
-    }
-    put(line, log != NULL ? " " : "mailraftd: ");
     put(line, event);
 }
 
 static void end_line(struct line *line, const struct log *log, const char *end)
 {
-    char *at = stpcpy(stpcpy(line->bytes + line->size, end), log != NULL ? " level=error\n" : "\n");
-    if (write(log != NULL ? STDOUT_FILENO : STDERR_FILENO, line->bytes, (size_t)(at - line->bytes)) < 0)
+    static char whole[sizeof line->bytes + sizeof "mailraftd: \n"];
+    struct line_head head = log != NULL ? log_peek_head(log) : notice_head(LOG_ERROR);
+    size_t size = (size_t)(stpcpy(line->bytes + line->size, end) - line->bytes);
+    if (log != NULL || head.format == LOG_JSON)
+        size = line_frame(whole, &head, line->bytes, size);
+    else
+        size = (size_t)(stpcpy(stpcpy(stpcpy(whole, "mailraftd: "), line->bytes), "\n") - whole);
+    if (write(log != NULL ? STDOUT_FILENO : STDERR_FILENO, whole, size) < 0)
         return; /* nobody else could be told */
 }
 
@@ -105,7 +85,7 @@ static void report_signal(struct line *line, const struct log *log, const siginf
 {
     char thread[16] = "";
     prctl(PR_GET_NAME, thread);
-    begin_line(line, log, "Crashed version=" MAILRAFT_VERSION " build_id=");
+    begin_line(line, "Crashed version=" MAILRAFT_VERSION " build_id=");
     for (size_t i = 0; i < build_id.size; i++)
         put_number(line, "", build_id.bytes[i], 16, 2);
     put(line, " signal=SIG");
@@ -125,7 +105,7 @@ static void report_activity(struct line *line, const struct log *log, struct act
                                          [ACTIVITY_READ] = "Crashed in a read"};
     bool has_op[STORE_OP_LAST + 1] = {false};
     unsigned flags = store_request_find_ops(activity.request, activity.size, has_op);
-    begin_line(line, log, EVENTS[activity.kind]);
+    begin_line(line, EVENTS[activity.kind]);
     if (activity.index != 0) {
         put_number(line, " index=", activity.index, 10, 1);
         put_number(line, " entry_term=", activity.term, 10, 1);
@@ -158,7 +138,7 @@ static void report_stack(struct line *line, const struct log *log, uintptr_t int
     int count = can_unwind ? backtrace(frames, FRAMES_MAX) : 0, i = 0;
     while (i < count && (uintptr_t)frames[i] != interrupted) /* skips the handler's own frames */
         i++;
-    begin_line(line, log, "Crashed at stack=\"");
+    begin_line(line, "Crashed at stack=\"");
     put_address(line, interrupted);
     while (++i < count) {
         put(line, " ");
@@ -205,6 +185,16 @@ static void on_crash(int signal, siginfo_t *info, void *context)
         report_activity(&line, log, store_activity);
     report_stack(&line, log, thread_interrupted_at(context));
     die(signal);
+}
+
+/* The linker redirects assert() here, because the C library's message would not be JSON. */
+[[noreturn, gnu::used]] void report_assertion(const char *text, const char *file, unsigned line,
+                                              const char *function) __asm__("__wrap___assert_fail");
+
+void report_assertion(const char *text, const char *file, unsigned line, const char *function)
+{
+    notice_put(LOG_ERROR, "%s:%u: %s: Assertion `%s' failed.", file, line, function, text);
+    abort();
 }
 
 /* ---- The start ---- */

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/memory.h"
+#include "base/notice.h"
 #include "base/random.h"
 #include "config/placeholder.h"
 #include "config/secret_file.h"
@@ -199,7 +200,7 @@ static void report(struct log *log, const char *subject, const char *key, const 
     if (log != NULL)
         log_warn(log, "The %s of %s %s", subject, key, oddity);
     else
-        fprintf(stderr, "mailraftd: warning: the %s of %s %s\n", subject, key, oddity);
+        notice_warn("the %s of %s %s", subject, key, oddity);
 }
 
 /* Reports what an operator may not expect of the credentials in force. log: NULL for standard error. */

@@ -20,7 +20,7 @@
 #include "admin/space.h"
 #include "admin/survey.h"
 #include "base/footprint.h"
-#include "base/line.h"
+#include "base/notice.h"
 #include "base/trash.h"
 #include "mailraftd/allocator.h"
 #include "mailraftd/crash.h"
@@ -64,13 +64,11 @@ static void complain(const char *line)
 /* Says on one line of stderr why the process ends. Returns its exit status. */
 __attribute__((format(printf, 2, 3))) static int die(enum exit_status status, const char *format, ...)
 {
-    char line[2 * MAILRAFT_ERROR_MESSAGE_MAX];
+    char line[NOTICE_MAX_BYTES + 1];
     va_list arguments;
     va_start(arguments, format);
-    char *text = line_make(format, arguments);
+    notice_format(line, LOG_ERROR, format, arguments);
     va_end(arguments);
-    snprintf(line, sizeof line, "mailraftd: %.*s\n", (int)sizeof line - 20, text);
-    free(text);
     complain(line);
     return (int)status;
 }
@@ -207,6 +205,7 @@ static bool run(struct config *config, struct takeover *takeover, struct mailraf
     struct log *log = log_open(STDOUT_FILENO, config->node.id, config->log_level, err);
     if (log == NULL)
         return false;
+    log_set_format(log, config->log_format);
     crash_set_log(log);
     bool stuck;
     bool good = run_service(config, takeover, log, &stuck, err);
@@ -277,9 +276,7 @@ static bool find_source(struct config *config, struct mailraft_error *err)
         return redis_dir_settle(dir, false, data_dir, config->source, err) ||
                error_prefix(err, "take_over (whose keys correspond to the redis-server flags named here)");
     if (!redis_dir_has_node(data_dir))
-        line_print(stderr,
-                   "mailraftd: warning: take_over is ignored in a cluster. Use mailraft-move to import the data in %s",
-                   dir->path);
+        notice_warn("take_over is ignored in a cluster. Use mailraft-move to import the data in %s", dir->path);
     return true;
 }
 
@@ -355,7 +352,7 @@ static int check(const struct config *config, const char *path)
     credentials_print_warnings(config);
     const char *warning = redelivery_warning(text_from(config->service.sessions.first.patterns));
     if (warning != NULL)
-        line_print(stderr, "mailraftd: warning: %s", warning);
+        notice_warn("%s", warning);
     line_print(stdout, "%s: good id=%d cluster=%s members=%d peer=%s client=%s data_dir=%s", path, config->node.id,
                config->node.cluster_name, members->count, address_format(&self->peer, peer, sizeof peer), client,
                config->node.data_dir);
@@ -413,11 +410,11 @@ static int print_lone_config(const struct config *config, const struct lone *lon
                                   "always keeps its data; add --ephemeral no");
     }
     if (config->service.sessions.declared_users != NULL)
-        line_print(stderr, "mailraftd: warning: a JSON config declares no users. Apply them with mailraft users FILE");
+        notice_warn("a JSON config declares no users. Apply them with mailraft users FILE");
     if (lone->is_guarded_by_users)
         json_object_object_del(object, "trusted_network");
     if (!redis_dir_find_source(&config->take_over, config->node.data_dir, source, &err))
-        line_print(stderr, "mailraftd: warning: %s", err.message);
+        notice_warn("%s", err.message);
     else if (source[0] == '\0' && redis_dir_has_usual_names(&config->take_over))
         json_object_object_del(object, "take_over");
     return print_config(object);
@@ -459,6 +456,8 @@ static int serve_alone(const struct program_options *options, struct config *con
 {
     static struct lone lone; /* static, because daemon.h borrows it */
     struct mailraft_error err = {0};
+    if (!options->check && !options->print_config && redis_conf_is(&options->directives, "log-format", "json"))
+        notice_use_json(1);
     struct json_object *object = lone_configure(&options->directives, &lone, config, &err);
     if (object == NULL)
         return die_of(&err);
@@ -543,14 +542,17 @@ int main(int count, char **arguments)
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
     bool starts_or_checks = options.backup.target == NULL && options.restore == NULL && !options.force_new_cluster;
-    if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err) ||
-        !redirect(&config, &options, reach, &err) || !set_rejoining(&config, &options, &err) ||
+    if (!owner_drop_root(&err) || !config_read(options.path, options.id, &config, &err))
+        return die_of(&err);
+    if (starts_or_checks && !options.check && config.log_format == LOG_JSON)
+        notice_use_json(config.node.id);
+    if (!redirect(&config, &options, reach, &err) || !set_rejoining(&config, &options, &err) ||
         (starts_or_checks && !credentials_guard_peers(&config, &err)) || !credentials_open(&config, &err))
         return die_of(&err);
     if (options.backup.target != NULL)
         return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);
     if (config.paths.warning[0] != '\0' && (options.check || options.restore != NULL || options.force_new_cluster))
-        line_print(stderr, "mailraftd: warning: %s", config.paths.warning); /* there is no state log */
+        notice_warn("%s", config.paths.warning); /* there is no state log */
     if (options.check)
         return sizing_check_config(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
                                                                                       : die_of(&err);

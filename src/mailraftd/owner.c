@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/line.h"
+#include "base/notice.h"
 #include "mailraftd/credentials.h"
 
 #define RUN_AS "MAILRAFT_RUN_AS"
@@ -59,16 +59,13 @@ static void warn_as_owner(const struct config *config, const struct stat *folder
     else
         snprintf(name, sizeof name, "%u", folder->st_uid);
     if (!become(folder, user, &err))
-        line_print(
-            stderr,
-            "mailraftd: warning: this config may work only when the node runs as root, and not as the user %s, who "
-            "owns data_dir: %s",
-            name, err.message);
+        notice_warn("this config may work only when the node runs as root, and not as the user %s, who "
+                    "owns data_dir: %s",
+                    name, err.message);
     else if (!reads_config(config, &err) || !uses_folder(config->node.data_dir, &err))
-        line_print(stderr,
-                   "mailraftd: warning: this config works only when the node runs as root. The user %s, who owns "
-                   "data_dir, cannot run the node: %s",
-                   name, err.message);
+        notice_warn("this config works only when the node runs as root. The user %s, who owns "
+                    "data_dir, cannot run the node: %s",
+                    name, err.message);
 }
 
 void owner_warn(const struct config *config)

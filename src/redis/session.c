@@ -16,6 +16,7 @@
 #include "redis/finding/sentinel.h"
 #include "redis/drain.h"
 #include "redis/inquiry.h"
+#include "redis/statistics/audit.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
 #include "redis/waiting/monitor.h"
@@ -152,7 +153,6 @@ static void pass_on(struct session *session, const struct command *command, cons
     session->current->only_reads |= op != command->op;
     session->current->is_plain = finish == NULL;
     session->current->is_fast = (command->flags & CMD_FAST) != 0;
-    statistics_note_flush(session->current, command, !login_is_stranger(session));
 }
 
 static void begin(struct session *session, const struct command *command, const struct text *arguments, size_t count)
@@ -175,6 +175,8 @@ static void begin(struct session *session, const struct command *command, const 
     if (session->current != NULL)
         session->current->only_reads |= (command->flags & CMD_READONLY) != 0;
     latency_begin(session, arguments, count);
+    if (audit_may_concern(command))
+        audit_begin(session, command, arguments, count, false, !login_is_stranger(session));
     if (monitor_is_on(session->sessions))
         monitor_show(session, command, arguments, count);
 }

@@ -42,6 +42,7 @@
 #include "redis/operating/other_clients.h"
 #include "redis/operating/roll_call.h"
 #include "redis/session.h"
+#include "redis/statistics/audit.h"
 #include "redis/statistics/rejections.h"
 #include "redis/statistics/statistics.h"
 #include "redis/users/declared_users.h"
@@ -80,6 +81,7 @@ static const struct queue_hooks HOOKS = {.check_again = acl_check_again,
                                          .confirm_login = login_confirm,
                                          .free_login = login_free,
                                          .end_command = latency_end,
+                                         .end_audit = audit_end,
                                          .count_error = statistics_count_answer,
                                          .place_reply = tracking_place_reply,
                                          .clear_way = tracking_clear_way,
@@ -134,6 +136,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sweeper_init(sessions);
     evictor_init(sessions);
     tidier_init(sessions);
+    sessions->audit = audit_new();
     sessions->rejections = memory_new(sizeof *sessions->rejections);
     declared_users_init(sessions);
     accounts_init(sessions);
@@ -190,6 +193,7 @@ void sessions_free(struct sessions *sessions)
     letter_pool_fini(&sessions->letter_pool);
     latency_free(sessions->latency);
     memory_free(sessions->statistics);
+    memory_free(sessions->audit);
     buffer_fini(&sessions->monitor_lines);
     slots_fini(&sessions->flights);
     forest_fini(&sessions->forest);

@@ -225,7 +225,10 @@ int main(int count, char **arguments)
     static struct tool tool = {.dashes = -1};
     tool.out = stdout;
     tool.result = json_object_new_object();
-    wording_set(&MAILRAFTD_WORDING);
+    static struct wording wording;
+    wording = MAILRAFTD_WORDING;
+    wording.program = "mailraft";
+    wording_set(&wording);
     signal(SIGPIPE, SIG_IGN);
     int status = run(&tool, arguments + (count > 0));
     add_number(tool.result, "exit_status", (uint64_t)status);

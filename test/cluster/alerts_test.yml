@@ -171,6 +171,51 @@ tests:
                 budget.
       - {alertname: MailraftBudgetFull, eval_time: 6m, exp_alerts: []}
 
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_memory_rejected_writes_total{job="memory",instance="a"}', values: 0 0 5 5 5 5 5}
+      - {series: 'mailraft_errors_total{job="disk",instance="a",code="MISCONF"}', values: 0 0 5 5 5 5 5}
+      - {series: 'mailraft_errors_total{job="good",instance="a",code="WRONGTYPE"}', values: 0+5x6}
+    alert_rule_test:
+      - alertname: MailraftWritesRejected
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: memory, severity: critical}
+            exp_annotations:
+              summary: Writes to memory fail, because its memory or its disks are full. Run mailraft status.
+          - exp_labels: {job: disk, severity: critical}
+            exp_annotations:
+              summary: Writes to disk fail, because its memory or its disks are full. Run mailraft status.
+      - {alertname: MailraftWritesRejected, eval_time: 6m, exp_alerts: []}
+
+  - interval: 1m
+    input_series:
+      - series: 'mailraft_command_duration_seconds_bucket{job="m",instance="slow",command="set",le="0.5"}'
+        values: 0+500x30
+      - series: 'mailraft_command_duration_seconds_bucket{job="m",instance="slow",command="set",le="+Inf"}'
+        values: 0+1000x30
+      - series: 'mailraft_command_duration_seconds_count{job="m",instance="slow",command="set"}'
+        values: 0+1000x30
+      - series: 'mailraft_command_duration_seconds_bucket{job="m",instance="waiting",command="blpop",le="0.5"}'
+        values: 0+500x30
+      - series: 'mailraft_command_duration_seconds_bucket{job="m",instance="waiting",command="blpop",le="+Inf"}'
+        values: 0+1000x30
+      - series: 'mailraft_command_duration_seconds_count{job="m",instance="waiting",command="blpop"}'
+        values: 0+1000x30
+      - series: 'mailraft_command_duration_seconds_bucket{job="m",instance="idle",command="set",le="0.5"}'
+        values: 0+10x30
+      - series: 'mailraft_command_duration_seconds_bucket{job="m",instance="idle",command="set",le="+Inf"}'
+        values: 0+20x30
+      - series: 'mailraft_command_duration_seconds_count{job="m",instance="idle",command="set"}'
+        values: 0+20x30
+    alert_rule_test:
+      - alertname: MailraftLatencyHigh
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: m, instance: slow, severity: warning}
+            exp_annotations:
+              summary: One in a hundred commands at slow takes 500ms or longer. Run mailraft top.
+
   # The lower of the two limits counts.
   - interval: 1m
     input_series:

@@ -1,11 +1,12 @@
 """allocator.py TEST - tests of the memory that a node really takes. It is run as lone.py is."""
 import resource
+import subprocess
 from pathlib import Path
 
-from lib.daemon import client, main, run, start, stop, stop_by_pidfile
+from lib.daemon import MAILRAFT, client, main, port_of, run, start, stop, stop_by_pidfile
 from lib.memory import MIB, bytes_of, fill
 from lib.nodes import error_of
-from processes import wait_for
+from processes import WAIT_S, wait_for
 
 
 def a_node_has_no_huge_pages_even_if_they_are_asked_for():
@@ -82,6 +83,21 @@ def info_and_memory_stats_have_the_figures_of_jemalloc():
     assert abs(info["allocator_frag_ratio"] - active / allocated) < 0.01 and 0.7 < info["rss_overhead_ratio"] < 1.5, info
     assert user.memory_stats()["allocator-fragmentation.bytes"] > 20 * MIB
     stop(node)
+
+
+# test: IS_SLOW
+def top_says_so_if_memory_is_refused():
+    start()
+    errors = 0
+    for kib in range(8 << 10, 48 << 10, 128):
+        done = subprocess.run(["prlimit", f"--as={kib << 10}", MAILRAFT, "top", "--url",
+                               f"redis://127.0.0.1:{port_of(6379)}"], capture_output=True, text=True, timeout=WAIT_S)
+        if done.returncode == 0:
+            break
+        if errors or done.stderr.startswith("mailraft: "):  # with less, the program cannot even be loaded
+            assert (done.returncode, done.stderr) == (1, "mailraft: out of memory\n"), (kib, done)
+            errors += 1
+    assert done.returncode == 0 and errors > 0, done
 
 
 if __name__ == "__main__":

@@ -49,7 +49,7 @@ def names_in(page, heading):
 # test: NEEDS("the last release")
 def v1_4_makes_the_same_of_json_configs():
     accepted = 0
-    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - {"max_clients_by_user"}:
+    for path in {*names_in("settings.md", "## Cluster membership"), "unknown"} - {"max_clients_by_user", "log.format"}:
         for value in JSON_VALUES:
             settings = {"id": 1, "data_dir": "d", "cluster": {"name": "c", "members": [{"id": 1, "peer": "[::1]:1"}]}}
             outer, _, inner = path.partition(".")

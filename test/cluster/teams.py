@@ -142,6 +142,7 @@ def the_new_rules_and_the_limits_need_level_12():
     stop(node)
     Path("users").write_text("user team on nopass db=1 +ping\n")
     assert "need level 12" in run("--aclfile", "users", "--feature-level-max", "11").stderr
+    assert "at least 12" in run("--maxclients-by-user", "*=1", "--feature-level-max", "11").stderr
     start("--aclfile", "users")
     assert "db=1" in client().acl_list()[1]
 
@@ -213,6 +214,7 @@ def the_tool_applies_all_of_a_file_or_nothing():
     assert admin.acl_users() == ["default", "old"]
     assert users(file, "--yes")["applied"] and admin.acl_users() == ["app", "boss", "default"]
     assert not users(file, "--yes")["applied"]
+    assert not users("\n".join(admin.acl_list()), "--yes")["applied"], "the password of the config was stored"
     for change in (">boss", ">other"), ("+@all", "+@all -acl|setuser"), ("user boss", "user chief"):
         assert "lock you out" in users(file.replace(*change), "--yes", status=1, login="boss:boss")["error"]
     assert users(file + f"user default on {ALL}\n", "--yes")["changed"] == ["default"] and admin.acl_save()

@@ -1,11 +1,10 @@
-"""top.py TEST - tests of mailraft top, of the log of flushes, and of the dashboard. It is run as lone.py is."""
+"""top.py TEST - tests of mailraft top and of the dashboard. It is run as lone.py is."""
 import contextlib
 import fcntl
 import itertools
 import json
 import os
 import pty
-import re
 import signal
 import struct
 import subprocess
@@ -154,20 +153,22 @@ def it_fits_a_terminal_and_restores_it():
         assert top.wait(WAIT_S) == 0 and termios.tcgetattr(theirs) == mode
 
 
-def the_log_names_who_has_flushed():
-    def flushes():
-        return re.findall(r'A client sent (\w+) addr=127\S+ name="(.*)" user="default" db=(\d+)', Path("out").read_text())
-
+# test: IS_SLOW
+def it_ranks_clients_by_bytes_and_sums_them_by_user():
     start_alone()
-    user = client(client_name="cleaner", db=3)
-    user.flushdb()
-    user.pipeline().set("k", 1).flushall().execute()
-    user.eval("redis.call('FLUSHDB')", 0)
-    wait_for(flushes, lambda: flushes() == [(name, "cleaner", "3") for name in ("FLUSHDB", "FLUSHALL", "FLUSHDB")])
-    began = time.monotonic()
-    for _ in range(300):
-        user.flushdb()
-    assert len(flushes()) <= 10 * (time.monotonic() - began + 2)
+    client().execute_command("ACL", "SETUSER", "export", "on", ">password", "~*", "+@all")
+    client().mset({"catalog": "x" * 1_000_000, "flag": 1})
+    assert complete_report()["nodes"][0]["p99_us"] is None, "the tool has measured its own commands"
+    bulk, idle = (client(client_name=name, username="export", password="password") for name in ("bulk", "idle"))
+    small = [client(client_name=f"web{i}") for i in range(12)]
+    idle.eval(SLOW, 1, "counter", 20_000_000)
+    with loads(lambda: (bulk.get("catalog"), time.sleep(0.3)), lambda: [each.get("flag") for each in small]):
+        report = complete_report()
+    assert "bulk" not in [each["name"] for each in report["clients"]] and len(report["traffic"]) == 10, report
+    assert report["traffic"][0]["name"] == "bulk" and report["traffic"][0]["bytes_per_second"] > 400_000, report
+    export = next(each for each in report["users"] if each["user"] == "export")
+    assert (export["connections"], export["bytes_per_second"]) == (2, report["traffic"][0]["bytes_per_second"]), report
+    assert [each["client"] for each in report["slow"] if each["command"] == "eval"] == ["idle"], report
 
 
 # test: IS_SLOW

@@ -84,6 +84,10 @@ struct log *log_open(int fd, int32_t node_id, enum log_level level, struct mailr
     return log;
 }
 
+void log_set_format(struct log *, enum log_format)
+{
+}
+
 void log_close(struct log *log)
 {
     memory_free(log);

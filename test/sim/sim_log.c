@@ -39,6 +39,10 @@ void log_adopt_fd(struct log *log)
     (void)log;
 }
 
+void log_set_format(struct log *, enum log_format)
+{
+}
+
 void log_close(struct log *log)
 {
     (void)log;
@@ -94,7 +98,7 @@ void log_put(struct log *log, enum log_level level, const char *format, ...)
 
     if (!log_enabled(log, level))
         return;
-    head = (struct line_head){clock_wall_us(), log->machine->id, log->term, log->role, level};
+    head = (struct line_head){clock_wall_us(), log->machine->id, log->term, log->role, level, LOG_TEXT};
     va_start(arguments, format);
     size = line_format(line, &head, format, arguments);
     va_end(arguments);

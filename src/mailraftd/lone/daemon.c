@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/line.h"
+#include "base/notice.h"
 
 static struct {
     struct daemon_settings *settings; /* NULL: this is no lone node */
@@ -59,7 +59,7 @@ int daemon_consult(const char *program, const char *text)
     if (child == 0) {
         dup2(ends[0], STDIN_FILENO);
         execl(program, program, NULL);
-        fprintf(stderr, "mailraftd: Couldn't run %s: %s\n", program, strerror(errno));
+        notice_put(LOG_ERROR, "Couldn't run %s: %s", program, strerror(errno));
         _exit(1);
     }
     close(ends[0]);
@@ -100,7 +100,7 @@ static bool choose_log(struct daemon_settings *settings, struct mailraft_error *
     if (path[0] != '\0' && open_log())
         return true;
     if (path[0] != '\0')
-        line_print(stderr, "mailraftd: warning: logfile is ignored: Couldn't open %s: %s", path, strerror(errno));
+        notice_warn("logfile is ignored: Couldn't open %s: %s", path, strerror(errno));
     path[0] = '\0';
     if (!settings->detaches)
         return true;
@@ -171,8 +171,7 @@ static void write_pid_file(void)
     int fd = open(self.settings->pid_file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     self.has_pid_file = fd >= 0 && dprintf(fd, "%d\n", getpid()) > 0;
     if (!self.has_pid_file)
-        line_print(stderr, "mailraftd: warning: pidfile is ignored: Couldn't write %s: %s", self.settings->pid_file,
-                   strerror(errno));
+        notice_warn("pidfile is ignored: Couldn't write %s: %s", self.settings->pid_file, strerror(errno));
     if (fd >= 0)
         close(fd);
 }
@@ -192,8 +191,8 @@ static void announce(struct log *log)
     log_info(log, "Ready to accept connections data_dir=\"%s\" redis=\"* Ready to accept connections\"",
              line_escape(self.data_dir, shown, sizeof shown));
     if (self.settings->log_file[0] != '\0')
-        line_print(stderr, "mailraftd: process %d is ready. Its data is in %s, and it logs to %s", getpid(),
-                   self.data_dir, self.settings->log_file);
+        notice_info("process %d is ready. Its data is in %s, and it logs to %s", getpid(), self.data_dir,
+                    self.settings->log_file);
     if (self.settings->detaches) /* a caller that reads our standard error waits for its end */
         dup2(STDOUT_FILENO, STDERR_FILENO);
 }

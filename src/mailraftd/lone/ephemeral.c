@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/line.h"
+#include "base/notice.h"
 #include "mailraftd/lone/work_dir.h"
 
 #define PREFIX   "mailraft-ephemeral-"
@@ -80,7 +80,7 @@ bool ephemeral_create(struct config *config, struct mailraft_error *err)
         return error_raise(err, &CONFIG_ERROR, "ephemeral: " ADVICE ". %s", cause.message);
     disk_close(disk_open(marker_of(config->take_over.path, marker), DISK_CREATE, &cause));
     set_data_dir(config);
-    line_print(stderr, "mailraftd: this node is ephemeral: it starts empty, and nothing will be kept after it exits");
+    notice_info("this node is ephemeral: it starts empty, and nothing will be kept after it exits");
     return true;
 }
 

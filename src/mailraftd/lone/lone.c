@@ -13,8 +13,8 @@
 #include <sodium.h>
 
 #include "base/buffer.h"
-#include "base/line.h"
 #include "base/memory.h"
+#include "base/notice.h"
 #include "config/address.h"
 #include "data/keyspace.h"
 #include "mailraftd/credentials.h"
@@ -65,7 +65,7 @@ static bool is(const struct translation *work, const char *name, const char *val
 static void warn(const struct translation *work, const char *name, const char *difference)
 {
     const struct given_directive *given = redis_conf_find(work->conf, name);
-    line_print(stderr, "mailraftd: warning: %s \"%.200s\": %s", given->place, given->value, difference);
+    notice_warn("%s \"%.200s\": %s", given->place, given->value, difference);
 }
 
 /* Returns the position of a directive's value among some words, which end with NULL. Raises an error and returns -1 if
@@ -157,12 +157,12 @@ static void print_warnings(const struct translation *work)
 {
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
         if (directive_needs_warning(given->directive, given->value))
-            line_print(stderr, "mailraftd: warning: %s is ignored: %s", given->place, given->directive->reason);
+            notice_warn("%s is ignored: %s", given->place, given->directive->reason);
     if (!work->is_ephemeral && is(work, "save", "") && is(work, "appendonly", "no") &&
         redis_conf_find(work->conf, "appendonly") != NULL)
-        line_print(stderr, "mailraftd: warning: despite save \"\" and appendonly no, every write is stored on disk and "
-                           "is still there after a restart. For a throwaway server, use --ephemeral yes or "
-                           "MAILRAFT_EPHEMERAL=yes");
+        notice_warn("despite save \"\" and appendonly no, every write is stored on disk and "
+                    "is still there after a restart. For a throwaway server, use --ephemeral yes or "
+                    "MAILRAFT_EPHEMERAL=yes");
 }
 
 /* ---- Files and the process ---- */
@@ -240,6 +240,10 @@ static bool translate_process(struct translation *work)
         return false;
     translate_zone(work);
     put(work, "log.level", json_object_new_string(LEVELS[level]));
+    if (is(work, "log-format", "json"))
+        put(work, "log.format", json_object_new_string("json"));
+    else if (!is(work, "log-format", "legacy"))
+        warn(work, "log-format", "is ignored, because the only other format is json");
     /* The end of a container's first process would end the container. */
     bool is_supervised = (!is(work, "supervised", "no") && supervisor_exists()) || getpid() == 1;
     daemon->detaches = is(work, "daemonize", "yes") && !is_supervised;
@@ -394,10 +398,9 @@ static bool add_host(struct translation *work, const char *word, struct hosts *h
             return true;
     if (word[0] == '-' && !ports_is_here(&address)) {
         if (strcmp(host, "::") != 0 && strcmp(host, "::1") != 0) /* a machine without IPv6 is no surprise */
-            line_print(stderr,
-                       "mailraftd: warning: %s: an optional address (one that begins with -) does not exist on this "
-                       "machine, and is skipped",
-                       redis_conf_find(work->conf, "bind")->place);
+            notice_warn("%s: an optional address (one that begins with -) does not exist on this "
+                        "machine, and is skipped",
+                        redis_conf_find(work->conf, "bind")->place);
         return true;
     }
     if (hosts->count == HOSTS_MAX)
@@ -645,7 +648,6 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     add_lone_settings(&work, config);
     print_warnings(&work);
     if (config->service.clients.denial != NULL)
-        fputs("mailraftd: warning: no password is set, so clients on other machines are rejected. " WORDS_CURE "\n",
-              stderr);
+        notice_warn("no password is set, so clients on other machines are rejected. " WORDS_CURE);
     return work.object;
 }

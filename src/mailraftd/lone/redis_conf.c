@@ -13,8 +13,8 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/line.h"
 #include "base/memory.h"
+#include "base/notice.h"
 #include "config/config_keys.h"
 #include "config/text_file.h"
 #include "resp/number.h"
@@ -153,9 +153,7 @@ static bool check_form(const struct given_directive *given, const struct text *w
     bool is_ignored =
         given->directive->treatment == DIRECTIVE_HARMLESS || given->directive->treatment == DIRECTIVE_WARNED;
     if (form == VALUE_WORDS && is_ignored && has_swallowed(given->value))
-        line_print(stderr,
-                   "mailraftd: warning: %s is ignored, including the flag or file name that appears among its values",
-                   given->place);
+        notice_warn("%s is ignored, including the flag or file name that appears among its values", given->place);
     if (form == VALUE_WORDS)
         return true;
     if (form == VALUE_NUMBERS) /* anything else may be a flag with a password, or a config, that would be lost */
@@ -237,11 +235,9 @@ static void warn_of_lost_budgets(const struct given_directive *earlier, const st
     for (size_t i = 0; i < DATABASE_COUNT; i++)
         loses |= old[i] != 0 && new[i] == 0;
     if (loses)
-        line_print(
-            stderr,
-            "mailraftd: warning: %s \"%.200s\" is ignored, because a later cache-databases overrides it. Put all "
-            "caches in one list, such as \"1=512mb 2=64mb\"",
-            earlier->place, earlier->value);
+        notice_warn("%s \"%.200s\" is ignored, because a later cache-databases overrides it. Put all "
+                    "caches in one list, such as \"1=512mb 2=64mb\"",
+                    earlier->place, earlier->value);
 }
 
 static bool has_word(const char *words, struct text word)
@@ -259,10 +255,9 @@ static void warn_of_lost_patterns(const struct given_directive *earlier, const s
     for (struct text rest = text_from(earlier != NULL ? earlier->value : ""); rest.size > 0;)
         loses |= !has_word(later->value, text_take_until(&rest, ' '));
     if (loses)
-        line_print(stderr,
-                   "mailraftd: warning: %s \"%.200s\" is ignored, because a later redeliver-pops overrides it. Put all "
-                   "patterns in one list, such as \"queue:* celery\"",
-                   earlier->place, earlier->value);
+        notice_warn("%s \"%.200s\" is ignored, because a later redeliver-pops overrides it. Put all "
+                    "patterns in one list, such as \"queue:* celery\"",
+                    earlier->place, earlier->value);
 }
 
 /* words: the directive's values. */
@@ -415,7 +410,7 @@ static bool open_file(struct redis_conf *conf, struct conf_file *file, struct ma
                                         : text_file_read(file->path, file->text, &size, err)))
         return false;
     if (size == 0 && (is_standard_input(file->path) || is_pipe(file->path)))
-        line_print(stderr, "mailraftd: warning: no config was received from %s", name_of(file));
+        notice_warn("no config was received from %s", name_of(file));
     return begin_text(file, size, err);
 }
 

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/line.h"
+#include "base/notice.h"
 #include "mailraftd/lone/blocker.h"
 #include "mailraftd/lone/directives.h"
 #include "mailraftd/lone/dump_record.h"
@@ -410,11 +410,9 @@ void redis_dir_choose(const struct redis_dir *dir, char data_dir[DISK_PATH_MAX])
 static void warn_if_newer(const char *source, const char *data_dir)
 {
     if (redis_dir_is_newer(source, data_dir))
-        line_print(
-            stderr,
-            "mailraftd: warning: %s has changed since %s was created, but it is not imported again. To replace the "
-            "node's data with it, stop the node and move that data directory elsewhere",
-            source, data_dir);
+        notice_warn("%s has changed since %s was created, but it is not imported again. To replace the "
+                    "node's data with it, stop the node and move that data directory elsewhere",
+                    source, data_dir);
 }
 
 static bool is_unused_owner_of_our_append_files(const void *dir, const char *name, char *path)
@@ -560,16 +558,14 @@ void redis_dir_protect(const struct redis_dir *dir, const char *data_dir)
     char dump[DISK_PATH_MAX], copy[DISK_PATH_MAX];
     struct mailraft_error err;
     if (may_block(dir, data_dir) && !block(dir, data_dir, &err))
-        line_print(stderr,
-                   "mailraftd: warning: a Redis that is started in %s would miss this node's data: %s. See \"Back to "
-                   "Redis\" in redis-server.md in the manual",
-                   dir->path, err.message);
+        notice_warn("a Redis that is started in %s would miss this node's data: %s. See \"Back to "
+                    "Redis\" in redis-server.md in the manual",
+                    dir->path, err.message);
     dump_record_open(path_in(dump, dir->path, "%s", dir->dump), redis_dir_copy(dir, copy), data_dir);
     if (dump_record_note_loss(dump, data_dir))
-        line_print(stderr,
-                   "mailraftd: warning: %s has disappeared, but the node still has its data. To start empty, stop the "
-                   "node and delete %s",
-                   dump, data_dir);
+        notice_warn("%s has disappeared, but the node still has its data. To start empty, stop the "
+                    "node and delete %s",
+                    dump, data_dir);
 }
 
 void redis_dir_find_outdated(const struct redis_dir *dir, const char *data_dir, bool writes_dump,
@@ -593,10 +589,9 @@ void redis_dir_warn_of_outdated(const struct outdated_files *files)
 {
     for (int i = 0; i < OUTDATED_COUNT; i++)
         if (files->paths[i][0] != '\0')
-            line_print(stderr,
-                       "mailraftd: warning: mailraft does not update %s, so a backup or a Redis server that reads it "
-                       "would get stale data. See \"Backups\" and \"Back to Redis\" in redis-server.md in the manual",
-                       files->paths[i]);
+            notice_warn("mailraft does not update %s, so a backup or a Redis server that reads it "
+                        "would get stale data. See \"Backups\" and \"Back to Redis\" in redis-server.md in the manual",
+                        files->paths[i]);
 }
 
 /* ---- A node without data ---- */
@@ -621,11 +616,9 @@ static bool check_strays(const struct redis_dir *dir, bool has_dump, struct mail
     if (!is_certain && (has_dump || !find_in(dir->path, is_dump_by_content, NULL, path)))
         return true;
     if (!is_certain || dir->has_given_names || find_in(dir->path, is_other_owner, dir, owner)) {
-        line_print(
-            stderr,
-            "mailraftd: warning: the node starts %s. It does not import %s, because that file name is not in its "
-            "config",
-            has_dump ? "with the data from its dump file" : "empty", path);
+        notice_warn("the node starts %s. It does not import %s, because that file name is not in its "
+                    "config",
+                    has_dump ? "with the data from its dump file" : "empty", path);
         return true;
     }
     if (is_append)
@@ -723,8 +716,7 @@ bool redis_dir_check_config(const char *data_dir, struct mailraft_error *err)
         return true;
     dir.has_given_names = true; /* strays get only a warning */
     if (read_owner(data_dir, owner)[0] != '\0' && !names_our_dump(owner, &dir))
-        line_print(stderr, "mailraftd: warning: %s belongs to the server with dbfilename %.*s", data_dir,
-                   (int)strcspn(owner, "\n"), owner);
+        notice_warn("%s belongs to the server with dbfilename %.*s", data_dir, (int)strcspn(owner, "\n"), owner);
     if (redis_dir_has_node(data_dir))
         return true;
     return redis_dir_find_source(&dir, data_dir, source, err) &&
@@ -755,9 +747,8 @@ static void adopt(const struct redis_dir *dir, const char *data_dir)
     write_owner(dir, data_dir, false, &ignored);
     if (find_in(dir->path, is_other_dump, dir, path) ||
         (!has_usual_dump(dir) && !may_exist(path_in(path, dir->path, "%s", dir->dump))))
-        line_print(
-            stderr,
-            "mailraftd: warning: %s does not record its server, so it is assumed to belong to this one (dbfilename "
+        notice_warn(
+            "%s does not record its server, so it is assumed to belong to this one (dbfilename "
             "%s). That is correct unless several servers share this --dir. If the data is another server's, stop this "
             "node, delete the file %s" OWNER
             ", move aside any data directory that the other server has created since, and start that server first",
@@ -777,11 +768,9 @@ static bool claim(const struct redis_dir *dir, const char *data_dir, struct mail
                            data_dir, (int)strcspn(owner, "\n"), owner, data_dir);
     /* The warning stays for as long as a forgotten --dbfilename may be the cause. */
     if (strcmp(data_dir, first) != 0 && redis_dir_has_node(first) && (!has_node || !dir->has_given_names))
-        line_print(
-            stderr,
-            "mailraftd: warning: %s contains the data of a server with a different dbfilename, so this server uses "
-            "%s",
-            first, data_dir);
+        notice_warn("%s contains the data of a server with a different dbfilename, so this server uses "
+                    "%s",
+                    first, data_dir);
     if (has_node && !has_owner)
         adopt(dir, data_dir);
     if (has_node || has_owner || write_owner(dir, data_dir, false, err) ||

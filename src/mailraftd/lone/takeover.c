@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/notice.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/lone/daemon.h"
 #include "mailraftd/lone/ports.h"
@@ -281,6 +282,8 @@ static void take_byte(struct child_output *output, char byte)
         output->evicted = strtoull(output->line + strlen(EVICTED_PREFIX), NULL, 10);
     if (strstr(output->line, " MB/s") != NULL && strncmp(output->line, MOVER, strlen(MOVER)) != 0)
         line_escape(output->line, output->progress, sizeof output->progress);
+    else if (notice_head(LOG_INFO).format == LOG_JSON)
+        notice_info("%s", output->line);
     else
         fprintf(stderr, "%s\n", output->line);
 }
@@ -337,7 +340,7 @@ bool takeover_run(struct takeover *takeover, struct log *log, struct mailraft_er
     char shown[LINE_MAX_BYTES / 2];
     struct child_output output = {.progress = "Reading"};
     int64_t began_us = clock_now_us();
-    fprintf(stderr, "mailraftd: importing %s\n", source);
+    notice_info("importing %s", source);
     log_info(log, "Taking over source=\"%s\"", line_escape(source, shown, sizeof shown));
     if (write(takeover->near_end, "", 1) == 1)
         await_children(takeover, &output, log, began_us);

@@ -103,7 +103,7 @@ const struct directive DIRECTIVES[] = {
             "mailraft needs no separate Sentinel: a cluster elects its own leader, and every node can serve Sentinel "
             "clients"),
     MISSED("syslog-enabled", YES_NO, "no", "the log goes to standard output or to logfile"),
-    WARNED("log-format", TEXT, "legacy", "the log format is not configurable"),
+    TRANSLATED("log-format", TEXT, "legacy"),
     MISSED("oom-score-adj", TEXT, "no", "set the OOM score in the service manager instead"),
     MISSED("locale-collate", TEXT, "", "strings are always compared byte by byte"),
     IGNORED("ignore-warnings", WORDS, ""),

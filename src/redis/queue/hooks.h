@@ -33,7 +33,10 @@ struct queue_hooks {
     /* ---- Statistics ---- */
 
     /* Records the command of an exchange that is about to be answered. */
-    void (*end_command)(const struct exchange *exchange, const struct mailraft_buffer *answer);
+    void (*end_command)(struct exchange *exchange, const struct mailraft_buffer *answer);
+
+    /* Takes an exchange that ends without an answer, while it still has commands in `audited`. */
+    void (*end_audit)(struct exchange *exchange, struct text answer);
 
     /* Counts an answer that begins like an error. */
     void (*count_error)(struct sessions *sessions, const struct mailraft_buffer *answer);

@@ -130,6 +130,8 @@ static void pop(struct session *session)
         session->blocking = NULL;
     session->queue.exchange_count--;
     usage_remove(exchange);
+    if (exchange->audited.size > 0)
+        session->sessions->hooks->end_audit(exchange, text_from(""));
     identity_release(exchange->login);
     free_exchange(session->sessions, exchange);
 }

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/statistics/audit.h"
 #include "redis/statistics/rejections.h"
 #include "redis/statistics/statistics.h"
 #include "resp/reply.h"
@@ -239,11 +240,12 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
         exchange->capitals = capitals_of(words[0]);
 }
 
-void latency_end(const struct exchange *exchange, const struct mailraft_buffer *answer)
+void latency_end(struct exchange *exchange, const struct mailraft_buffer *answer)
 {
     if (exchange->command == NULL)
         return;
-    statistics_settle_flush(exchange, answer);
+    if (exchange->audited.size > 0 || exchange->has_script)
+        audit_end(exchange, text_from_buffer(answer));
     rejections_note(exchange, text_from_buffer(answer));
     if (exchange->queued.size > 0 || exchange->has_script)
         statistics_count_parts(exchange, answer);

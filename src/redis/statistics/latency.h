@@ -58,7 +58,7 @@ void latency_trim(struct latency *latency, int64_t count); /* keeps at most this
 void latency_begin(struct session *session, const struct text *words, size_t count);
 
 /* Records the command of an exchange that is about to be answered. */
-void latency_end(const struct exchange *exchange, const struct mailraft_buffer *answer);
+void latency_end(struct exchange *exchange, const struct mailraft_buffer *answer);
 
 /* Returns the place of a command among the figures. It has no name yet if the command was never used. */
 struct command_times *latency_times_of(struct client_stats *stats, const struct command *command);

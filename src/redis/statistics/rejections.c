@@ -15,8 +15,9 @@ void rejections_note(const struct exchange *exchange, struct text answer)
     struct sessions *sessions = exchange->session->sessions;
     size_t pool = text_contains(answer, STORE_OOM_CACHE) ? exchange->database : POOL_COMMON;
     struct episode *episode = &sessions->rejections->episodes[pool];
-    if (pool != POOL_COMMON && sessions->settings.stats != NULL)
-        figure_add(&sessions->settings.stats->caches[pool].rejected_writes, 1);
+    struct client_stats *stats = sessions->settings.stats;
+    if (stats != NULL)
+        figure_add(pool != POOL_COMMON ? &stats->caches[pool].rejected_writes : &stats->rejected_writes, 1);
     if (episode->count == 0 && pool != POOL_COMMON)
         log_warn(sessions->log, "Rejecting writes with -OOM: a database's budget is full db=%zu", pool);
     else if (episode->count == 0)

@@ -8,12 +8,11 @@
 #include "base/clock.h"
 #include "base/line.h"
 #include "redis/commands/local_commands.h"
-#include "redis/queue/identity.h"
 #include "redis/queue/throttle.h"
+#include "redis/statistics/audit.h"
 #include "resp/reply.h"
 
 #define ROLLBACK_LOG_INTERVAL_US 60000000
-#define FLUSH_LINES_PER_SECOND   10
 
 /* ---- Commands ---- */
 
@@ -84,52 +83,19 @@ void statistics_count_rejection(struct sessions *sessions, const struct command 
         counts_of(sessions->statistics, command)->rejected++;
 }
 
-static bool is_flush(const struct command *command)
-{
-    return command->op == STORE_FLUSHALL || command->op == STORE_FLUSHDB;
-}
-
-static void log_flush(const struct session *session, const struct command *command)
-{
-    struct statistics *statistics = session->sessions->statistics;
-    int64_t second = clock_now_us() / 1000000;
-    statistics->flushes = second == statistics->flush_second ? statistics->flushes + 1 : 1;
-    statistics->flush_second = second;
-    if (statistics->flushes > FLUSH_LINES_PER_SECOND) {
-        statistics->unlogged_flushes++;
-        return;
-    }
-    log_info(session->sessions->log, "A client sent %s addr=%s name=\"%s\" user=\"%s\" db=%u held_back=%" PRIu64,
-             command->op == STORE_FLUSHALL ? "FLUSHALL" : "FLUSHDB", session->peer,
-             session->name != NULL ? session->name : "", login_user(session)->name, session->database,
-             statistics->unlogged_flushes);
-    statistics->unlogged_flushes = 0;
-}
-
-void statistics_note_flush(struct exchange *exchange, const struct command *command, bool is_verified)
-{
-    if (is_flush(command) && !is_verified)
-        exchange->unverified_flush = command;
-    else if (is_flush(command))
-        log_flush(exchange->session, command);
-}
-
-void statistics_settle_flush(const struct exchange *exchange, const struct mailraft_buffer *answer)
-{
-    if (exchange->unverified_flush != NULL && !is_error(text_from_buffer(answer)))
-        log_flush(exchange->session, exchange->unverified_flush);
-}
-
 /* ---- Errors ---- */
 
 /* A script chooses the bytes of a code, so those that could break a line of INFO are replaced. */
-static void count_errors(struct statistics *statistics, struct text word, uint64_t count)
+static void count_errors(struct sessions *sessions, struct text word, uint64_t count)
 {
+    struct statistics *statistics = sessions->statistics;
     char code[ERROR_CODE_BYTES_MAX] = "";
     for (size_t at = 0; at < word.size && at < sizeof code - 1; at++)
         code[at] =
             (char)(isgraph(word.bytes[at]) && word.bytes[at] != ':' && word.bytes[at] != '#' ? word.bytes[at] : '_');
     statistics->errors += count;
+    if (sessions->settings.stats != NULL)
+        figure_add(&sessions->settings.stats->errors[client_stats_code(code)], count);
     size_t i = 0;
     while (i < statistics->code_count && strcmp(statistics->codes[i].code, code) != 0)
         i++;
@@ -141,19 +107,19 @@ static void count_errors(struct statistics *statistics, struct text word, uint64
 }
 
 /* As in Redis, the code of an error is its first word if a space follows soon, and otherwise ERR. */
-static void count_if_error(struct statistics *statistics, struct text reply)
+static void count_if_error(struct sessions *sessions, struct text reply)
 {
     if (!is_error(reply))
         return;
     const uint8_t *word = reply.bytes + 1;
     const uint8_t *space =
         memchr(word, ' ', reply.size - 1 < ERROR_CODE_BYTES_MAX ? reply.size - 1 : ERROR_CODE_BYTES_MAX);
-    count_errors(statistics, space != NULL ? (struct text){word, (size_t)(space - word)} : text_from("ERR"), 1);
+    count_errors(sessions, space != NULL ? (struct text){word, (size_t)(space - word)} : text_from("ERR"), 1);
 }
 
 void statistics_count_answer(struct sessions *sessions, const struct mailraft_buffer *answer)
 {
-    count_if_error(sessions->statistics, text_from_buffer(answer));
+    count_if_error(sessions, text_from_buffer(answer));
 }
 
 /* ---- Within transactions and scripts ---- */
@@ -181,15 +147,14 @@ void statistics_count_record(const struct session *session, const struct transcr
     if (record->kind == RECORD_ROLLBACK)
         count_rollback(sessions, record->name);
     if (record->kind == RECORD_ERRORS)
-        count_errors(sessions->statistics, record->name, record->number);
+        count_errors(sessions, record->name, record->number);
     const struct command *command = record->kind <= RECORD_REJECTIONS ? command_find_whole(record->name) : NULL;
     if (command == NULL)
         return;
     struct command_counts *counts = counts_of(sessions->statistics, command);
     if (record->kind == RECORD_CALLS) {
         counts->calls += record->number;
-        if (is_flush(command))
-            log_flush(session, command);
+        audit_note_inner(session, command);
         count_commands(sessions, 0, record->number); /* they belong to the second of the last request */
     } else if (record->kind == RECORD_FAILURES) {
         counts->failed += record->number;
@@ -226,7 +191,7 @@ void statistics_count_parts(const struct exchange *exchange, const struct mailra
         if (is_aggregate(rest))
             text_take_until(&rest, '\n');
         else
-            count_if_error(statistics, reply_take(&rest));
+            count_if_error(exchange->session->sessions, reply_take(&rest));
     const struct noted_command *queued = (const void *)exchange->queued.bytes;
     for (size_t i = 0; i < exchange->queued.size / sizeof *queued; i++) {
         struct command_counts *counts = counts_of(statistics, queued[i].command);

@@ -58,17 +58,9 @@ struct statistics {
     size_t code_count;
     struct client_counts clients; /* as INFO has counted them last */
     int64_t next_rollback_log_us; /* until then, the rollback of a script is counted but not logged */
-    int64_t flush_second;         /* of the clock, in which the last flush came ... */
-    unsigned flushes;             /* ... and how many came in it */
-    uint64_t unlogged_flushes;    /* since the last line */
 };
 
 void statistics_count_request(struct session *session); /* whatever becomes of it */
-
-/* Logs who sends a FLUSHALL or FLUSHDB, at a bounded rate. Does nothing for other commands. If the node cannot
- * check the client's permissions yet, the line waits for statistics_settle_flush(), which drops it after an error. */
-void statistics_note_flush(struct exchange *exchange, const struct command *command, bool is_verified);
-void statistics_settle_flush(const struct exchange *exchange, const struct mailraft_buffer *answer);
 
 /* Counts a command that has ended. */
 void statistics_count_call(struct sessions *sessions, const struct command *command, int64_t took_us,

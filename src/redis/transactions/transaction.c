@@ -15,6 +15,7 @@
 #include "redis/commands/local_commands.h"
 #include "redis/waiting/monitor.h"
 #include "redis/queue/queue.h"
+#include "redis/statistics/audit.h"
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/tracking.h"
 
@@ -447,17 +448,18 @@ static bool take_answer(struct transaction *transaction)
     return false;
 }
 
-/* Shows a command to monitors, and notes it for the statistics, which count it when EXEC is answered. */
+/* Shows a command to monitors, and notes it for the log and the statistics, which take it when EXEC is answered. */
 static void report(const struct transaction *transaction, const struct queued_command *queued)
 {
-    const struct session *session = transaction->session;
+    struct session *session = transaction->session;
+    if (monitor_is_on(session->sessions) || audit_may_concern(queued->command)) {
+        struct text *arguments = read_arguments(transaction, queued);
+        audit_begin(session, queued->command, arguments, queued->count, true, !login_is_stranger(session));
+        if (monitor_is_on(session->sessions))
+            monitor_show(session, queued->command, arguments, queued->count);
+        memory_free(arguments);
+    }
     statistics_note_queued(session->current, queued->command);
-    statistics_note_flush(session->current, queued->command, !login_is_stranger(session));
-    if (!monitor_is_on(session->sessions))
-        return;
-    struct text *arguments = read_arguments(transaction, queued);
-    monitor_show(session, queued->command, arguments, queued->count);
-    memory_free(arguments);
 }
 
 static bool listens(const struct command *command)

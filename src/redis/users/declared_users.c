@@ -113,7 +113,7 @@ void declared_users_fini(struct sessions *sessions)
 
 struct loading {
     struct user_list wanted, stored;
-    bool only_plans;
+    bool is_from_client, only_plans;
     int64_t version; /* of the stored users that the client has seen; -1: any */
 };
 
@@ -163,6 +163,18 @@ static void put_plan(struct mailraft_buffer *reply, const struct loading *loadin
     user_list_compare(&loading->stored, &loading->wanted, true, put_planned, reply);
 }
 
+/* A file that a client sends is applied once. So it must not store a password that a later config is to revoke. */
+static void leave_out_requirepass(const struct sessions *sessions, struct loading *loading)
+{
+    struct text name = text_from(ACL_DEFAULT_NAME), declared = user_list_find(&loading->wanted, name);
+    struct mailraft_buffer line = {};
+    if (declared.size == 0)
+        return;
+    requirepass_put_declared(sessions, declared, user_list_find(&loading->stored, name), &line);
+    user_list_replace(&loading->wanted, text_from_buffer(&line));
+    buffer_fini(&line);
+}
+
 static void change_users(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct loading *loading = context;
@@ -171,7 +183,11 @@ static void change_users(struct session *session, void *context, const uint8_t *
     uint64_t version;
     if (!user_list_take_bulletin(&loading->stored, (struct text){bytes, size}, &version)) {
         mailraft_buffer_put(reply, bytes, size);
-    } else if (!is_allowed_by_level(session->sessions, &loading->wanted)) {
+        return;
+    }
+    if (loading->is_from_client)
+        leave_out_requirepass(session->sessions, loading);
+    if (!is_allowed_by_level(session->sessions, &loading->wanted)) {
         store_put_level_error(reply, FEATURE_TEAMS, session->sessions->status.feature_level);
     } else if (loading->only_plans) {
         put_plan(reply, loading, version);
@@ -242,6 +258,7 @@ void run_raft_users(struct session *session, const struct text *words, size_t co
         return;
     struct mailraft_error err;
     struct loading *loading = memory_new(sizeof *loading);
+    loading->is_from_client = true;
     loading->only_plans = text_is(words[3], "plan");
     if (!loading->only_plans && (!number_read(words[3], &loading->version) || loading->version < 0))
         reply_put_error(reply, "ERR syntax error");

@@ -149,17 +149,21 @@ void login_end(struct session *session)
     session->login = NULL;
 }
 
-static void count_failure(struct session *session, const char *reason)
+/* account: NULL if the user does not exist. Its name is not logged then, because it may be a misplaced password. */
+static void count_failure(struct session *session, const char *reason, const struct account *account)
 {
+    char name[LINE_MAX_BYTES / 8], fact[sizeof name + sizeof " user=\"\""] = "";
     struct mailraft_error err;
-    error_raise(&err, &PROTOCOL_ERROR, "%s", reason);
+    if (account != NULL)
+        snprintf(fact, sizeof fact, " user=\"%s\"", line_escape(account->user->name, name, sizeof name));
+    error_raise(&err, &PROTOCOL_ERROR, "%s%s", reason, fact);
     complaints_warn(&session->sessions->complaints, &err, "Refused the login of client %s", session->peer);
     session->sessions->failed_logins++;
 }
 
 static void refuse(struct session *session, struct text name)
 {
-    count_failure(session, "wrong user or password");
+    count_failure(session, "wrong user or password", accounts_find(session->sessions, name));
     acl_log_add(session, (struct acl_verdict){ACL_DENIED_LOGIN, text_from("AUTH")}, name);
     reply_put_error(session_reply(session), "WRONGPASS invalid username-password pair or user is disabled.");
 }
@@ -168,7 +172,7 @@ static void refuse(struct session *session, struct text name)
 void login_put_off(struct session *session)
 {
     static const char REASON[] = "this node does not know that user or password, and no leader has answered";
-    count_failure(session, REASON);
+    count_failure(session, REASON, NULL);
     reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed", REASON);
     session->is_login_put_off = true;
 }

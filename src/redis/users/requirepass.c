@@ -123,11 +123,33 @@ static bool is_from_config(const struct secret_hash_texts *hashes, struct text w
     return hashes->count > 0 && (text_equals_string(word, "nopass") || read_rule(hashes, word).values != 0);
 }
 
+static bool has_word_nopass(struct text line)
+{
+    return text_contains(line, " nopass ");
+}
+
+void requirepass_put_declared(const struct sessions *sessions, struct text declared, struct text stored,
+                              struct mailraft_buffer *out)
+{
+    struct secret_hash_texts hashes = secret_hash_texts(sessions->settings.password);
+    bool has_own = false, has_other = false;
+    while (declared.size > 0) {
+        struct text word = text_take_until(&declared, ' ');
+        struct password_rule rule = read_rule(&hashes, word);
+        has_own |= rule.values != 0;
+        has_other |= rule.values == 0 && rule.mark == '#';
+        if (rule.values == 0)
+            buffer_print(out, "%.*s ", (int)word.size, (const char *)word.bytes);
+    }
+    if (has_own && !has_other && has_word_nopass(stored))
+        buffer_print(out, "nopass");
+}
+
 void requirepass_put_saved(const struct sessions *sessions, struct text stored, struct text old_line,
                            struct mailraft_buffer *out)
 {
     struct secret_hash_texts hashes = secret_hash_texts(sessions->settings.password);
-    bool has_nopass = memmem(stored.bytes, stored.size, " nopass ", strlen(" nopass ")) != NULL;
+    bool has_nopass = has_word_nopass(stored);
     for (size_t i = 0; stored.size > 0; i++) {
         struct text word = text_take_until(&stored, ' ');
         if (!is_from_config(&hashes, word))

@@ -28,6 +28,11 @@ struct text_list *requirepass_leave_out(const struct sessions *sessions, const s
 /* Returns a copy of a user with the passwords that are in effect on this node. The caller frees it. */
 struct acl_user *requirepass_add_to(const struct sessions *sessions, const struct acl_user *user);
 
+/* Appends a declared line of the default user without the config's password, which a copy of ACL LIST has. If that was
+ * its only password, the line keeps the stored `nopass`. */
+void requirepass_put_declared(const struct sessions *sessions, struct text declared, struct text stored,
+                              struct mailraft_buffer *out);
+
 /* Appends the default user's line for an aclfile. With requirepass, the line has that password's hash or `nopass` only
  * if the file's old line has. Otherwise the file would keep a password alive, or open the node without the config. */
 void requirepass_put_saved(const struct sessions *sessions, struct text stored, struct text old_line,

@@ -84,6 +84,14 @@ bool user_list_add(struct user_list *list, struct text declaration, struct mailr
     return is_valid;
 }
 
+void user_list_replace(struct user_list *list, struct text declaration)
+{
+    struct user_list one = {};
+    if (user_list_add(&one, declaration, &(struct mailraft_error){}))
+        tree_put(&list->forest, &list->lines, tree_at(&one.lines, 0));
+    user_list_fini(&one);
+}
+
 bool user_list_add_text(struct user_list *list, struct text text, const char *file_name, struct mailraft_error *err)
 {
     if (text.size > 0 && memchr(text.bytes, 0, text.size) != NULL)

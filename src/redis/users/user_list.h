@@ -32,6 +32,8 @@ static inline struct text user_list_find(const struct user_list *list, struct te
 /* Adds a user. declaration: its name and its rules. */
 bool user_list_add(struct user_list *list, struct text declaration, struct mailraft_error *err);
 
+void user_list_replace(struct user_list *list, struct text declaration); /* which must be valid */
+
 /* These add the users of a file. An error names the line. */
 bool user_list_add_text(struct user_list *list, struct text text, const char *file_name, struct mailraft_error *err);
 bool user_list_add_file(struct user_list *list, const char *path, struct mailraft_error *err);

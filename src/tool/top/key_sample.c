@@ -1,28 +1,14 @@
 #include "tool/top/key_sample.h"
 
-#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "resp/number.h"
+#include "tool/report_rows.h"
 
-#define SAMPLE_BYTES   (256 * 1024) /* about 3,500 small commands */
-#define SLICE_MS       50
-#define NAME_BYTES_MAX 256
-
-void add_escaped(struct json_object *object, const char *name, struct text bytes)
-{
-    char text[NAME_BYTES_MAX + sizeof "\\x00...#12345678"], escaped[4 * sizeof text], *end = text;
-    size_t done = 0;
-    for (; done < bytes.size && end < text + NAME_BYTES_MAX; done++)
-        end = stpcpy(end, bytes.bytes[done] == 0 ? "\\x00" : (char[]){(char)bytes.bytes[done], '\0'});
-    *end = '\0';
-    if (done < bytes.size) /* the checksum keeps two names apart that begin alike */
-        sprintf(end, "...#%08" PRIx32, (uint32_t)bytes_checksum(bytes.bytes, bytes.size));
-    add_text(object, name, line_escape_controls(text, escaped, sizeof escaped));
-}
+#define SAMPLE_BYTES (256 * 1024) /* about 3,500 small commands */
+#define SLICE_MS     50
 
 bool key_sample_take(struct key_sample *sample, const struct client_settings *settings, int64_t end_us,
                      const _Atomic bool *is_ending, struct mailraft_error *err)
@@ -58,8 +44,8 @@ static void add_use(void *context, struct text key, unsigned flags)
         return;
     struct json_object *row = add_item(use->list);
     add_number(row, "database", (uint64_t)use->database);
-    add_escaped(row, "key", key);
-    json_object_object_add(row, "per_second", json_object_new_double(use->per_second));
+    rows_add_escaped(row, "key", key);
+    add_value(row, "per_second", json_object_new_double(use->per_second));
 }
 
 /* A line is `+TIME [DATABASE CLIENT] "WORD"...`, with the quotes of an inline command. A script's own commands have

@@ -24,7 +24,4 @@ bool key_sample_take(struct key_sample *sample, const struct client_settings *se
  * node's rate, to which a cut sample is scaled; 0: unknown. */
 void key_sample_count(struct key_sample *sample, double commands_per_second, struct json_object *list);
 
-/* Adds bytes from a client to an object, escaped for a terminal, and cut if they are very long. */
-void add_escaped(struct json_object *object, const char *name, struct text bytes);
-
 #endif

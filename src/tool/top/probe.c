@@ -6,6 +6,7 @@
 #include "base/board.h"
 #include "base/clock.h"
 #include "resp/number.h"
+#include "tool/report_rows.h"
 #include "tool/top/key_sample.h"
 
 #define SLOW_COUNT      "20"
@@ -15,6 +16,14 @@
 /* The calls of a probe in each period. */
 static const char *const OWN[] = {"info", "info", "latency|histogram", "client|list", "slowlog|get", "monitor", "auth"};
 enum { OWN_COUNT = sizeof OWN / sizeof *OWN };
+
+static bool is_own(const char *command)
+{
+    for (size_t i = 0; i < OWN_COUNT; i++)
+        if (strcmp(command, OWN[i]) == 0)
+            return true;
+    return false;
+}
 
 /* ---- Replies ---- */
 
@@ -26,9 +35,9 @@ static struct json_object *take_json(struct remote *remote, int depth)
     if (answer.type != '*' || depth == REPLY_DEPTH_MAX)
         return json_object_new_string_len(answer.text.size > 0 ? (const char *)answer.text.bytes : "",
                                           (int)answer.text.size);
-    struct json_object *list = json_object_new_array();
+    struct json_object *list = json_made(json_object_new_array());
     for (int64_t i = 0; i < answer.number && !remote->failed; i++)
-        json_object_array_add(list, take_json(remote, depth + 1));
+        append_value(list, take_json(remote, depth + 1));
     return list;
 }
 
@@ -36,19 +45,23 @@ static void note_unseen(struct probe *probe, const char *what, const char *cause
 {
     char text[2 * MAILRAFT_ERROR_MESSAGE_MAX];
     snprintf(text, sizeof text, "%s of node %d: %s", what, probe->id, cause);
-    json_object_array_add(field_at(probe->result, "unseen"), json_object_new_string(text));
+    append_value(field_at(probe->result, "unseen"), json_object_new_string(text));
 }
 
-/* Stores a command's reply under `key`. A rejected command leaves the connection usable. */
+/* Sends a command. Returns false if it is rejected, which leaves the connection usable. */
+static bool begin_asking(struct probe *probe, const char *command)
+{
+    remote_say(&probe->remote, "%s", command);
+    if (!text_begins(remote_peek(&probe->remote, 1), "-"))
+        return true;
+    note_unseen(probe, command, answer_string(remote_take_whole(&probe->remote)));
+    return false;
+}
+
 static void ask(struct probe *probe, struct json_object *replies, const char *key, const char *command)
 {
-    struct remote *remote = &probe->remote;
-    remote_say(remote, "%s", command);
-    if (text_begins(remote_peek(remote, 1), "-")) {
-        note_unseen(probe, command, answer_string(remote_take_whole(remote)));
-        return;
-    }
-    json_object_object_add(replies, key, take_json(remote, 0));
+    if (begin_asking(probe, command))
+        add_value(replies, key, take_json(&probe->remote, 0));
 }
 
 static struct text text_of(struct json_object *string)
@@ -64,19 +77,19 @@ static int64_t number_in(const struct json_object *list, size_t position)
 /* Returns the fields of a line such as "id=4 name=web", as strings. */
 static struct json_object *parse_fields(struct text line, uint8_t separator)
 {
-    struct json_object *fields = json_object_new_object();
+    struct json_object *fields = json_made(json_object_new_object());
     while (line.size > 0) {
         char name[32];
         struct text value = text_take_until(&line, separator), key = text_take_until(&value, '=');
         snprintf(name, sizeof name, "%.*s", (int)key.size, (const char *)key.bytes);
-        add_escaped(fields, name, value);
+        rows_add_escaped(fields, name, value);
     }
     return fields;
 }
 
 struct json_object *probe_members(struct text info)
 {
-    struct json_object *members = json_object_new_array();
+    struct json_object *members = json_made(json_object_new_array());
     for (int i = 0; i < MIN(remote_info_number(info, "raft_members"), MEMBERS_MAX); i++) {
         char name[32];
         snprintf(name, sizeof name, "raft_member%d", i);
@@ -84,7 +97,7 @@ struct json_object *probe_members(struct text info)
         int64_t lag = remote_info_number(info, "raft_last_index") - number_at(member, "match_index");
         add_number(member, "lag",
                    number_at(member, "id") != remote_info_number(info, "raft_node_id") ? (uint64_t)lag : 0);
-        json_object_array_add(members, member);
+        append_value(members, member);
     }
     return members;
 }
@@ -106,7 +119,7 @@ static void index_calls(struct json_object *counters, struct text info)
     }
 }
 
-/* Notes the sum of all histograms but those of commands that are meant to wait. */
+/* Notes the sum of all histograms but those of the probe's own commands, and of those that are meant to wait. */
 static void index_histograms(struct json_object *counters, const struct json_object *reply)
 {
     struct json_object *buckets = add_list(counters, "buckets");
@@ -114,35 +127,29 @@ static void index_histograms(struct json_object *counters, const struct json_obj
     for (size_t i = 0; item_at(reply, i + 1) != NULL; i += 2) {
         const struct command *command = command_find_whole(text_of(item_at(reply, i)));
         const struct json_object *pairs = item_at(item_at(reply, i + 1), 3); /* a bound, and the count up to it */
+        if (command == NULL || (command->flags & (CMD_WAITS | CMD_BLOCKING)) != 0 || is_own(command->name))
+            continue;
         for (size_t bucket = 0, at = 0; bucket < HISTOGRAM_BUCKETS; bucket++) {
             at += number_in(pairs, at) == INT64_C(1) << bucket ? 2 : 0;
-            if (at > 0 && command != NULL && (command->flags & (CMD_WAITS | CMD_BLOCKING)) == 0)
+            if (at > 0)
                 counts[bucket] += number_in(pairs, at - 1);
         }
     }
     for (int i = 0; i < HISTOGRAM_BUCKETS; i++)
-        json_object_array_add(buckets, json_object_new_int64(counts[i]));
-}
-
-static void index_clients(struct json_object *counters, struct text lines)
-{
-    struct json_object *clients = add_object(counters, "clients");
-    while (lines.size > 0) {
-        struct json_object *client = parse_fields(text_take_until(&lines, '\n'), ' ');
-        json_object_object_add(clients, text_at(client, "id"), client);
-    }
+        append_value(buckets, json_object_new_int64(counts[i]));
 }
 
 /* Returns NULL if the node does not respond. The last two commands may have to wait for a busy leader. */
 static struct json_object *read_counters(struct probe *probe)
 {
-    struct json_object *counters = json_object_new_object();
+    struct json_object *counters = json_made(json_object_new_object());
     if (probe->remote.transport == NULL)
         remote_open(&probe->remote, &probe->settings, &probe->err);
     ask(probe, counters, "info", "INFO raft stats commandstats");
     add_number(counters, "at_us", (uint64_t)clock_now_us());
     ask(probe, counters, "histograms", "LATENCY HISTOGRAM");
-    ask(probe, counters, "list", "CLIENT LIST LOCAL");
+    if (begin_asking(probe, "CLIENT LIST LOCAL"))
+        client_sample_take(&probe->clients, &probe->remote, probe->id, counters);
     bool has_counters = !probe->remote.failed;
     ask(probe, counters, "slow", "SLOWLOG GET " SLOW_COUNT);
     ask(probe, counters, "memory", "INFO memory");
@@ -152,10 +159,11 @@ static struct json_object *read_counters(struct probe *probe)
     }
     index_calls(counters, text_of(field_at(counters, "info")));
     index_histograms(counters, field_at(counters, "histograms"));
-    index_clients(counters, text_of(field_at(counters, "list")));
-    if (!has_counters)
-        json_object_put(counters);
-    return has_counters ? counters : NULL;
+    if (has_counters)
+        return counters;
+    client_sample_fini(&probe->clients);
+    json_object_put(counters);
+    return NULL;
 }
 
 /* ---- Rates ---- */
@@ -196,21 +204,10 @@ static void add_commands(struct json_object *result, const struct period *period
 
 static void add_clients(struct json_object *result, const struct period *period)
 {
-    struct json_object *list = add_list(result, "clients");
-    json_object_object_foreach(field_at(period->after, "clients"), id, after)
-    {
-        const struct json_object *before = field_at(field_at(period->before, "clients"), id);
-        int64_t calls = number_at(after, "tot-cmds") - number_at(before, "tot-cmds");
-        if (calls <= 0 || strcmp(text_at(after, "cmd"), "client|list") == 0 ||
-            strcmp(text_at(after, "cmd"), "monitor") == 0)
-            continue;
-        struct json_object *row = add_item(list);
-        add_number(row, "node", (uint64_t)number_at(result, "id"));
-        add_text(row, "name", text_at(after, "name"));
-        add_text(row, "address", text_at(after, "addr"));
-        add_text(row, "user", text_at(after, "user"));
-        add_decimal(row, "per_second", (double)calls / period->seconds);
-    }
+    static const char *const LISTS[] = {"clients", "traffic", "users"};
+    for (size_t i = 0; i < sizeof LISTS / sizeof *LISTS; i++)
+        if (field_at(period->after, LISTS[i]) != NULL)
+            add_value(result, LISTS[i], json_object_get(field_at(period->after, LISTS[i])));
 }
 
 /* Returns the largest part of a slow command's time, from a text such as "queue=310 disk=48210 majority=95 apply=40".
@@ -231,7 +228,18 @@ static const char *largest_part(struct text times)
 static void add_first_key(void *row, struct text key, unsigned flags)
 {
     if ((flags & KEY_NOT_KEY) == 0 && field_at(row, "key") == NULL)
-        add_escaped(row, "key", key);
+        rows_add_escaped(row, "key", key);
+}
+
+/* In the slow log, the parts of the time follow the client's name, if it has one. */
+static void add_slow_client(struct json_object *row, struct text address, struct text name_and_times)
+{
+    struct text name = text_take_until(&name_and_times, ' ');
+    if (text_begins(name, "queue=") || text_begins(name, "run="))
+        name.size = 0;
+    rows_add_escaped(row, "name", name);
+    rows_add_escaped(row, "address", address);
+    rows_add_escaped(row, "client", name.size > 0 ? name : address);
 }
 
 static void add_slow(struct json_object *result, const struct json_object *entries)
@@ -248,7 +256,7 @@ static void add_slow(struct json_object *result, const struct json_object *entri
         add_number(row, "time", (uint64_t)number_in(entry, 1));
         add_number(row, "took_us", (uint64_t)number_in(entry, 2));
         add_text(row, "mostly", largest_part(text_of(item_at(entry, 5))));
-        add_escaped(row, "address", text_of(item_at(entry, 4)));
+        add_slow_client(row, text_of(item_at(entry, 4)), text_of(item_at(entry, 5)));
         add_text(row, "command", command != NULL ? command->name : "?");
         if (command != NULL && command_takes(command, count))
             key_specs_visit(command, words, count, add_first_key, row);
@@ -271,7 +279,7 @@ static void add_node(struct json_object *result, const struct period *period)
                                                               : "no leader");
     add_decimal(result, "commands_per_second", (double)MAX(calls - OWN_COUNT, 0) / period->seconds);
     if (leads)
-        json_object_object_add(result, "lags", probe_members(info));
+        add_value(result, "lags", probe_members(info));
 }
 
 /* ---- The whole ---- */
@@ -280,7 +288,7 @@ void probe_measure(void *context)
 {
     struct probe *probe = context;
     json_object_put(probe->result);
-    probe->result = json_object_new_object();
+    probe->result = json_made(json_object_new_object());
     add_number(probe->result, "id", (uint64_t)probe->id);
     add_list(probe->result, "unseen");
     struct period period = {.before = probe->counters != NULL ? probe->counters : read_counters(probe)};
@@ -312,4 +320,5 @@ void probe_fini(struct probe *probe)
     remote_close(&probe->remote);
     json_object_put(probe->result);
     json_object_put(probe->counters);
+    client_sample_fini(&probe->clients);
 }

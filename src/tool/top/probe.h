@@ -4,17 +4,17 @@
  *              id, role, memory_bytes, commands_per_second, p99_us
  *              lags       on the leader: a list of {id, lag}, in log entries
  *              commands   a list of {command, per_second}
- *              clients    a list of {node, name, address, user, per_second}
+ *              clients, traffic, users: as in client_sample.h
  *              keys       a list of {database, key, per_second}, as in key_sample.h
- *              slow       a list of {node, time, took_us, mostly, address, command, key}
+ *              slow       a list of {node, time, took_us, mostly, name, address, client, command, key}. The
+ *                         client is its name, or else its address
  *              unseen     a list of sentences about what is missing
  *            Names from clients are escaped (base/line.h). No value of a key is kept.
  * Threads:   each probe may run in a thread of its own. */
 #ifndef TOOL_TOP_PROBE_H
 #define TOOL_TOP_PROBE_H
 
-#include "admin/json_fields.h"
-#include "client/remote.h"
+#include "tool/top/client_sample.h"
 
 struct probe {
     /* The caller sets these. */
@@ -28,6 +28,7 @@ struct probe {
     struct remote remote;
     struct mailraft_error err;
     struct json_object *counters; /* at the end of the last period; NULL: the node did not respond */
+    struct client_sample clients;
 };
 
 void probe_measure(void *context); /* context: a probe. Replaces its result */

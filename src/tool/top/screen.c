@@ -32,7 +32,12 @@ static const struct table {
                  {"NODE", "node", -4, TEXT}, {"USER", "user", -10, TEXT}, {"NAME", "name", 0, TEXT}}},
     {"keys", {{"USES/S", "per_second", 8, RATE}, {"DB", "database", -2, TEXT}, {"HOTTEST KEYS", "key", 0, TEXT}}},
     {"slow", {{"AGO", "time", 8, AGE}, {"SLOW COMMANDS", "command", -14, TEXT}, {"NODE", "node", -4, TEXT},
-              {"TOOK", "took_us", 9, MICROSECONDS}, {"MOSTLY", "mostly", -8, TEXT}, {"KEY", "key", 0, TEXT}}},
+              {"TOOK", "took_us", 9, MICROSECONDS}, {"MOSTLY", "mostly", -8, TEXT}, {"CLIENT", "client", -15, TEXT},
+              {"KEY", "key", 0, TEXT}}},
+    {"traffic", {{"BYTES/S", "bytes_per_second", 8, BYTES}, {"MOST TRAFFIC", "address", -21, TEXT},
+                 {"NODE", "node", -4, TEXT}, {"USER", "user", -10, TEXT}, {"NAME", "name", 0, TEXT}}},
+    {"users", {{"CALLS/S", "per_second", 8, RATE}, {"BYTES/S", "bytes_per_second", 9, BYTES},
+               {"CLIENTS", "connections", 7, TEXT}, {"USERS", "user", 0, TEXT}}},
     /* clang-format on */
 };
 enum { TABLE_COUNT = sizeof TABLES / sizeof *TABLES };
@@ -98,10 +103,12 @@ void screen_open(void)
     mode.c_lflag &= ~(tcflag_t)(ICANON | ECHO | ISIG);
     tcsetattr(STDIN_FILENO, TCSANOW, &mode);
     fputs("\033[?1049h\033[?25l\033[?7l", stdout); /* second screen, no cursor, no wrapping */
+    notice_prepare_with(screen_close);
 }
 
 void screen_close(void)
 {
+    notice_prepare_with(NULL);
     fputs("\033[?7h\033[?25h\033[?1049l", stdout);
     fflush(stdout);
     tcsetattr(STDIN_FILENO, TCSAFLUSH, &former_mode);
@@ -120,7 +127,8 @@ static void draw_line(struct winsize *left, const char *style, const char *text)
         left->ws_row--;
 }
 
-/* The nodes and up to three complaints are always shown. The other lists take turns at the remaining lines. */
+/* The nodes and up to three complaints are always shown. The other lists take turns at the remaining lines, and the
+ * first row of each also needs one for the titles. */
 void screen_draw(const struct json_object *report)
 {
     char line[LINE_MAX_BYTES];
@@ -131,14 +139,18 @@ void screen_draw(const struct json_object *report)
     for (size_t i = 0; i < 3 && item_at(field_at(report, "unseen"), i) != NULL; i++)
         draw_line(&left, "1", json_object_get_string(item_at(field_at(report, "unseen"), i)));
     size_t counts[TABLE_COUNT] = {0};
-    for (int turn = 0, spare = left.ws_row - 1 - TABLE_COUNT; turn < MAX(left.ws_row, MEMBERS_MAX) * TABLE_COUNT;
-         turn++) {
-        int table = item_at(field_at(report, "nodes"), counts[0]) != NULL ? 0 : turn % TABLE_COUNT;
-        if (item_at(field_at(report, TABLES[table].list), counts[table]) != NULL && spare-- > 0)
+    for (int turn = 0, spare = left.ws_row - 1;
+         turn < left.ws_row * TABLE_COUNT && spare >= (counts[0] == 0 ? 2 : 1);) {
+        int table = item_at(field_at(report, "nodes"), counts[0]) != NULL ? 0 : turn++ % TABLE_COUNT;
+        int lines = counts[table] == 0 ? 2 : 1;
+        if (item_at(field_at(report, TABLES[table].list), counts[table]) != NULL && spare >= lines) {
             counts[table]++;
+            spare -= lines;
+        }
     }
     for (int table = 0; table < TABLE_COUNT; table++) {
-        draw_line(&left, "7", format_row(&TABLES[table], NULL, line));
+        if (counts[table] > 0)
+            draw_line(&left, "7", format_row(&TABLES[table], NULL, line));
         for (size_t i = 0; i < counts[table]; i++)
             draw_line(&left, "0", format_row(&TABLES[table], item_at(field_at(report, TABLES[table].list), i), line));
     }

@@ -1,4 +1,5 @@
 /* top.c - mailraft top: measures all nodes at the same time (probe.h), and merges their results into one report. */
+#include <malloc.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -7,6 +8,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "tool/contact.h"
+#include "tool/report_rows.h"
 #include "tool/roster.h"
 #include "tool/top/probe.h"
 #include "tool/top/screen.h"
@@ -56,24 +58,11 @@ static bool find_nodes(struct tool *tool, struct top *top)
 
 /* ---- Merging ---- */
 
-static int compare_rows(const void *left, const void *right)
-{
-    static const char *const FIELDS[] = {"per_second", "time", "took_us"};
-    const struct json_object *one = *(struct json_object *const *)left, *other = *(struct json_object *const *)right;
-    for (size_t i = 0; i < sizeof FIELDS / sizeof *FIELDS; i++) {
-        double more =
-            json_object_get_double(field_at(other, FIELDS[i])) - json_object_get_double(field_at(one, FIELDS[i]));
-        if (more != 0)
-            return more > 0 ? 1 : -1;
-    }
-    return (int)(number_at(one, "id") - number_at(other, "id"));
-}
-
 /* Joins a list of all nodes, highest first. Rows with the same database and the same value of `field` are added up. */
 static void merge(const struct top *top, struct json_object *report, const char *name, const char *field,
                   size_t count_max)
 {
-    struct json_object *list = add_list(report, name), *known = json_object_new_object();
+    struct json_object *list = add_list(report, name), *known = json_made(json_object_new_object());
     for (int i = 0; i < top->count; i++)
         JSON_FOR_EACH (row, field_at(top->probes[i].result, name)) {
             char key[LINE_MAX_BYTES];
@@ -81,18 +70,18 @@ static void merge(const struct top *top, struct json_object *report, const char 
                      field != NULL ? text_at(row, field) : "");
             struct json_object *sum = field != NULL ? field_at(known, key) : NULL;
             if (sum == NULL) {
-                json_object_array_add(list, json_object_get(row));
-                json_object_object_add(known, key, json_object_get(row));
+                append_value(list, json_object_get(row));
+                add_value(known, key, json_object_get(row));
                 continue;
             }
-            add_decimal(sum, "per_second",
-                        json_object_get_double(field_at(sum, "per_second")) +
-                            json_object_get_double(field_at(row, "per_second")));
+            rows_raise(sum, "per_second", json_object_get_double(field_at(row, "per_second")));
+            if (field_at(row, "connections") == NULL)
+                continue;
+            add_number(sum, "connections", (uint64_t)(number_at(sum, "connections") + number_at(row, "connections")));
+            rows_raise(sum, "bytes_per_second", json_object_get_double(field_at(row, "bytes_per_second")));
         }
     json_object_put(known);
-    json_object_array_sort(list, compare_rows);
-    if (json_object_array_length(list) > count_max)
-        json_object_array_del_idx(list, count_max, json_object_array_length(list) - count_max);
+    rows_keep_highest(list, count_max);
 }
 
 static void fill_report(const struct tool *tool, const struct top *top, size_t count_max)
@@ -108,7 +97,7 @@ static void fill_report(const struct tool *tool, const struct top *top, size_t c
             json_object_object_add(row, FIELDS[i], json_object_get(field_at(probe->result, FIELDS[i])));
         json_object_object_add(row, "lag", json_object_get(field_at(item_of(lags, probe->id), "lag")));
         JSON_FOR_EACH (sentence, field_at(probe->result, "unseen"))
-            json_object_array_add(unseen, json_object_get(sentence));
+            append_value(unseen, json_object_get(sentence));
     }
     JSON_FOR_EACH (member, top->members) {
         char sentence[128];
@@ -116,11 +105,13 @@ static void fill_report(const struct tool *tool, const struct top *top, size_t c
                  "All figures of node %.12s: it has no client address that can be reached from here",
                  text_at(member, "id"));
         if (!has_probe(top, number_at(member, "id")) && !tool_flag(tool, "node"))
-            json_object_array_add(unseen, json_object_new_string(sentence));
+            append_value(unseen, json_object_new_string(sentence));
     }
-    json_object_array_sort(nodes, compare_rows);
+    rows_keep_highest(nodes, SIZE_MAX);
     merge(top, tool->result, "commands", "command", count_max);
     merge(top, tool->result, "clients", NULL, count_max);
+    merge(top, tool->result, "traffic", NULL, count_max);
+    merge(top, tool->result, "users", "user", count_max);
     merge(top, tool->result, "keys", "key", count_max);
     merge(top, tool->result, "slow", NULL, count_max);
 }
@@ -148,6 +139,7 @@ static bool measure(struct tool *tool, struct top *top, bool is_live)
 
 static int run_top(struct tool *tool)
 {
+    mallopt(M_ARENA_MAX, 1); /* each further arena would take 64 MiB of address space */
     struct top *top = memory_new(sizeof *top);
     bool is_live = !tool_flag(tool, "once") && !tool->json && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
     bool good = find_nodes(tool, top);
@@ -176,7 +168,7 @@ static const struct tool_option OPTIONS[] = {
 
 const struct subcommand TOP_COMMAND = {
     .name = "top",
-    .summary = "show the busiest commands, clients and keys of all nodes",
+    .summary = "show the busiest commands, clients, users and keys of all nodes",
     .examples = {"sudo mailraft top", "mailraft top --once --config mailraft-cluster/node1/mailraft.json"},
     .options = OPTIONS,
     .run = run_top,

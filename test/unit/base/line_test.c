@@ -1,5 +1,7 @@
 #include "base/line.h"
 
+#include <json-c/json.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -132,4 +134,28 @@ Test(line, a_line_without_an_event_is_still_a_line)
 {
     format("%s", "");
     cr_assert_str_eq(line, "2026-11-23T06:31:12.345678Z node=1 term=3 role=CANDIDATE \n");
+}
+
+Test(line, any_bytes_make_one_valid_json_object)
+{
+    static const char *const PIECES[] = {"\"",       "\\", "\n", "\xff",     "\xed\xa0\x80",
+                                         "\xc0\x80", "é",  "😀", "\xe2\x82", "a"};
+    struct json_tokener *tokener = json_tokener_new();
+    json_tokener_set_flags(tokener, JSON_TOKENER_STRICT | JSON_TOKENER_VALIDATE_UTF8);
+    head.format = LOG_JSON;
+    format("Hello name=\"%s\"", "a\"b");
+    cr_assert_str_eq(line, "{\"time\":\"2026-11-23T06:31:12.345678Z\",\"level\":\"info\",\"node\":1,\"term\":3,"
+                           "\"role\":\"CANDIDATE\",\"message\":\"Hello name=\\\"a\\\\x22b\\\"\"}\n");
+    for (unsigned seed = 1, round = 0; round < 2000; round++) {
+        char text[4096], *end = text;
+        *end = '\0';
+        for (int count = rand_r(&seed) % 1000; count > 0; count--)
+            end = stpcpy(end, PIECES[(size_t)rand_r(&seed) % (sizeof PIECES / sizeof *PIECES)]);
+        size_t size = round % 2 == 0 ? format("Event %s", text) : format("Event name=\"%s\" count=1", text);
+        json_tokener_reset(tokener);
+        struct json_object *object = json_tokener_parse_ex(tokener, line, (int)size);
+        cr_assert(object != NULL && size <= LINE_MAX_BYTES && strchr(line, '\n') == line + size - 1, "%s", line);
+        json_object_put(object);
+    }
+    json_tokener_free(tokener);
 }
