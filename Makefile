@@ -164,7 +164,7 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 	    $(if $(SANITIZE),,-Wl$(comma)--no-undefined) -o $@ $< $(PUBLIC_LIBS)
 
 # A node's threads have stacks of 256 KiB (base/thread.c). The tool and the mover run on their main threads.
-$(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
+$(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool %/undo,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(if $(STATIC),$(B)/conf/archive/no_unwinder.o) $(NODE_A)
 	@touch $@.hasty

@@ -20,6 +20,14 @@ static void put(struct sender *sender, enum meaning meaning, const struct text *
     pipeline_put(sender->pipeline, &sender->key, meaning, words, count);
 }
 
+static void place(struct sender *sender, const struct rdb_key *key, const struct text *words, size_t count)
+{
+    if (sender->place != NULL)
+        sender->place(sender->context, key, words, count);
+    else
+        pipeline_put(sender->pipeline, key, MEANS_STORED, words, count);
+}
+
 /* ---- Temporary names ---- */
 
 /* The header of an entry in sender->unnamed. The key's name and its temporary name follow. */
@@ -44,9 +52,9 @@ static void put_rename(struct sender *sender, struct unnamed_key *head, struct t
 {
     struct text name = {temporary.bytes - head->name_size, head->name_size};
     const struct rdb_key key = {head->database, name, .expiry_ms = head->expiry_ms};
-    pipeline_put(sender->pipeline, &key, MEANS_STORED,
-                 (struct text[]){WORD(head->keeps ? "RENAMENX" : "RENAME"), temporary, name}, 3);
-    pipeline_put(sender->pipeline, &key, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
+    place(sender, &key, (struct text[]){WORD(head->keeps ? "RENAMENX" : "RENAME"), temporary, name}, 3);
+    if (sender->place == NULL)
+        pipeline_put(sender->pipeline, &key, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
     head->commands = pipeline_commands(sender->pipeline);
     head->is_renamed = true;
     names_remove(&sender->awaiting, head->database, temporary);
@@ -136,10 +144,10 @@ static void send_small_string(struct sender *sender, struct text value)
         words[count++] = WORD("PXAT");
         words[count++] = rdb_digits(digits, sender->key.expiry_ms);
     }
-    if (count == 3)
+    if (count == 3 && sender->place == NULL)
         pipeline_extend(sender->pipeline, &sender->key, MSET, NULL, words + 1, 2);
     else
-        put(sender, MEANS_STORED, words, count);
+        place(sender, &sender->key, words, count);
 }
 
 static void send_large_string(struct sender *sender, struct text value)
@@ -172,7 +180,7 @@ static void send_small_collection(struct sender *sender, struct text payload)
     char digits[RDB_DIGITS_MAX];
     struct text date = rdb_digits(digits, sender->key.expiry_ms != RDB_STAYS ? sender->key.expiry_ms : 0);
     struct text words[] = {WORD("RESTORE"), sender->key.name, date, payload, WORD("ABSTTL"), WORD("REPLACE")};
-    put(sender, MEANS_STORED, words, sender->keeps ? 5 : 6);
+    place(sender, &sender->key, words, sender->keeps ? 5 : 6);
 }
 
 static void send_field_expiry(struct sender *sender, const struct rdb_part *field)

@@ -16,7 +16,7 @@
 
 #define SENDER_SMALL_BYTES (128 * 1024) /* a larger key is sent in parts */
 
-/* The caller sets the first five fields, and leaves the rest zero. */
+/* The caller sets the first seven fields, and leaves the rest zero. */
 struct sender {
     struct pipeline *pipeline;
     bool keeps;                         /* a key that exists stays; otherwise it is replaced */
@@ -24,9 +24,14 @@ struct sender {
     bool builds_in_place;               /* a large key needs no temporary name, because nobody reads it yet */
     bool has_room;                      /* the result of capacity_is_ample() */
 
-    bool lacks_restore, lacks_names; /* the user may not run RESTORE; may not use the usual temporary names */
+    /* Takes the one command that makes a key appear, instead of the pipeline. May be NULL. After a RENAME, it must
+     * delete the temporary key. It must not use the connection, because answers may be under way. */
+    void (*place)(void *context, const struct rdb_key *key, const struct text *words, size_t count);
+    void *context;
+
     struct rdb_key key;
     struct rdb_writer writer;
+    bool lacks_restore, lacks_names; /* the user may not run RESTORE; may not use the usual temporary names */
     bool is_large, is_disputed, has_payload;
     bool has_built;                    /* any key was large */
     struct mailraft_buffer temporary;  /* the name */

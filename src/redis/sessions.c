@@ -579,7 +579,7 @@ static int64_t deadline_us(void *context)
     until_us = clock_earlier(clock_earlier(until_us, local_reads_due_us(sessions)), drain_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, receipts_due_us(sessions)), tracking_send_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, idle_due_us(sessions)), abandoned_due_us(sessions));
-    until_us = clock_earlier(until_us, rejections_due_us(sessions));
+    until_us = clock_earlier(clock_earlier(until_us, rejections_due_us(sessions)), audit_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -602,6 +602,8 @@ static void due(void *context, int64_t now_us)
     }
     if (rejections_due_us(sessions) <= now_us)
         rejections_go_on(sessions, now_us);
+    if (audit_due_us(sessions) <= now_us)
+        audit_go_on(sessions);
     if (startup_due_us(sessions) <= now_us)
         startup_go_on(sessions, now_us);
     if (outage_due_us(sessions) <= now_us) {

@@ -12,6 +12,7 @@ struct reading {
     bool (*each)(void *context, struct entry *entry);
     void *context;
     bool has_ended;
+    struct entry_id committed; /* as in struct archive */
 };
 
 /* ---- From frames to committed entries ---- */
@@ -134,6 +135,8 @@ static bool read_on(void *context, const struct frame_head *head, const struct b
 {
     struct reading *reading = context;
     take_frame(reading, head, entries);
+    if (is_known(reading, reading->committed))
+        show_until(reading, reading->committed.index);
     return !reading->has_ended;
 }
 
@@ -183,7 +186,8 @@ static bool read_archive(const struct archive *archive, struct reading *reading,
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
                   void *context, struct mailraft_error *err)
 {
-    struct reading reading = {.shown = base, .pending = batch_new(), .each = each, .context = context};
+    struct reading reading = {
+        .shown = base, .pending = batch_new(), .each = each, .context = context, .committed = archive->committed};
     bool good = read_archive(archive, &reading, err);
     batch_free(reading.pending);
     return good;

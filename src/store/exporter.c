@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "data/snapshot_codec.h"
 #include "rdb/rdb_writer.h"
+#include "store/store_state.h"
 #include "store/types/dump.h"
 #include "store/types/expiry.h"
 #include "store/scripts/functions.h"
@@ -18,18 +19,34 @@ struct exporter {
     bool skips_keys;
 };
 
+static int64_t expiry_date_ms(const struct key *key, int64_t offset_ms)
+{
+    int64_t date_ms;
+    if (!key_expires(key))
+        return RDB_STAYS;
+    return ckd_add(&date_ms, key_expiry_ms(key), offset_ms) || date_ms == RDB_STAYS ? RDB_STAYS - 1 : date_ms;
+}
+
+bool store_show_key(struct store *store, uint64_t database, struct text name, const struct rdb_sink *sink,
+                    struct mailraft_error *err)
+{
+    const struct key *key = keyspace_peek(databases_at(store->databases, database), name);
+    int64_t offset_ms = store_wall_offset_ms(store->last.wall_offset_us);
+    return key == NULL ||
+           dump_show(store->databases, key, (struct rdb_key){database, .expiry_ms = expiry_date_ms(key, offset_ms)},
+                     offset_ms, sink, err);
+}
+
 static void show_key(void *context, const struct loaded_key *loaded)
 {
     struct exporter *exporter = context;
-    struct rdb_key shown = {.database = loaded->database, .name = key_name(loaded->key), .expiry_ms = RDB_STAYS};
+    struct rdb_key shown = {.database = loaded->database, .name = key_name(loaded->key)};
     if (loaded->database == KEYSPACE_SETTINGS && !exporter->has_failed)
         exporter->has_failed = !functions_show(loaded->databases, loaded->key, &exporter->sink, exporter->err);
     if (loaded->database >= DATABASE_COUNT || exporter->has_failed || exporter->skips_keys)
         return;
     int64_t offset_ms = store_wall_offset_ms(loaded->wall_offset_us);
-    if (key_expires(loaded->key) &&
-        (ckd_add(&shown.expiry_ms, key_expiry_ms(loaded->key), offset_ms) || shown.expiry_ms == RDB_STAYS))
-        shown.expiry_ms = RDB_STAYS - 1;
+    shown.expiry_ms = expiry_date_ms(loaded->key, offset_ms);
     if (loaded->portion != NULL)
         exporter->has_failed = !dump_show_portion(loaded->portion, shown, offset_ms, &exporter->sink, exporter->err);
     else

@@ -17,6 +17,11 @@ void exporter_free(struct exporter *exporter);
 /* Reads the snapshot's next portion. Expiries become dates of the wall clock. */
 bool exporter_read(struct exporter *exporter, const uint8_t *bytes, size_t size, bool last, struct mailraft_error *err);
 
+/* Shows one key of a store that replays the history, unless the key is absent. */
+struct store;
+bool store_show_key(struct store *store, uint64_t database, struct text name, const struct rdb_sink *sink,
+                    struct mailraft_error *err);
+
 extern const struct snapshot_converter RDB_CONVERTER;       /* makes a whole RDB file */
 extern const struct snapshot_converter FUNCTIONS_CONVERTER; /* makes one with the libraries alone */
 

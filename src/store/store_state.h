@@ -46,6 +46,8 @@ struct store {
     uint64_t capacity;     /* of the present entry; UINT64_MAX: it has executed no request */
     struct machine_pins flushes;
     uint64_t flushed_bytes;                    /* by the newest entry that has flushed */
+    bool has_flushed;                          /* the present entry has flushed a database that is no cache */
+    int64_t flush_forgotten_ms;                /* until then, trials log the deletions of absent keys */
     uint64_t growth_limit;                     /* of the present entry; 0: none */
     uint64_t last_capacity, last_growth_limit; /* of the last entry that has executed a request */
     struct use_tracker *uses;

@@ -18,6 +18,7 @@
 #include "base/random.h"
 #include "resp/number.h"
 #include "tool/guard.h"
+#include "tool/lock_keys.h"
 #include "tool/roster.h"
 
 #define STATUS_BUSY 124 /* as timeout(1) does, we use statuses that commands rarely have */
@@ -29,8 +30,7 @@
 #define DIGITS_MAX     24
 #define LOOK_EVERY_MS  200 /* at a lock that another process holds. A read logs nothing */
 #define RETRY_MS       50
-#define WATCH_EVERY_US 1000000                   /* at our own lock, which a flush may remove, and at the members */
-#define EARLY_US       INT64_C(1000000000000000) /* the year 2001: all our own tokens lie above it */
+#define WATCH_EVERY_US 1000000 /* at our own lock, which a flush may remove, and at the members */
 #define US_PER_S       1000000
 #define TOKEN_VARIABLE "MAILRAFT_LOCK_TOKEN"
 #define ID_FIELD       ":id=" /* both of a member in INFO raft */
@@ -45,9 +45,9 @@ enum holder {
 
 struct lock {
     struct tool *tool;
-    const char *name;                                /* the key that names the holder ... */
-    char counter[NAME_MAX_BYTES + sizeof ":number"]; /* ... and the one with the last token */
-    char own[128], other[128];                       /* our name as a holder; the last one of another process */
+    const char *name;                                          /* the key that names the holder ... */
+    char counter[NAME_MAX_BYTES + sizeof LOCK_COUNTER_SUFFIX]; /* ... and the one with the last token */
+    char own[128], other[128]; /* our name as a holder; the last one of another process */
     int64_t ttl_us;
     char ttl_ms[DIGITS_MAX];
     int64_t wait_us; /* CLOCK_NEVER: without an end */
@@ -217,7 +217,7 @@ static bool read_counter(struct lock *lock, int64_t *last)
     if (!has_value(counter))
         return counter.type != 0;
     bool is_number = number_read(counter.text, last) && *last >= 0;
-    if (is_number && *last >= EARLY_US)
+    if (is_number && *last >= LOCK_EARLY_US)
         return true;
     struct answer left = ask(lock, (const char *[]){"PTTL", lock->counter, NULL});
     if (left.type == 0)
@@ -447,7 +447,7 @@ static bool read_arguments(struct lock *lock)
     lock->ttl_us = ttl_s * US_PER_S;
     lock->wait_us = wait_s < 0 ? CLOCK_NEVER : wait_s * US_PER_S;
     snprintf(lock->ttl_ms, sizeof lock->ttl_ms, "%" PRId64, ttl_s * 1000);
-    snprintf(lock->counter, sizeof lock->counter, "%s:number", lock->name);
+    snprintf(lock->counter, sizeof lock->counter, "%s" LOCK_COUNTER_SUFFIX, lock->name);
     return true;
 }
 
@@ -458,7 +458,7 @@ static void draw_name(struct lock *lock)
     uint64_t number;
     gethostname(host, sizeof host - 1);
     random_bytes(&number, sizeof number);
-    snprintf(lock->own, sizeof lock->own, "%s:%d:%016" PRIx64, host, getpid(), number);
+    snprintf(lock->own, sizeof lock->own, LOCK_HOLDER_FORMAT, host, getpid(), number);
 }
 
 /* A silent node costs at most a fifth of the time to live. So there is time for an election, and for another node. */

@@ -3,12 +3,13 @@ import hashlib
 import json
 import random
 import re
+import shutil
 import signal
 import socket
 import time
 from pathlib import Path
 
-from lib.daemon import MAILRAFTD, client, error_of, main, meaning, port_of, run
+from lib.daemon import MAILRAFTD, client, error_of, main, meaning, port_of, run, stop
 from lib.nodes import configure, follower, member, metric, page, run_nodes, url
 from lib.tool import start_alone, tool
 from processes import WAIT_S, spawn, wait_for
@@ -61,6 +62,8 @@ def the_node_of_a_client_logs_its_changes_without_secrets():
     assert not any(sent(id) for id in {1, 2, 3} - {home})
     tool("backup", "copy", "--url", url(home))
     wait_for("the backup's line", lambda: "A client sent RAFT BACKUP" in Path(f"log{home}").read_text())
+    boss.config_set("loglevel", "warning")
+    wait_for("the last line", lambda: 'arguments="loglevel warning" level=warn' in Path(f"log{home}").read_text())
     logs = "".join(Path(f"log{id}").read_text() for id in (1, 2, 3))
     assert SECRET not in logs and hashlib.sha256(SECRET.encode()).hexdigest() not in logs
 
@@ -114,6 +117,18 @@ def each_line_is_json_from_the_first_warning_to_the_crash():
     assert any('name="a\\x22b\\x5c"' in line["message"] for line in lines)
     report = [(line["level"], line["role"]) for line in lines if "Crashed" in line["message"]]
     assert report == [("error", "LEADER")] * 2
+
+
+def an_import_writes_only_json():
+    node = start_alone()
+    client().set("key", "value")
+    client().save()
+    stop(node)
+    shutil.rmtree("mailraft-data")
+    with open("all", "wb") as both:
+        spawn(MAILRAFTD, "--port", str(port_of(6379)), "--log-format", "json", stdout=both, stderr=both)
+    wait_for("the node", lambda: "Ready to accept" in Path("all").read_text())
+    assert any(line["message"].startswith("Copied keys=1") for line in objects_in(Path("all").read_text()))
 
 
 def a_config_chooses_json_and_other_formats_of_valkey_only_warn():

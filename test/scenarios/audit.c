@@ -4,23 +4,28 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 
+/* Sends commands that all arrive at once, and returns when they are answered. */
+static void flood(struct caller *caller, const char *user, int count)
+{
+    caller_ask(caller, "MULTI");
+    for (int i = 0; i < count; i++)
+        caller_ask(caller, "ACL SETUSER %s", user);
+    caller_ask(caller, "EXEC");
+}
+
 Test(audit, each_kind_has_its_own_rate_and_counts_what_it_leaves_out)
 {
     struct sim *sim = served_cluster(1, 3);
     raft_id home = sim_leader(sim) % 3 + 1;
     struct caller *caller = caller_open(sim, home);
-    sim_run_us(sim, SECOND - sim_now_us(sim) % SECOND + 100 * MS);
-    for (int i = 0; i < AUDIT_LINES_PER_SECOND + 5; i++)
-        cr_assert_str_eq(caller_ask(caller, "ACL SETUSER flood"), "OK");
+    flood(caller, "flood", AUDIT_LINES_PER_SECOND + 5);
     cr_assert_str_eq(caller_ask(caller, "SCRIPT FLUSH"), "OK");
-    sim_run_us(sim, SECOND);
-    cr_assert_str_eq(caller_ask(caller, "ACL DELUSER flood"), "1");
-    int logged = sim_log_count(sim, home, "A client sent ACL SETUSER");
-    char line[64];
-    snprintf(line, sizeof line, "held_back=%d arguments=\"flood\"", AUDIT_LINES_PER_SECOND + 5 - logged);
-    cr_assert_eq(logged, AUDIT_LINES_PER_SECOND);
-    cr_assert_eq(sim_log_count(sim, home, line), 1);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(sim_log_count(sim, home, "A client sent ACL SETUSER"), AUDIT_LINES_PER_SECOND);
     cr_assert_eq(sim_log_count(sim, home, "A client sent SCRIPT FLUSH"), 1);
+    cr_assert_eq(sim_log_count(sim, home, "Left out lines about clients kind=users held_back=5"), 1);
+    flood(caller, ">forgotten", 1);
+    cr_assert_eq(sim_log_count(sim, home, "held_back=0 arguments=\"(redacted)\""), 1);
     caller_close(caller);
     sim_free(sim);
 }

@@ -39,6 +39,7 @@ struct rewinding {
     struct mailraft_error *err;
     bool has_failed; /* an entry could not be applied, or memory has run out */
     struct memory_share memory;
+    void *held; /* the snapshot of rewind_hold(); NULL: none */
     bool is_last_show;
     FILE *spill; /* holds the state after rewind_make_room(); NULL: the store does */
 
@@ -60,8 +61,7 @@ static int64_t wall_us_of(const struct snapshot *head)
     return head->time_us + head->wall_offset_us;
 }
 
-/* Reads a time of RFC 3339. The zone is needed, because a guess could be wrong by hours. */
-static bool read_time(const char *text, int64_t *wall_us)
+bool rewind_read_time(const char *text, int64_t *wall_us)
 {
     struct tm date = {.tm_sec = 0}, zone = {.tm_sec = 0};
     int64_t fraction_us = 0;
@@ -81,7 +81,7 @@ static bool read_moment(const char *text, raft_index *before_index, int64_t *bef
     *before_index = UINT64_MAX;
     *before_us = INT64_MAX;
     if (!number_read(text_from(text), &index) || index < 1)
-        return read_time(text, before_us) ||
+        return rewind_read_time(text, before_us) ||
                error_raise(err, &CONFIG_ERROR,
                            "--before \"%.80s\" is invalid; expected a log index from the --history listing, or a time "
                            "such as 2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00",
@@ -110,9 +110,17 @@ static bool check_memory(void *context, struct mailraft_error *err)
     return memory_share_lasts(&work->memory) || refuse_for_memory(work, err);
 }
 
+static void end_held(struct rewinding *work)
+{
+    if (work->held != NULL)
+        work->machine.snapshot_end(work->machine.context, work->held);
+    work->held = NULL;
+}
+
 /* Begins with the empty state, which is the one before the first entry. */
 static void begin_state(struct rewinding *work)
 {
+    end_held(work);
     rebuild_fini(&work->state);
     store_free(work->store);
     malloc_trim(0);
@@ -223,6 +231,7 @@ void rewind_close(struct rewinding *work)
 {
     if (work == NULL)
         return;
+    end_held(work);
     rebuild_fini(&work->state);
     store_abandon(work->store);
     if (work->spill != NULL)
@@ -249,6 +258,11 @@ static struct rewind_moment present_moment(const struct rewinding *work)
     return (struct rewind_moment){work->state.head.index, wall_us_of(&work->state.head), false};
 }
 
+static bool is_played(const struct rewinding *work)
+{
+    return work->observer->last_index != 0 && work->played_index >= work->observer->last_index;
+}
+
 static bool play_entry(void *context, struct entry *entry)
 {
     struct rewinding *work = context;
@@ -263,7 +277,7 @@ static bool play_entry(void *context, struct entry *entry)
     if (entry->index == 1)
         observer->begin(observer->context, moment);
     observer->see(observer->context, moment, (struct text){work->news.bytes, work->news.size});
-    return !work->has_failed;
+    return !work->has_failed && !is_played(work);
 }
 
 bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
@@ -271,9 +285,9 @@ bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
     const struct archive_files *snapshots = &work->archive.snapshots;
     work->observer = observer;
     bool has_base = work->played_index == 0 ? has_first_segment(work) : work->played_index == rewind_index(work);
-    if (has_base && !replay(work, play_entry))
+    if (has_base && !is_played(work) && !replay(work, play_entry))
         return false;
-    for (size_t i = 0; i < snapshots->count && !work->has_failed; i++) {
+    for (size_t i = 0; i < snapshots->count && !work->has_failed && !is_played(work); i++) {
         if (snapshots->list[i].number <= work->played_index || !load_state(work, snapshots->list[i]))
             continue;
         work->played_index = rewind_index(work);
@@ -286,24 +300,35 @@ bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
 
 /* ---- Showing ---- */
 
+void rewind_hold(struct rewinding *work)
+{
+    work->held = work->machine.snapshot_begin(work->machine.context);
+}
+
+bool rewind_show_key(struct rewinding *work, uint64_t database, struct text name, struct rdb_sink sink)
+{
+    return store_show_key(work->store, database, name, &sink, work->err);
+}
+
 /* Passes the state to an exporter, or else to a file. */
 static bool pass_state(struct rewinding *work, struct exporter *exporter, FILE *file)
 {
     const struct mailraft_machine *machine = &work->machine;
     struct mailraft_buffer portion = {.bytes = NULL};
     struct sync_steps steps = {.unsynced_bytes = 0};
-    void *snapshot = machine->snapshot_begin(machine->context);
+    if (work->held == NULL)
+        rewind_hold(work);
     bool good = true;
     for (bool more = true; good && more; buffer_clear(&portion)) {
         good = check_memory(work, work->err) &&
                (work->spill != NULL
                     ? spill_read(work->spill, work->is_last_show, &portion, &more, work->err)
-                    : machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, work->err));
+                    : machine->snapshot_write(machine->context, work->held, PORTION_BYTES, &portion, &more, work->err));
         if (good && (portion.size > 0 || !more))
             good = exporter != NULL ? exporter_read(exporter, portion.bytes, portion.size, !more, work->err)
                                     : spill_write(file, &steps, &portion, more, work->err);
     }
-    machine->snapshot_end(machine->context, snapshot);
+    end_held(work);
     buffer_fini(&portion);
     return good;
 }
@@ -425,6 +450,13 @@ bool rewind_seek(struct rewinding *work, raft_index index)
     return reach_moment(work);
 }
 
+bool rewind_seek_time(struct rewinding *work, int64_t wall_us)
+{
+    work->before_index = UINT64_MAX;
+    work->before_us = wall_us;
+    return reach_moment(work);
+}
+
 /* ---- The list of --history ---- */
 
 struct history_list {
@@ -481,7 +513,7 @@ bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *
     struct history_list list = {.key = settings->key};
     struct rewinding *work = rewind_open(settings->data_dir, err);
     bool good =
-        work != NULL && rewind_play(work, &(struct rewind_observer){print_beginning, print_changes, &list, NULL});
+        work != NULL && rewind_play(work, &(struct rewind_observer){print_beginning, print_changes, .context = &list});
     rewind_close(work);
     if (good && list.last.index == 0)
         return error_raise(

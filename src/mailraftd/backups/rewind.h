@@ -29,6 +29,7 @@ struct rewind_observer {
     void (*see)(void *context, struct rewind_moment moment, struct text news); /* each change is in it (store/news.h) */
     void *context;
     const struct rdb_sink *restores; /* for store_show_restores(); may be NULL */
+    raft_index last_index;           /* no later entry is played; 0: no limit */
 };
 
 /* Begins with the empty state, before all history. Returns NULL after an error. err also gets all later errors. */
@@ -45,11 +46,24 @@ bool rewind_refresh(struct rewinding *work, struct entry_id committed);
 /* Makes the state that was there before an entry. */
 bool rewind_seek(struct rewinding *work, raft_index index);
 
+/* Makes the state that was there before the first entry from a time on. The time may lie behind the last entry. */
+bool rewind_seek_time(struct rewinding *work, int64_t wall_us);
+
+/* Reads a time of RFC 3339. The zone is needed, because a guess could be wrong by hours. */
+bool rewind_read_time(const char *text, int64_t *wall_us);
+
 /* Applies all entries behind the present state. Behind a gap, it goes on with the next snapshot. */
 bool rewind_play(struct rewinding *work, const struct rewind_observer *observer);
 
 /* Feeds the keys and libraries of the present state to a sink, which needs no `lack`. */
 bool rewind_show(struct rewinding *work, struct rdb_sink sink);
+
+/* Lets the next rewind_show() show the present state, whatever is played until then. The old values of the keys that
+ * change meanwhile stay in memory. A gap ends this. An observer may call rewind_show(). */
+void rewind_hold(struct rewinding *work);
+
+/* Feeds one key of the present state to a sink, unless it is absent. */
+bool rewind_show_key(struct rewinding *work, uint64_t database, struct text name, struct rdb_sink sink);
 
 /* Prepares for sending the state to the node. If memory is scarce, moves the state into a file. Fails if fewer than
  * this many bytes are free even then. Afterwards, the state can only be shown. */

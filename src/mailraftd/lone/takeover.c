@@ -115,7 +115,8 @@ static void become_mover(const struct takeover *takeover, const struct address *
     setenv("MAILRAFT_TARGET_PASSWORD", password->text, true);
     setenv("TMPDIR", takeover->folder, true); /* a container may have no other place */
     unsetenv("POSIXLY_CORRECT");              /* an option comes last */
-    dup2(STDERR_FILENO, STDOUT_FILENO);       /* standard output is for the state log */
+    /* Standard output is for the state log. For a JSON log, the caller must wrap each line. */
+    dup2(notice_head(LOG_INFO).format == LOG_JSON ? takeover->far_end : STDERR_FILENO, STDOUT_FILENO);
     dup2(takeover->far_end, STDERR_FILENO);
     if (readlink("/proc/self/exe", own, sizeof own - 1) > 0) {
         snprintf(mover, sizeof mover, "%s/" MOVER, dirname(own));
@@ -283,7 +284,10 @@ static void take_byte(struct child_output *output, char byte)
     if (strstr(output->line, " MB/s") != NULL && strncmp(output->line, MOVER, strlen(MOVER)) != 0)
         line_escape(output->line, output->progress, sizeof output->progress);
     else if (notice_head(LOG_INFO).format == LOG_JSON)
-        notice_info("%s", output->line);
+        notice_put(strstr(output->line, "warning") != NULL                      ? LOG_WARN
+                   : strncmp(output->line, "mailraft", strlen("mailraft")) == 0 ? LOG_ERROR
+                                                                                : LOG_INFO,
+                   "%s", output->line);
     else
         fprintf(stderr, "%s\n", output->line);
 }

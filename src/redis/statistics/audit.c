@@ -15,6 +15,9 @@
 
 enum kind { FLUSHES, USERS, SETTINGS, FUNCTIONS, SCRIPTS, MEMBERS, BACKUPS, TIMEOUTS, KIND_COUNT };
 
+static const char *const KIND_NAMES[KIND_COUNT] = {"flushes", "users",   "settings", "functions",
+                                                   "scripts", "members", "backups",  "timeouts"};
+
 enum shown { NO_ARGUMENT, FIRST_ARGUMENT, ALL_ARGUMENTS, NAMES_AND_VALUES, LIBRARY_NAME };
 
 static const struct audited {
@@ -54,6 +57,7 @@ struct audit {
         unsigned count; /* ... and how many came in it */
         uint64_t held_back;
     } rates[KIND_COUNT];
+    int64_t due_us; /* when to report the lines that were left out; CLOCK_NEVER: there are none */
 };
 
 /* A command that waits for its answer. In exchange->audited, its two texts follow it. */
@@ -65,7 +69,9 @@ struct pending {
 
 struct audit *audit_new(void)
 {
-    return memory_new(sizeof(struct audit));
+    struct audit *audit = memory_new(sizeof *audit);
+    audit->due_us = CLOCK_NEVER;
+    return audit;
 }
 
 /* ---- Lines ---- */
@@ -78,7 +84,26 @@ static bool is_due(struct sessions *sessions, enum kind kind, uint64_t *held_bac
     rate->second = second;
     *held_back = rate->held_back;
     rate->held_back = rate->count > AUDIT_LINES_PER_SECOND ? rate->held_back + 1 : 0;
+    if (rate->held_back > 0)
+        sessions->audit->due_us = clock_earlier(sessions->audit->due_us, (second + 2) * 1000000);
     return rate->held_back == 0;
+}
+
+int64_t audit_due_us(const struct sessions *sessions)
+{
+    return sessions->audit->due_us;
+}
+
+void audit_go_on(struct sessions *sessions)
+{
+    sessions->audit->due_us = CLOCK_NEVER;
+    for (enum kind kind = 0; kind < KIND_COUNT; kind++) {
+        struct rate *rate = &sessions->audit->rates[kind];
+        if (rate->held_back > 0)
+            log_info(sessions->log, "Left out lines about clients kind=%s held_back=%" PRIu64, KIND_NAMES[kind],
+                     rate->held_back);
+        rate->held_back = 0;
+    }
 }
 
 static void put_client(struct mailraft_buffer *out, const struct session *session, const struct login *login,
@@ -90,14 +115,18 @@ static void put_client(struct mailraft_buffer *out, const struct session *sessio
                  line_escape(login->account->user->name, user, sizeof user), database);
 }
 
+/* A command that has turned off the informational lines is logged at the new level. */
 static void log_command(struct sessions *sessions, enum kind kind, struct text event, struct text arguments)
 {
     uint64_t held_back;
     if (!is_due(sessions, kind, &held_back))
         return;
+    bool may_set_level = kind == SETTINGS && log_level(sessions->log) < LOG_INFO &&
+                         memmem(arguments.bytes, arguments.size, "loglevel", strlen("loglevel")) != NULL;
     if (arguments.size > 0)
-        log_info(sessions->log, "A client sent %.*s held_back=%" PRIu64 " arguments=\"%.*s\"", (int)event.size,
-                 (const char *)event.bytes, held_back, (int)arguments.size, (const char *)arguments.bytes);
+        log_put(sessions->log, may_set_level ? log_level(sessions->log) : LOG_INFO,
+                "A client sent %.*s held_back=%" PRIu64 " arguments=\"%.*s\"", (int)event.size,
+                (const char *)event.bytes, held_back, (int)arguments.size, (const char *)arguments.bytes);
     else
         log_info(sessions->log, "A client sent %.*s held_back=%" PRIu64, (int)event.size, (const char *)event.bytes,
                  held_back);
@@ -122,6 +151,8 @@ static const struct audited *find(const struct command *command, const struct te
 {
     if (strcmp(command->name, "raft|fetch") == 0 && (count != 4 || !text_is(words[3], "0")))
         return NULL;
+    if (strcmp(command->name, "raft|users") == 0 && text_is(words[3], "plan"))
+        return NULL;
     for (const struct audited *each = AUDITED; each < AUDITED + sizeof AUDITED / sizeof *AUDITED; each++)
         if (strcmp(each->command, command->name) == 0)
             return each;
@@ -139,12 +170,18 @@ static void put_event(struct mailraft_buffer *out, const struct session *session
 /* Returns the name in a library's first line, which is like "#!lua name=jobs". */
 static struct text library_name(struct text code)
 {
-    for (struct text line = text_take_until(&code, '\n'); line.size > 0;) {
-        struct text word = text_take_until(&line, ' ');
-        if (text_begins(word, "name="))
-            return text_behind(word, strlen("name="));
-    }
-    return text_from("");
+    char line[FACT_BYTES_MAX];
+    snprintf(line, sizeof line, "%.*s", (int)MIN(code.size, sizeof line), (const char *)code.bytes);
+    line[strcspn(line, "\n")] = '\0';
+    const char *name = strcasestr(line, "name=");
+    name = name != NULL ? name + strlen("name=") : line + strlen(line);
+    return (struct text){code.bytes + (name - line), strcspn(name, " \t\r")};
+}
+
+/* In ACL SETUSER, a forgotten name makes the first rule the name. */
+static bool is_password_rule(struct text word)
+{
+    return word.size > 0 && strchr("><#!", word.bytes[0]) != NULL;
 }
 
 static bool is_secret_setting(struct text name)
@@ -160,7 +197,7 @@ static struct text show_arguments(enum shown shown, const struct text *words, si
     size_t used = 0, end = shown == NO_ARGUMENT ? 0 : shown == FIRST_ARGUMENT ? 3 : count;
     for (size_t i = shown == LIBRARY_NAME ? count - 1 : 2; i < end && used < FACT_BYTES_MAX; i++) {
         struct text word = shown == LIBRARY_NAME ? library_name(words[i]) : words[i];
-        if (shown == NAMES_AND_VALUES && i % 2 == 1 && is_secret_setting(words[i - 1]))
+        if (shown == NAMES_AND_VALUES ? i % 2 == 1 && is_secret_setting(words[i - 1]) : is_password_rule(word))
             word = text_from("(redacted)");
         used += (size_t)snprintf(text + used, FACT_BYTES_MAX - used, "%s%.*s", used > 0 ? " " : "",
                                  (int)MIN(word.size, FACT_BYTES_MAX), (const char *)word.bytes);

@@ -5,7 +5,8 @@
  *            first, it is logged then. A flush, and a command that is meant to take long, are logged when they begin,
  *            unless this node cannot check the client's permissions yet.
  * Secrets:   a line has no rule of a user, no secret setting, and no code.
- * Rate:      each kind gets AUDIT_LINES_PER_SECOND. Its next line says how many were left out.
+ * Rate:      each kind gets AUDIT_LINES_PER_SECOND. Its next line says how many were left out. If none
+ *            comes soon, a line of its own does.
  * Threads:   the clients' thread. */
 #ifndef REDIS_AUDIT_H
 #define REDIS_AUDIT_H
@@ -34,5 +35,8 @@ void audit_note_inner(const struct session *session, const struct command *comma
 
 /* Logs what was noted for an exchange, and a script that was stopped. answer: empty if the session ends without one. */
 void audit_end(struct exchange *exchange, struct text answer);
+
+int64_t audit_due_us(const struct sessions *sessions); /* when to call the next function, or CLOCK_NEVER */
+void audit_go_on(struct sessions *sessions);
 
 #endif

@@ -5,7 +5,8 @@
  * nodes repeat the operations, and get the same results as the trial. Otherwise nothing happens.
  *
  * Deletions: from FEATURE_LONG_SCRIPTS on, DEL and UNLINK are logged with only the keys that they have removed. Job
- *            queues name many keys that a job might have. Those names can take more room than the job itself.
+ *            queues name many keys that a job might have. Those names can take more room than the job itself. But
+ *            after a flush, mailraft undo must see which absent keys were deleted, so deletions are logged whole.
  * Time:      stands still during a trial, and the operations are repeated with the trial's time. So no key expires
  *            between two of them. If the trial has seen that a key is gone, its effects are logged even if it has only
  *            read. Otherwise a later query could still find the key.
@@ -29,6 +30,7 @@ struct trial {
     size_t cache_op_count;       /* how many of the present command's operations only make a script known */
     bool is_full;                /* an operation has failed, because the effects or the journal would be too large */
     bool is_overworked;          /* a write of the present command was too much work (work.h) */
+    bool logs_absent;            /* there was a flush, so deletions are logged whole */
     bool notes_readings;         /* the present command wants to know what it reads (readings.h) */
 
     /* Only trial.c uses the rest. */

@@ -8,7 +8,8 @@
 #include "resp/number.h"
 #include "tool/report_rows.h"
 
-#define ROWS_MAX 100 /* of each ranking; more than a terminal shows */
+#define OWN_CALLS 5   /* of the connection that asks, in each period */
+#define ROWS_MAX  100 /* of each ranking; more than a terminal shows */
 
 struct counts {
     int64_t id, calls, bytes;
@@ -77,10 +78,11 @@ static void compare(const struct comparison *comparison, struct text line, struc
     const struct counts *before =
         old->size > 0 ? bsearch(&now, old->bytes, old->size / sizeof now, sizeof now, compare_ids) : NULL;
     struct text command = field_in(line, " cmd=");
-    if (text_equals_string(command, "client|list") || (before == NULL && text_equals_string(command, "monitor")))
-        return;
     now.calls -= before != NULL ? before->calls : 0;
     now.bytes -= before != NULL ? before->bytes : 0;
+    if ((text_equals_string(command, "client|list") && now.calls <= OWN_CALLS) ||
+        (before == NULL && text_equals_string(command, "monitor")))
+        return;
     rank(comparison, comparison->clients, line, "per_second", now.calls);
     rank(comparison, comparison->traffic, line, "bytes_per_second", now.bytes);
     add_to_user(comparison, line, now);

@@ -602,13 +602,17 @@ Test(store, the_feature_level_decides_how_memory_is_counted_also_for_keys_that_e
 /* Otherwise clients could not fill a full store again until all its memory is free. */
 Test(store, flushed_keys_take_no_room_from_others_but_need_an_entry_to_be_freed)
 {
-    ask(STORE_DEL, "a");
+    ask(STORE_SET, "a x");
+    ask(STORE_FLUSHALL, ""); /* leaves its mark */
     size_t empty = standing.memory_bytes;
     ask(STORE_SETRANGE, "a 100000 x");
     ask(STORE_FLUSHALL, "");
     cr_assert_eq(standing.memory_bytes, empty);
     cr_assert_eq(standing.deadline_us, time_us);
     pass_time(1000);
+    cr_assert_gt(standing.deadline_us, time_us + STORE_FLUSH_MEMORY_MS * 999);
+    pass_time(STORE_FLUSH_MEMORY_MS * 1000);
+    cr_assert_lt(standing.memory_bytes, empty);
     cr_assert_eq(standing.deadline_us, MAILRAFT_NO_DEADLINE);
 }
 

@@ -1,4 +1,4 @@
-#include "tool/lost_keys.h"
+#include "tool/undo/lost_keys.h"
 
 #include <assert.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 #include "rdb/input.h"
 #include "resp/number.h"
 #include "store/news.h"
-#include "tool/merger.h"
+#include "tool/undo/merger.h"
 
 #define DATA_PER_WORD      256         /* bytes of data for each word of the filter; so few keys share a word */
 #define UNMARKED_BYTES_MAX (64 * 1024) /* a set up to this size fits into one RESTORE */

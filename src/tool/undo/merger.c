@@ -1,4 +1,4 @@
-#include "tool/merger.h"
+#include "tool/undo/merger.h"
 
 #include <stdio.h>
 
