@@ -21,7 +21,8 @@ struct json_object;
  *   lag_us     how old its copy is (raft/report/lag.h), by the leader or else by its own account; may be missing
  *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing
  * If the survey has the flag "only_voters", strains and the troubles of learners are listed, but do not change the
- * tone. If it has the flag "unsettled", the summary says that the cause of an outage is not known yet. */
+ * tone. The same holds for the troubles of the member whose id is in the field "spared". If it has the flag
+ * "unsettled", the summary says that the cause of an outage is not known yet. */
 void attention_add(struct json_object *survey);
 
 /* Returns whether a member with this state of RAFT MEMBERS is lost for the majority. */

@@ -43,6 +43,11 @@ struct client_stats {                /* all zeros at first */
     _Atomic uint64_t rejected_writes;          /* of this node's clients, at the memory limit */
     _Atomic uint64_t errors[STATS_CODE_COUNT]; /* replies to them */
     struct cache_stats caches[STATS_DATABASES];
+    const char *_Atomic log_level; /* a constant */
+    struct own_setting {           /* the other settings that CONFIG SET changes on one node only */
+        const char *_Atomic name;  /* a constant; NULL: the end of the list */
+        _Atomic int64_t value;
+    } own_settings[16];
     struct command_times {
         const char *_Atomic name; /* a constant; NULL: the command was never used */
         struct histogram times;

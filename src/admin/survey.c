@@ -203,6 +203,11 @@ static void add_setup(struct json_object *object, const struct facts *facts)
     add_outdated(add_list(object, "outdated"), facts->space);
     add_refused(add_list(object, "refused"), facts->status);
     json_object_object_add(object, "settings", json_tokener_parse(setup->settings[facts->status->has_large_entries]));
+    struct json_object *own = add_object(object, "own_settings");
+    for (const struct own_setting *each = facts->stats->own_settings; each->name != NULL; each++)
+        add_value(own, each->name, json_object_new_int64(each->value));
+    if (facts->stats->log_level != NULL)
+        add_text(own, "loglevel", facts->stats->log_level);
     if (setup->written != NULL) {
         json_object_object_add(object, "written", json_tokener_parse(setup->written));
         add_text(object, "lone_names", setup->lone_names);
@@ -226,6 +231,16 @@ static void add_slow_script(struct json_object *object, const struct slow_trial 
     add_number(object, "node", (uint64_t)slow->node_id);
     add_number(object, "client", slow->client);
     add_number(object, "took_us", (uint64_t)slow->took_us);
+}
+
+static void add_config_change(struct json_object *figures, struct board *board)
+{
+    mutex_lock(&board->config_mutex);
+    const struct config_change change = board->config_change;
+    mutex_unlock(&board->config_mutex);
+    add_flag(figures, "config_broken", change.is_broken);
+    if (change.is_known)
+        add_text(figures, "pending", change.names);
 }
 
 static void put_figures(const void *context, const struct status *status, struct mailraft_buffer *text)
@@ -267,6 +282,7 @@ static void put_figures(const void *context, const struct status *status, struct
     add_flag(figures, "memory_critical", status->vitals.is_memory_critical);
     add_flag(figures, "reload_failed", facts.board->reload_failed);
     add_flag(figures, "has_placeholder", facts.board->has_placeholder);
+    add_config_change(figures, facts.board);
     add_command_times(figures, facts.stats);
     add_views(figures, status);
     if (health_leads(&facts))

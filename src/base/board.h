@@ -10,6 +10,7 @@
 #include "base/cargo/message.h"
 #include "base/status.h"
 #include "mailraft/buffer.h"
+#include "base/thread.h"
 
 /* Bucket i counts durations of up to 2^i microseconds that no earlier bucket counts. The last one has no limit. */
 #define HISTOGRAM_BUCKETS 26
@@ -32,6 +33,13 @@ struct member_report {
 
 #define REPORT_PERIOD_US 500000            /* while reports are wanted, the server asks for them this often */
 #define REPORT_SLOTS     (MEMBERS_MAX + 1) /* one for each place in the list of members; this node has the last */
+
+/* How a node's config file differs from what the node read at startup. */
+struct config_change {
+    bool is_known;   /* the file can be watched */
+    bool is_broken;  /* the node would not start with it */
+    char names[300]; /* of the settings that wait for a restart, with commas between them */
+};
 
 struct board {         /* all zeros at first */
     int64_t period_us; /* the server publishes its status this often; 0: never. Set before the node runs */
@@ -56,6 +64,8 @@ struct board {         /* all zeros at first */
     _Atomic uint64_t passwords, secrets; /* how many are in force */
     _Atomic bool reload_failed;
     _Atomic bool has_placeholder; /* a password or secret in force looks like one (config/placeholder.h) */
+    struct mutex config_mutex;    /* guards the next field, only while that is copied */
+    struct config_change config_change;
 };
 
 void histogram_add(struct histogram *histogram, int64_t duration_us);

@@ -7,6 +7,7 @@
 #include "base/wording.h"
 
 static struct line_head usual_head = {.role = "FOLLOWER"};
+static thread_local bool is_thread_muted;
 static void (*_Atomic prepare_last_line)(void);
 
 void notice_use_json(int32_t node_id)
@@ -39,11 +40,18 @@ void notice_put(enum log_level level, const char *format, ...)
 {
     char line[NOTICE_MAX_BYTES + 1];
     va_list arguments;
+    if (is_thread_muted && level == LOG_WARN)
+        return;
     va_start(arguments, format);
     size_t size = notice_format(line, level, format, arguments);
     va_end(arguments);
     if (write(STDERR_FILENO, line, size) < 0)
         return; /* nobody else could be told */
+}
+
+void notice_mute(bool is_muted)
+{
+    is_thread_muted = is_muted;
 }
 
 void notice_prepare_with(void (*prepare)(void))

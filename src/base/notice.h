@@ -20,6 +20,8 @@ size_t notice_format(char *line, enum log_level level, const char *format, va_li
 
 void notice_put(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3))); /* no malloc() */
 
+void notice_mute(bool is_muted); /* drops the warnings of the calling thread */
+
 /* Says that memory has run out, and exits with status 1. Runs no exit handler, because those may need memory. */
 [[noreturn]] void notice_out_of_memory(void);
 void notice_prepare_with(void (*prepare)(void)); /* is called before that line, to restore a terminal; NULL: nothing */

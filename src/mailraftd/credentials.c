@@ -326,14 +326,43 @@ static bool check_name(const struct config *config, const struct config *fresh, 
                        config->path, config->node.cluster_name);
 }
 
-/* Reads the config's file again, and refuses it if the next start would. From now on, the files that it names are the
- * ones to watch. */
+/* Reads the config's file again, and refuses it if the next start would. */
+static bool read_again(const struct config *config, struct config *fresh, struct mailraft_error *err)
+{
+    return config_read(config->path, config->node.id, fresh, err) && check_name(config, fresh, err) &&
+           config_check_rejoining(fresh, config->auto_rejoin_source, err) && guard_peers_again(config, fresh, err) &&
+           sizing_check_config(fresh, err);
+}
+
+bool credentials_try(const struct config *config, struct mailraft_error *err)
+{
+    struct secret_file secrets[SECRET_COUNT];
+    struct tls *tls = config->tls_files.certificate[0] != '\0' ? tls_new() : NULL;
+    bool good = read_secrets(config, secrets, err) && (tls == NULL || tls_load(tls, &config->tls_files, err));
+    tls_free(tls);
+    return good;
+}
+
+/* A reload keeps the secret that is in force, but a start has none. */
+bool credentials_try_config(const struct config *config, const char **removed, struct mailraft_error *err)
+{
+    const struct credentials *credentials = config->credentials;
+    struct config *fresh = memory_new(sizeof *fresh);
+    bool good = read_again(config, fresh, err) && credentials_guard_peers(fresh, err) && credentials_try(fresh, err);
+    const struct config_secret *settings[SECRET_COUNT] = {&fresh->password, &fresh->cluster_secret};
+    for (int i = 0; good && i < SECRET_COUNT; i++)
+        if (credentials->secrets[i].count > 0 && !config_secret_is_given(settings[i]) &&
+            (i != SOURCE_SECRET || !credentials->wanted.is_secret_drawn))
+            *removed = SECRETS[i].key;
+    memory_free(fresh);
+    return good;
+}
+
+/* From now on, the files that the config names are the ones to watch. */
 static bool read_config(const struct config *config, struct mailraft_error *err)
 {
     struct config *fresh = memory_new(sizeof *fresh);
-    bool good = config_read(config->path, config->node.id, fresh, err) && check_name(config, fresh, err) &&
-                config_check_rejoining(fresh, config->auto_rejoin_source, err) &&
-                guard_peers_again(config, fresh, err) && sizing_check_config(fresh, err);
+    bool good = read_again(config, fresh, err);
     if (good)
         config->credentials->wanted = *fresh;
     memory_free(fresh);

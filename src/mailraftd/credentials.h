@@ -38,6 +38,13 @@ void credentials_reload(const struct config *config, struct log *log);
  * chain of certificates expires, and when it has. Call this at least once per period; further calls do nothing. */
 void credentials_watch(const struct config *config, struct log *log);
 
+/* Checks that the credentials of a config can be loaded, and changes nothing. Raises CONFIG_ERROR. */
+bool credentials_try(const struct config *config, struct mailraft_error *err);
+
+/* Reads a running node's config file again, and checks it as the next start would. *removed: gets the name of a secret
+ * that is in force and that the file no longer has, if there is one. */
+bool credentials_try_config(const struct config *config, const char **removed, struct mailraft_error *err);
+
 /* Puts the figures about the credentials on the node's board. Later reloads do this themselves. */
 void credentials_publish(const struct config *config);
 

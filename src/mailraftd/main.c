@@ -23,6 +23,7 @@
 #include "base/notice.h"
 #include "base/trash.h"
 #include "mailraftd/allocator.h"
+#include "mailraftd/config_watch.h"
 #include "mailraftd/crash.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/describe.h"
@@ -127,6 +128,7 @@ static void set_board(struct config *config)
     config->service.sessions.stats = &stats;
     config->service.clients.refused = &stats.refused_clients;
     credentials_publish(config);
+    config_watch_publish(&board);
 }
 
 /* Starts to serve HTTP, if the config has an address for it. The pages of other members show this node in any case. */
@@ -480,6 +482,7 @@ static int serve_alone(const struct program_options *options, struct config *con
     static char conf_path[PATH_MAX];
     if (config->service.sessions.has_config_file && realpath(options->path, conf_path) != NULL)
         config->service.sessions.redis_conf = conf_path;
+    config_watch_begin(options);
     return start_alone(&lone, config);
 }
 
@@ -564,5 +567,6 @@ int main(int count, char **arguments)
         return new_cluster(&config, options.restore, only_plans, &err) ? end_of_answer() : die_of(&err);
     }
     config.leaves_out = options.leaves_out;
+    config_watch_begin(&options);
     return sizing_check_config(&config, &err) && find_source(&config, &err) ? serve(&config) : die_of(&err);
 }

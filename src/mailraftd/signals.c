@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "mailraftd/config_watch.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/lone/daemon.h"
 #include "mailraftd/supervisor.h"
@@ -77,8 +78,10 @@ static void signal_waiter_main(void *context)
             take_signal(waiter, signal);
         report_start(waiter, &supervisor);
         daemon_follow_log();
-        if (log_has_state(waiter->log)) /* the node's first line should come before any warning */
-            credentials_watch(waiter->config, waiter->log);
+        if (!log_has_state(waiter->log)) /* the node's first line should come before any warning */
+            continue;
+        credentials_watch(waiter->config, waiter->log);
+        config_watch_go_on(waiter->config, signal == SIGHUP, waiter->log);
     }
 }
 

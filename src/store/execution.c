@@ -27,6 +27,11 @@ static void reserve_arguments(struct store *store, size_t count)
 
 /* Runs the request's next operation. If nobody on this node waits for the answer, a read has nothing to do. call:
  * complete but for the database and the arguments. */
+static bool names_elements(enum store_op op)
+{
+    return op == STORE_SADD || op == STORE_SREM || op == STORE_ZADD || op == STORE_ZREM || op == STORE_HDEL;
+}
+
 static void run_next(struct store *store, struct store_contents *contents, struct store_call *call)
 {
     enum store_op op = store_contents_take_op(contents, store->arguments, &call->count);
@@ -42,6 +47,8 @@ static void run_next(struct store *store, struct store_contents *contents, struc
         scripts_run(store->scripts, op, contents->database, call);
     else
         store_run(op, call);
+    if (store->news.has_absent && names_elements(op) && (call->out->size == began || call->out->bytes[began] != '-'))
+        news_put_change(call->news, REPORT_MEANT, contents->database, KEY_CHANGED, call->arguments[0]);
     store_bound_answer(call, began);
 }
 

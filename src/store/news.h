@@ -29,8 +29,9 @@ enum report_kind {
     /* Only after store_report_changes(). body: a struct change, whose first two bytes are its database and event. */
     REPORT_CHANGED, /* subject: the name of a key */
     REPORT_ABSENT,  /* only after store_report_absent(): a command wanted to delete an absent key. subject: its name */
+    REPORT_MEANT,   /* likewise: a command has added or removed named elements of this key, perhaps in vain */
     REPORT_FLUSHED, /* a database has lost all its keys. subject: how many it had (u64) */
-    REPORT_FLUSH,   /* FLUSHDB or FLUSHALL has run, even if it has found no key */
+    REPORT_FLUSH,   /* FLUSHDB or FLUSHALL has run, even if it has found no key. subject: empty for FLUSHDB */
     REPORT_APPLIED  /* all reports up to the end of the change's entry have come */
 };
 

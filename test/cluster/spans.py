@@ -8,12 +8,13 @@ import shlex
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 import redis
 from lib.daemon import MAILRAFT, client, main, start, stop
 from lib.nodes import configure, follower, leader, member, run_nodes, url
 from lib.tool import start_alone, tool
-from processes import WAIT_S, wait_for
+from processes import WAIT_S, nodes, wait_for
 
 DATABASES = 0, 1
 FAR_MS = 4_000_000_000_000
@@ -187,6 +188,44 @@ def expiries_are_no_writes_and_locks_stay():
     assert user.mget("brief", "cut", "job:number", "mailraft-move:bookmark") == [None, "old", token, "new"]
     assert user.hgetall("fields") == {"a": "old"} and user.exists("held")
     assert "may not show that" in "".join(result["text"]) and result["details"]["changed"]["types"] == {"hash": 1}
+
+
+def a_later_command_counts_although_it_finds_its_result_in_place():
+    start_alone()
+    user, other = client(), client(db=1)
+    user.sadd("admins", "alice", "bob")
+    user.xadd("stream", {"a": 1}, "1-1")
+    user.xgroup_create("stream", "group", 0)
+    user.xreadgroup("group", "worker", {"stream": ">"})
+    other.set("key", "old")
+    with span(user) as options:
+        user.delete("admins")
+        user.xclaim("stream", "group", "worker", 0, ["1-1"], retrycount=99)
+        other.delete("key")
+    user.srem("admins", "bob")
+    other.flushdb()
+    assert [each["key"] for each in tool("undo", *options, "--match", "[ask]*", "--yes", status=3)["changed"]] == [
+        "admins", "key"]
+    assert user.xpending_range("stream", "group", "-", "+", 1)[0]["times_delivered"] == 1
+
+
+# test: IS_SLOW
+def a_gap_after_the_span_is_refused():
+    configure(3, history_ms=3600000, log_keep_bytes=0, election_timeout_ms={"min": 1500, "max": 2500})
+    run_nodes(1, 2, 3)
+    user, away = member(leader()), follower()
+    with span(user) as options:
+        user.set("key", "bad")
+    wait_for("the span's end", lambda: member(away).info("raft")["raft_commit_index"] >= last_index(user))
+    stop(nodes.pop(away))
+    for id in nodes:
+        user.set(f"later{id}", 1)
+        member(id).bgrewriteaof()
+        wait_for("the rewrite", lambda id=id: "Rewrote the log" in Path(f"log{id}").read_text())
+    run_nodes(away)
+    wait_for("the snapshot", lambda: "Got a snapshot" in Path(f"log{away}").read_text())
+    assert "has a gap" in tool("undo", *options, "--db", "0", "--yes", "--config", f"{away}.json", status=1)["error"]
+    assert user.get("key") == "bad"
 
 
 def an_end_is_a_time_in_any_form_and_the_plan_can_be_repeated():

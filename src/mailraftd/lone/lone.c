@@ -38,6 +38,7 @@ struct translation {
     bool is_open; /* protected mode is off */
     bool denies;  /* without a password, the node listens for other machines only to tell them so */
     struct mailraft_error *err;
+    bool only_checks; /* no port is reserved */
 };
 
 /* ---- Tools ---- */
@@ -485,7 +486,7 @@ static bool translate_socket(struct translation *work)
 static bool translate_addresses(struct translation *work)
 {
     struct hosts hosts = {.count = 0};
-    struct address peer;
+    struct address peer = {"127.0.0.1", .port = 0};
     uint16_t port, tls_port;
     if (!find_port(work, "port", &port) || !find_port(work, "tls-port", &tls_port))
         return false;
@@ -497,7 +498,9 @@ static bool translate_addresses(struct translation *work)
         return error_raise(work->err, &CONFIG_ERROR,
                            "no client port or socket is configured; set port and bind, tls-port, or unixsocket");
     do {
-        if (!ports_reserve(&peer, work->err))
+        if (work->only_checks)
+            peer.port++;
+        else if (!ports_reserve(&peer, work->err))
             return false;
     } while (peer.port == port || peer.port == tls_port);
     json_object_object_add(work->member, "peer", address_new(peer, peer.port));
@@ -616,20 +619,41 @@ static void add_lone_settings(struct translation *work, struct config *config)
     }
 }
 
+static bool translate(struct translation *work, struct config *config)
+{
+    put_cluster(work);
+    translate_files(work);
+    translate_forbidden(work);
+    translate_script_limit(work);
+    return check_refused(work) && translate_ephemeral(work) && translate_dir(work) && translate_process(work) &&
+           translate_password(work) && translate_users(work) && translate_protection(work) && translate_tls(work) &&
+           translate_addresses(work) && translate_data(work) && copy_values(work) &&
+           (config_take(work->object, NULL, 0, config, work->err) || blame(work->conf, work->err)) &&
+           declare_users(work, config);
+}
+
+bool lone_check(struct redis_conf *conf, const struct redis_conf *started, struct mailraft_error *err)
+{
+    struct config *config = memory_new(sizeof *config);
+    struct translation work = {.conf = conf,
+                               .lone = memory_new(sizeof *work.lone),
+                               .object = json_object_new_object(),
+                               .err = err,
+                               .only_checks = true};
+    redis_conf_copy_flags(conf, started);
+    bool good = translate(&work, config) && credentials_try(config, err);
+    json_object_put(work.object);
+    user_list_fini(&work.lone->users);
+    memory_free(work.lone);
+    memory_free(config);
+    return good;
+}
+
 struct json_object *lone_configure(const struct redis_conf *conf, struct lone *lone, struct config *config,
                                    struct mailraft_error *err)
 {
     struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
-    put_cluster(&work);
-    translate_files(&work);
-    translate_forbidden(&work);
-    translate_script_limit(&work);
-    bool good = check_refused(&work) && translate_ephemeral(&work) && translate_dir(&work) &&
-                translate_process(&work) && translate_password(&work) && translate_users(&work) &&
-                translate_protection(&work) && translate_tls(&work) && translate_addresses(&work) &&
-                translate_data(&work) && copy_values(&work) &&
-                (config_take(work.object, NULL, 0, config, err) || blame(conf, err)) && declare_users(&work, config) &&
-                (!work.is_ephemeral || ephemeral_plan(config, err));
+    bool good = translate(&work, config) && (!work.is_ephemeral || ephemeral_plan(config, err));
     if (good)
         credentials_draw(&config->cluster_secret);
     if (!good || !(credentials_open(config, err) || blame(conf, err))) {

@@ -30,4 +30,7 @@ struct lone { /* what the directives say beside the config */
 struct json_object *lone_configure(const struct redis_conf *conf, struct lone *lone, struct config *config,
                                    struct mailraft_error *err);
 
+/* Checks whether a node would start with a file's directives and the flags of `started`. Adds these flags to *conf. */
+bool lone_check(struct redis_conf *conf, const struct redis_conf *started, struct mailraft_error *err);
+
 #endif

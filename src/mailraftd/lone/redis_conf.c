@@ -409,7 +409,9 @@ static bool open_file(struct redis_conf *conf, struct conf_file *file, struct ma
     if (!(is_standard_input(file->path) ? text_file_read_fd(STDIN_FILENO, name_of(file), file->text, &size, err)
                                         : text_file_read(file->path, file->text, &size, err)))
         return false;
-    if (size == 0 && (is_standard_input(file->path) || is_pipe(file->path)))
+    bool is_stream = is_standard_input(file->path) || is_pipe(file->path);
+    conf->has_stream |= is_stream || strncmp(file->path, "/dev/", strlen("/dev/")) == 0;
+    if (size == 0 && is_stream)
         notice_warn("no config was received from %s", name_of(file));
     return begin_text(file, size, err);
 }
@@ -512,6 +514,13 @@ int redis_conf_flag_length(char *const *arguments)
             (next[0] == '/' && is_pipe(next)))
             break;
     return length;
+}
+
+void redis_conf_copy_flags(struct redis_conf *conf, const struct redis_conf *other)
+{
+    for (const struct given_directive *given = other->first; given != NULL; given = given->next)
+        if (strncmp(given->place, "--", 2) == 0)
+            keep(conf, given_new(given->directive, given->place, (struct text[]){text_from(given->value)}, 1));
 }
 
 bool redis_conf_read_flag(struct redis_conf *conf, char *const *arguments, struct mailraft_error *err)

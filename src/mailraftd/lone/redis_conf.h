@@ -18,6 +18,7 @@ struct redis_conf {                /* all zeros at first */
     struct given_directive *first; /* one for each directive that was given, unless nothing reads it */
     struct conf_file *unread;      /* the files that are still to be read, or to be read on; the next one first */
     int file_count;                /* how many files were read */
+    bool has_stream;               /* one of them was standard input or a pipe */
 };
 
 void redis_conf_fini(struct redis_conf *conf);
@@ -38,6 +39,9 @@ int redis_conf_flag_length(char *const *arguments);
 
 /* Reads that flag. Overwrites a secret in the arguments, so that the list of processes does not show it. */
 bool redis_conf_read_flag(struct redis_conf *conf, char *const *arguments, struct mailraft_error *err);
+
+/* Adds those directives of another config that have come from flags. */
+void redis_conf_copy_flags(struct redis_conf *conf, const struct redis_conf *other);
 
 /* These take the name of a directive that exists. */
 const struct given_directive *redis_conf_find(const struct redis_conf *conf, const char *name); /* NULL: not given */

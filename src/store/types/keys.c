@@ -259,7 +259,7 @@ void store_flushall(struct store_call *call)
         keyspace_clear(each.keyspace);
         waiters_see_flush(&each);
     }
-    news_put_change(call->news, REPORT_FLUSH, 0, KEYS_CLEARED, text_from(""));
+    news_put_change(call->news, REPORT_FLUSH, 0, KEYS_CLEARED, text_from("all"));
     reply_put_simple(call->out, "OK");
 }
 

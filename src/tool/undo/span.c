@@ -21,6 +21,7 @@ struct span_undo {
     struct span_end until;
     struct rewind_moment first, last; /* of the span; zeros: it has no entry */
     bool has_ended, has_failed;
+    struct mailraft_error failure; /* with has_failed; the replay goes on, and reuses the tool's error */
     struct rewind_observer observer;
     struct span_keys keys;
 
@@ -44,14 +45,15 @@ static void end_span(struct span_undo *work)
 {
     work->keys.began_ms = work->first.wall_us / 1000;
     work->has_ended = true;
-    work->has_failed = work->has_failed || !span_keys_save_old(&work->keys);
+    if (!work->has_failed && (work->has_failed = !span_keys_save_old(&work->keys)))
+        work->failure = work->undo->tool->err;
 }
 
 static void see_gap(void *context, struct rewind_moment moment)
 {
     struct span_undo *work = context;
     work->has_failed =
-        work->has_failed || !error_raise(&work->undo->tool->err, &SERVER_ERROR,
+        work->has_failed || !error_raise(&work->failure, &SERVER_ERROR,
                                          "The history in %s has a gap from log entry %" PRIu64 " to %" PRIu64
                                          ", so it does not show which keys were written. Try another node",
                                          work->undo->data_dir, work->undo->played.index, moment.index);
@@ -71,6 +73,13 @@ static void see_entry(void *context, struct rewind_moment moment, struct text ne
     work->first = work->first.index == 0 ? moment : work->first;
     work->last = moment;
     span_keys_see_inside(&work->keys, news);
+}
+
+static bool check_replay(const struct span_undo *work)
+{
+    if (work->has_failed)
+        work->undo->tool->err = work->failure;
+    return !work->has_failed;
 }
 
 static bool seek_beginning(struct undo *undo, struct span_end since)
@@ -104,7 +113,7 @@ static bool make_plan(struct span_undo *work, struct span_end since, struct span
         return false;
     if (!work->has_ended)
         end_span(work);
-    if (work->has_failed)
+    if (!check_replay(work))
         return false;
     if (work->first.index != 0 && work->first.wall_us < since.wall_us)
         return error_raise(&undo->tool->err, &NETWORK_ERROR, "This node's history was behind. Run the command again");
@@ -256,7 +265,7 @@ static bool commit(struct span_undo *work)
     pipeline_finish(work->sender.pipeline);
     work->sender.pipeline->has_selected = false;
     work->built_bytes = 0;
-    return guarded_commit(&work->writes) && !work->has_failed && !work->sender.pipeline->remote->failed;
+    return guarded_commit(&work->writes) && check_replay(work) && !work->sender.pipeline->remote->failed;
 }
 
 /* Deletions come first, because they make room on a full node. */

@@ -92,9 +92,10 @@ void span_keys_see_inside(struct span_keys *keys, struct text news)
 void span_keys_see_later(struct span_keys *keys, raft_index index, struct text news)
 {
     for (struct report report; news_take(&news, &report);) {
-        if (report.kind == REPORT_FLUSHED)
-            keys->flushed_indexes[news_change_of(&report).database] = index;
-        if (!is_write(&report) && report.kind != REPORT_ABSENT)
+        for (size_t database = 0; report.kind == REPORT_FLUSH && database < DATABASE_COUNT; database++)
+            if (report.subject.size > 0 || database == news_change_of(&report).database)
+                keys->flushed_indexes[database] = index;
+        if (!is_write(&report) && report.kind != REPORT_ABSENT && report.kind != REPORT_MEANT)
             continue;
         struct span_key *key = span_keys_find(keys, news_change_of(&report).database, report.subject);
         if (key != NULL)
@@ -136,6 +137,10 @@ static bool add_part(void *context, const struct rdb_part *part, struct mailraft
     if (expiry_ms <= reading->keys->now_ms)
         return true;
     value_hash_add(&reading->hash, part);
+    if (part->kind == RDB_GROUP || part->kind == RDB_CONSUMER || part->kind == RDB_PENDING) /* what that hash omits */
+        reading->hash.sum += bytes_checksum(
+            (uint64_t[]){bytes_checksum(part->name.bytes, part->name.size), (uint64_t)part->id, part->count},
+            3 * sizeof(uint64_t));
     value->hash = reading->hash.sum;
     value->field_dates_ms += expires ? part->time_ms : 0;
     value->field_count += expires;

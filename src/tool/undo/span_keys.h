@@ -5,7 +5,8 @@
  *            2. span_keys_save_old(), which takes the held state,
  *            3. span_keys_see_later() with the news of each later entry, also after step 4,
  *            4. span_keys_judge() with the present state, after which each key has its fate.
- * Writes:    are all changes but expiries and evictions. The deletion of an absent key counts after the span.
+ * Writes:    are all changes but expiries and evictions. After the span, commands also count that only
+ *            found their result in place: a deletion, a flush, or the adding or removing of a named element.
  * Memory:    the names of these keys. Their old values are in a nameless file.
  * Errors:    those of the history and of that file. */
 #ifndef TOOL_SPAN_KEYS_H
