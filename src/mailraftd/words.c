@@ -10,5 +10,5 @@ const struct wording MAILRAFTD_WORDING = {
     .recovery = "see \"Two of three machines lost\" in the manual",
     .refounding = "--restore or --force-new-cluster",
     .trial = "script",
-    .old_log = "copy the data out of the old program with mailraft-move, see upgrading.md in the manual",
+    .old_log = "copy the data out of the old program with mailraft-move, see versions.md in the manual",
 };

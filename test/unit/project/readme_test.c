@@ -7,7 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define EVENTS_PAGE "conf/manual/log-events.md"
+#define EVENTS_PAGE "conf/manual/log-events.md" /* errors and warnings */
+#define OTHERS_PAGE "src/events.md"
 
 /* Returns whether a line of the file begins a definition of the function: flush left, its name, an opening bracket,
  * and no semicolon at the end. */
@@ -102,20 +103,21 @@ static int look_up_events(const char *readme, const char *path, const char *text
         if (format == NULL)
             continue;
         fixed_part(format, fixed);
-        cr_assert(readme_lists_event(readme, fixed), EVENTS_PAGE " lists no \"%s\", which %s logs", fixed, path);
+        cr_assert(readme_lists_event(readme, fixed), EVENTS_PAGE " and " OTHERS_PAGE " list no \"%s\", which %s logs",
+                  fixed, path);
         count++;
     }
     return count;
 }
 
+/* The text is valid until the next call. */
 static char *read_whole(const char *path)
 {
-    static char texts[2][200000]; /* the list of events, and one file of the code */
-    char *text = texts[strcmp(path, EVENTS_PAGE) != 0];
+    static char text[200000];
     FILE *file = fopen(path, "r");
     cr_assert_not_null(file, "tests run from the top folder");
-    size_t size = fread(text, 1, sizeof texts[0] - 1, file);
-    cr_assert(size < sizeof texts[0] - 1, "%s is too long for this test", path);
+    size_t size = fread(text, 1, sizeof text - 1, file);
+    cr_assert(size < sizeof text - 1, "%s is too long for this test", path);
     text[size] = '\0';
     fclose(file);
     return text;
@@ -125,7 +127,9 @@ Test(readme, every_event_that_the_code_logs_is_listed)
 {
     static const char *const FUNCTIONS[] = {"log_info(",  "log_warn(", "log_error(",       "log_debug(",
                                             "log_trace(", "log_put(",  "complaints_warn(", "complaints_put("};
-    const char *readme = read_whole(EVENTS_PAGE);
+    static char readme[400000];
+    strcpy(readme, read_whole(EVENTS_PAGE));
+    strcat(readme, read_whole(OTHERS_PAGE));
     glob_t files;
     int count = 0;
     cr_assert_eq(glob("src/{*,*/*}/*.c", GLOB_BRACE, NULL, &files), 0);
