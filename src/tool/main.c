@@ -95,8 +95,11 @@ static void print_help(const struct subcommand *command)
         print_options(command, "Connection options", CONTACT_OPTIONS);
     print_options(command, "General options", COMMON_OPTIONS);
     printf("\n%s", STATUSES);
-    if (command == NULL)
+    if (command == NULL) {
+        puts("\nSee also man mailraft, and the manual in /usr/share/doc/mailraft/conf/manual. The package includes\n"
+             "completion for bash.");
         return;
+    }
     printf("\nExamples:\n    %s\n", command->examples[0]);
     if (command->examples[1] != NULL)
         printf("    %s\n", command->examples[1]);

@@ -213,7 +213,8 @@ def main():
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
     bench = Bench(os.path.abspath(options.build), os.path.abspath(options.clients), options.quick, options.rounds)
-    versions = {name: program and version_of(program) for name, program in bench.programs.items()}
+    programs = {'mailraft': f'{bench.build}/mailraftd'} | bench.programs
+    versions = {name: program and version_of(program) for name, program in programs.items()}
     machine = page.describe_machine(bench.build)
     files = {name: Path(f'{bench.build}/peers-{name}{"-quick" * options.quick}.pickle') for name in PARTS}
     for name in options.only or PARTS:

@@ -19,7 +19,7 @@ POLLS_US = (0, 50, 150)
 LARGE_VALUE_BYTES = 100
 RATE_HEADING, P99_HEADING = 'Requests per second', 'p99 latency in ms'
 # The columns of the first table, each with its part and the server to compare with. The plot has the first five.
-COLUMNS = {'Loopback': ('fast', REDIS), f'Nodes {DELAY_MS} ms apart': ('far', REDIS),
+COLUMNS = {'Loopback': ('fast', REDIS), 'Distant nodes': ('far', REDIS),
            'Three zones': ('zones', REDIS), 'Three zones, WAITAOF': ('zones', REDIS_WAITING),
            '10M keys, in a snapshot': ('snapshots', REDIS), '10M keys': ('large', REDIS),
            'Slow disk': ('slow', REDIS)}
@@ -116,7 +116,7 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         '## Method',
         '`make bench PEERS=1` generates this page and its plot, so do not edit them. See the [index](README.md) for '
         'the other benchmarks.',
-        f'All servers and their clients share {machine}. The other servers are '
+        f'All servers and their clients share {machine}. The servers are '
         + ', '.join(f'{name} {version}' for name, version in versions.items() if version) + '.'
         + (f' Not installed, and so not measured: {", ".join(missing)}.' if missing else ''),
         '- **mailraft** has three nodes with the default settings. It acknowledges a write when a majority has it on '
