@@ -14,6 +14,7 @@
 static struct {
     const struct program_options *options;
     struct json_object *first; /* the settings at startup, by name; NULL: the file cannot be watched */
+    bool can_check;            /* a lone node may have read files as root that it can no longer read */
     struct stat status;
     int64_t stat_us, read_us;
     struct config_change change;
@@ -68,9 +69,13 @@ void config_watch_begin(const struct program_options *options)
     notice_mute(true); /* the start has printed the warnings */
     if (options->path != NULL && !options->directives.has_stream)
         watch.first = read_settings(&conf, &(struct mailraft_error){});
+    watch.change.is_known =
+        (watch.first != NULL || options->path == NULL) &&
+        conf.file_count == options->directives.file_count; /* otherwise a flag has included a file */
+    watch.can_check = watch.first != NULL && watch.change.is_known &&
+                      (!options->is_lone || lone_check(&conf, &options->directives, &(struct mailraft_error){}));
     notice_mute(false);
     redis_conf_fini(&conf);
-    watch.change.is_known = watch.first != NULL || options->path == NULL;
 }
 
 /* ---- Comparing ---- */
@@ -96,9 +101,16 @@ static void compare(struct json_object *settings, struct config_change *change)
             add_name(change, lh_entry_k(each));
 }
 
+static bool check_id(struct json_object *settings, struct mailraft_error *err)
+{
+    return watch.options->id != 0 || json_object_equal(field_at(settings, "id"), field_at(watch.first, "id")) ||
+           !json_object_equal(field_at(settings, "data_dir"), field_at(watch.first, "data_dir")) ||
+           error_raise(err, &CONFIG_ERROR, "id: the data directory belongs to another node");
+}
+
 static struct config_change look(const struct config *config, struct mailraft_error *err)
 {
-    struct config_change change = {.is_known = true};
+    struct config_change change = {.is_known = watch.change.is_known};
     struct redis_conf conf = {};
     const char *removed = NULL;
     notice_mute(true);
@@ -108,8 +120,8 @@ static struct config_change look(const struct config *config, struct mailraft_er
     if (settings == NULL)
         change.is_broken = true;
     else if (!watch.options->is_lone)
-        change.is_broken = !credentials_try_config(config, &removed, err);
-    else if (change.names[0] != '\0')
+        change.is_broken = !check_id(settings, err) || !credentials_try_config(config, &removed, err);
+    else if (watch.can_check)
         change.is_broken = !lone_check(&conf, &watch.options->directives, err);
     notice_mute(false);
     if (removed != NULL)

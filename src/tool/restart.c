@@ -169,10 +169,11 @@ static bool choose(struct restart *work, const struct json_object *member)
         return true;
     }
     if (tool_flag(tool, "pending") && field_at(figures, "pending") == NULL)
-        return error_raise(
-            &tool->err, &SERVER_ERROR,
-            "Node %" PRId64 " cannot tell whether its config has changed, because it %s. Omit --pending", id,
-            figures == NULL ? "is not responding" : "runs an older version, or read its config from a pipe");
+        return error_raise(&tool->err, &SERVER_ERROR,
+                           "Node %" PRId64 " cannot tell whether its config has changed, because it %s. Omit --pending",
+                           id,
+                           figures == NULL ? "is not responding"
+                                           : "runs an older version, or read its config from a pipe or with --include");
     if (!check_config(work, member))
         return false;
     if (tool_flag(tool, "pending") && text_at(figures, "pending")[0] == '\0' && !flag_at(figures, "config_broken"))
@@ -281,7 +282,8 @@ static bool await_start(struct restart *work, int64_t id, int64_t began_us)
                                "The command has not restarted node %" PRId64 ", which has been running for %" PRId64
                                " s",
                                id, uptime_s);
-        if (!wait_for(work, uptime_s >= 0 ? CLOCK_NEVER : ended_us + work->wait_us, goal, ""))
+        if (!wait_for(work, uptime_s >= 0 ? CLOCK_NEVER : ended_us + work->wait_us, goal,
+                      uptime_s >= 0 ? "" : "it does not respond at its former client address"))
             return false;
     }
 }
@@ -434,7 +436,7 @@ static const struct tool_option OPTIONS[] = {
     {"pending", NULL, "restart only the nodes whose config file has changed"},
     {"only", "ID,...", "restart only these nodes; one of them may be unhealthy"},
     {"force", NULL, "with --only: restart a node even if it reports that its config would not start"},
-    {"wait", "SECONDS", "give up if one step takes longer (default: 600)"},
+    {"wait", "SECONDS", "wait at most this long for a node or the cluster (default: 600)"},
     {.name = NULL},
 };
 

@@ -303,6 +303,9 @@ static bool read_users(struct translation *work)
         if (!user_list_add(&lone->users, text_from(given->value), work->err))
             return error_prefix(work->err, "%s", given->place);
     }
+    struct stat status;
+    if (work->only_checks && stat(lone->aclfile, &status) == 0 && !S_ISREG(status.st_mode)) /* a pipe would block */
+        return true;
     return lone->aclfile[0] == '\0' || user_list_add_file(&lone->users, lone->aclfile, work->err);
 }
 
