@@ -572,7 +572,7 @@ def the_data_of_cadd401_moves_out_of_its_program():
         with open(f"{old}/node{i}.json", "w") as file:
             json.dump(config, file)
     refusal = subprocess.run([os.environ["MAILRAFTD"], old + "/node1.json"], text=True, capture_output=True).stderr
-    assert "mailraft-move" in refusal and "upgrading.md" in refusal, refusal
+    assert "mailraft-move" in refusal and "versions.md" in refusal, refusal
     for i in (1, 2, 3):
         spawn(os.environ["MAILRAFTD_cadd401"], f"{old}/node{i}.json", stdout=subprocess.DEVNULL)
     origin = Server(members[0]["client"].split(":")[1])
