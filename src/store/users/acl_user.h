@@ -28,7 +28,7 @@ typedef uint16_t acl_databases; /* one bit for each database */
 
 static inline bool acl_databases_have(acl_databases databases, unsigned number)
 {
-    return (databases >> number & 1U) != 0;
+    return (databases & 1U << number) != 0;
 }
 
 enum acl_access { ACL_MAY_READ = 1, ACL_MAY_WRITE = 2, ACL_MAY_BOTH = 3 };

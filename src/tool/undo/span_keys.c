@@ -1,11 +1,14 @@
 #include "tool/undo/span_keys.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/disk.h"
 #include "base/memory.h"
 #include "mailraftd/backups/spill.h"
 #include "move/live/bookmark.h"
@@ -14,7 +17,8 @@
 #include "tool/lock_keys.h"
 
 /* The cluster counts expiries on a clock of its own, so the date of an unchanged expiry may shift by this much. */
-#define DATE_SLACK_MS 20
+#define DATE_SLACK_MS       20
+#define SMALL_DATASET_BYTES (16 << 20)
 
 void span_keys_fini(struct span_keys *keys)
 {
@@ -194,16 +198,34 @@ static bool end_old(void *context, struct mailraft_error *err)
            spool_drain(&reading->keys->spool, &reading->writer, false, err);
 }
 
+/* Returns a nameless file for the old values, or -1 after an error. A small dataset needs no writable disk. */
+static int create_spool_file(const struct span_keys *keys, struct mailraft_error *err)
+{
+    uint64_t bytes = rewind_bytes(keys->undo->history);
+    int fd;
+    if (bytes <= SMALL_DATASET_BYTES) {
+        fd = memfd_create("mailraft-undo", MFD_CLOEXEC);
+    } else {
+        FILE *file = spill_create(keys->undo->data_dir, keys->flushed != 0 ? bytes : 0, err);
+        if (file == NULL)
+            return -1;
+        fd = dup(fileno(file));
+        fclose(file);
+    }
+    if (fd < 0)
+        error_raise(err, &STORAGE_ERROR, "Cannot create a temporary file: %s", strerror(errno));
+    return fd;
+}
+
 bool span_keys_save_old(struct span_keys *keys)
 {
     struct undo *undo = keys->undo;
     struct mailraft_error *err = &undo->tool->err;
     struct reading reading = {.keys = keys};
-    FILE *file = spill_create(undo->data_dir, keys->flushed != 0 ? rewind_bytes(undo->history) : 0, err);
-    if (file == NULL)
+    int fd = create_spool_file(keys, err);
+    if (fd < 0)
         return false;
-    keys->spool = (struct spool){"the old values", .fd = dup(fileno(file))};
-    fclose(file);
+    keys->spool = (struct spool){"the old values", .fd = fd};
     rdb_writer_begin_file(&reading.writer);
     bool good = rewind_show(undo->history, (struct rdb_sink){&reading, begin_old, add_old_part, end_old, NULL});
     if (good)
