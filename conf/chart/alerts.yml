@@ -173,14 +173,6 @@ groups:
         annotations:
           summary: "Writes to {{ $labels.job }} fail, because its memory or its disks are full. Run mailraft status."
 
-      - alert: MailraftWritesRejected
-        expr: >
-          sum by (job) (increase(mailraft_memory_rejected_writes_total[2m])) > 0
-          or sum by (job) (increase(mailraft_errors_total{code="MISCONF"}[2m])) > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "Writes to {{ $labels.job }} fail, because its memory or its disks are full. Run mailraft status."
-
       - alert: MailraftBudgetFull
         expr: sum by (job, db) (increase(mailraft_cache_rejected_writes_total[2m])) > 0
         labels: {severity: warning}
@@ -206,20 +198,6 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} is close to max_clients, where it rejects connections. Check CLIENT LIST LOCAL.
-
-      # Commands that are meant to wait do not count. On a nearly idle node, single commands would decide the quantile.
-      - alert: MailraftLatencyHigh
-        expr: >
-          histogram_quantile(0.99, sum by (job, instance, le) (
-            rate(mailraft_command_duration_seconds_bucket{command!~"b[lrz].*|xread.*|wait.*|save|sync|raft.*"}[5m])))
-          > 0.13
-          and sum by (job, instance) (rate(mailraft_command_duration_seconds_count[5m])) > 1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: >-
-            One in a hundred commands at {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer. Run
-            mailraft top.
 
       # Commands that are meant to wait do not count. On a nearly idle node, single commands would decide the quantile.
       - alert: MailraftLatencyHigh

@@ -491,6 +491,8 @@ Test(credentials, sighup_replaces_all_credentials_and_closes_no_connection)
 static void assert_kept(const char *reason)
 {
     const char *line = hang_up(1, reason); /* the node may have noticed an earlier state of the files, too */
+    while (strstr(line, "The config file would not start this node: ") != NULL)
+        line = cluster_expect(cluster, 1, "%s", reason);
     cr_assert_not_null(strstr(line, "Kept the old credentials: "), "%s", line);
 }
 

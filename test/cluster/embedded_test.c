@@ -411,7 +411,7 @@ Test(embedded, a_leader_that_finds_its_state_wrong_gives_no_answer_from_it)
     for (int id = 1; id <= 3; id++)
         hosts[id].lags = false;
     AWAIT(mailraft_node_read(caller.node, NULL, 0, 0, NULL, &err) == MAILRAFT_OUTCOME_NOT_EXECUTED &&
-          strstr(err.message, "state differs") != NULL);
+          strstr(err.message, "data is wrong") != NULL);
     holds_read = false;
     mailraft_node_stop(caller.node);
     thread_join(&caller.thread);

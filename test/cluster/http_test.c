@@ -400,8 +400,8 @@ Test(http, idle_connections_and_slow_readers_take_no_room_from_probes_or_files)
 
 Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules, NEEDS("promtool"))
 {
-    struct cluster *cluster =
-        new_nodes(1, STEADY ",\"history_ms\":60000," WITH_TLS(",\"clients\":false,\"client_certificates\":true"));
+    struct cluster *cluster = new_nodes(1, STEADY ",\"history_ms\":60000,\"cache_databases\":\"1=8mb\"," WITH_TLS(
+                                               ",\"clients\":false,\"client_certificates\":true"));
     cluster_make_certificates(cluster, NULL);
     await_page(cluster, start_nodes(cluster), "/leader", 200, "ok");
     await_page(cluster, 1, "/metrics", 200, "\nmailraft_disk_available_bytes ");

@@ -47,6 +47,8 @@ class Site:
     def start(self, config):
         """Returns whether the server has started."""
         flags = [word for name, value in config.items() for word in (f"--{name}", value)]
+        if self.program == REDIS:  # by default, it delays its writes while a sync is slow, and a kill loses them
+            flags += ["--appendfsync", "always"]
         self.process = spawn(self.program, "--port", str(port_of(self.port)), "--dir", self.dir, *flags,
                              "--repl-diskless-sync-delay", "0", log=self.log)
         wait_for("the start", lambda: "Ready to accept" in self.log.read_text() or self.process.poll() is not None)

@@ -28,7 +28,7 @@ def ids(result, field):
     return [each["id"] for each in result[field]]
 
 
-def edit(id, **settings):
+def edit(id, /, **settings):
     Path("new").write_text(json.dumps(json.loads(Path(f"{id}.json").read_text()) | settings))
     os.replace("new", f"{id}.json")
 
