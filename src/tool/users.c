@@ -33,11 +33,11 @@ static void list_words(const struct tool *tool, const char *text, const char *ve
     memcpy(words + 4, passwords, sizeof tool->contact->settings.passwords);
 }
 
-static bool have_same_passwords(const struct acl_user *one, const struct acl_user *other)
+static bool have_same_passwords(const struct acl_user *old, const struct acl_user *new)
 {
-    bool are_same = one->passwords.count == other->passwords.count;
-    for (size_t i = 0; are_same && i < one->passwords.count; i++)
-        are_same = strcmp(one->passwords.list[i].text, other->passwords.list[i].text) == 0;
+    bool are_same = old->passwords.count == new->passwords.count;
+    for (size_t i = 0; are_same && i < old->passwords.count; i++)
+        are_same = strcmp(old->passwords.list[i].text, new->passwords.list[i].text) == 0;
     return are_same;
 }
 

@@ -387,7 +387,7 @@ def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
 
 
 # test as WITH_NEWER_SERVERS
-def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
+def a_file_that_redis_has_rewritten_starts_it_with_its_users() -> None:
     for program in REDIS_7, CLIENTS / "redis/bin/redis-server", CLIENTS / "valkey/bin/valkey-server":
         Path("my.conf").write_text("save 60 1\n")
         server = start_redis("my.conf", program=str(program))
@@ -395,12 +395,18 @@ def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
         assert admin.config_rewrite() and "requirepass" not in meaning("my.conf")
         assert admin.config_set("requirepass", "sesame") and admin.config_rewrite()
         assert "\nuser default on" in Path("my.conf").read_text() and "requirepass" in meaning("my.conf")
-        refused(2, "user: is not supported", "my.conf", "--requirepass", "")
-        for change, undoing in ("SETUSER alice", "DELUSER alice"), ("SETUSER default -keys", "SETUSER default +@all"):
-            assert admin.execute_command("ACL", *change.split()) and admin.config_rewrite()
-            refused(2, "user: is not supported", "my.conf")
-            assert admin.execute_command("ACL", *undoing.split())
+        assert admin.execute_command("ACL", "SETUSER", "alice", "on", ">hers", "~a*", "+get")
+        assert admin.execute_command("ACL", "SETUSER", "default", "-keys") and admin.config_rewrite()
         end(server)
+        for flags in (), ("--requirepass", ""):
+            node = start("my.conf", *flags)
+            alice = client(username="alice", password="hers")
+            assert alice.get("a") is None and "permission" in error_of(alice, "GET", "b")
+            assert fails(client().ping) and "permission" in error_of(client(password="sesame"), "KEYS", "*")
+            stop(node)
+            shutil.rmtree("mailraft-data")
+            Path("mailraft-data.owner").unlink()
+        Path("dump.rdb").unlink(missing_ok=True)
 
 
 # ---- Who may connect ----

@@ -75,7 +75,8 @@ EXCEPTIONS = [
 ]
 
 # The fields of mailraft's own, and that of a second replica. Any other name would be a typing mistake.
-OWN_FIELDS = "mailraft_version raft_* mem_evictable mem_to_evict cluster_evicted_keys returned_elements slave1*"
+OWN_FIELDS = ("mailraft_version raft_* mem_evictable mem_to_evict cluster_evicted_keys returned_elements slave1* "
+              "acl_access_denied_db")  # the last one is Valkey's
 
 
 class Reader(Talker):

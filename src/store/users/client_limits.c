@@ -6,20 +6,23 @@
 #include "resp/number.h"
 #include "store/users/acl_user.h"
 
-#define SEPARATORS " ,\t"
-
 struct limit {
     struct text user;
     int64_t count; /* 0: this part of the value is not valid */
 };
 
+static bool is_separator(uint8_t byte)
+{
+    return byte == ' ' || byte == ',' || byte == '\t';
+}
+
 /* Takes the next part of a value, and returns false if there is none. */
 static bool take_limit(struct text *rest, struct limit *limit)
 {
-    while (rest->size > 0 && memchr(SEPARATORS, rest->bytes[0], strlen(SEPARATORS)) != NULL)
+    while (rest->size > 0 && is_separator(rest->bytes[0]))
         *rest = text_behind(*rest, 1);
     struct text part = {rest->bytes, 0};
-    while (part.size < rest->size && memchr(SEPARATORS, rest->bytes[part.size], strlen(SEPARATORS)) == NULL)
+    while (part.size < rest->size && !is_separator(rest->bytes[part.size]))
         part.size++;
     *rest = text_behind(*rest, part.size);
     const uint8_t *equals = part.size > 0 ? memrchr(part.bytes, '=', part.size) : NULL;
