@@ -68,6 +68,18 @@ def complete_report(*options):
     return wait_for("a report", lambda: not (report := tool("top", *options, status=None))["unseen"] and report)
 
 
+def it_reports_a_slow_command_with_its_client_but_without_its_value():
+    start_alone()
+    writer = client(client_name="writer", single_connection_client=True)
+    writer.config_set("slowlog-log-slower-than", 0)
+    writer.set("order", SECRET)
+    writer.config_set("slowlog-log-slower-than", 10_000_000)
+    report = complete_report()
+    writes = [(each["key"], each["client"]) for each in report["slow"] if each["command"] == "set"]
+    assert writes == [("order", "writer")], report
+    assert SECRET not in json.dumps(report) and report["nodes"][0]["role"] == "leader", report
+
+
 # test: IS_SLOW
 def it_finds_a_hot_key_and_a_greedy_client_on_another_node():
     start_cluster()
