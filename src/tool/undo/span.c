@@ -1,4 +1,4 @@
-/* span.c - returns the keys that have changed in a span of time to their earlier key->
+/* span.c - returns the keys that have changed in a span of time to their earlier state.
  *
  * The history is replayed once, from the beginning of the span, and stays in step with the cluster while the keys are
  * written. */
@@ -350,7 +350,7 @@ static int take_back(struct span_undo *work, struct span_end since, struct span_
 int undo_span(struct undo *undo, struct span_end since, struct span_end until)
 {
     struct span_undo work = {undo, .observer = {see_gap, see_entry, .context = &work},
-                             .keys = {undo, clock_wall_us() / 1000}};
+                             .keys = {.undo = undo, .now_ms = clock_wall_us() / 1000}};
     undo->is_in_step = true;
     int status = take_back(&work, since, until);
     span_keys_fini(&work.keys);

@@ -16,7 +16,7 @@
 #include "move/spool.h"
 #include "tool/undo/undo.h"
 
-enum span_fate {
+enum span_fate : uint8_t {
     SPAN_CHANGED, /* these two get their old value */
     SPAN_DELETED,
     SPAN_CREATED, /* these two are deleted */
@@ -41,8 +41,8 @@ struct span_value {
 struct span_key {
     struct span_value old;
     raft_index written_index; /* of its last write after the span; 0: none */
-    uint8_t fate;             /* an enum span_fate */
-    uint8_t type;             /* the old one, or else the present one */
+    enum span_fate fate;
+    uint8_t type; /* the old one, or else the present one */
     uint8_t database;
     struct text name;      /* its bytes follow this struct */
     struct span_key *twin; /* the next key with the same hash */
