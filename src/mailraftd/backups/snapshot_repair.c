@@ -2,10 +2,8 @@
 
 #include <stdio.h>
 
-#include "base/clock.h"
 #include "base/memory.h"
 #include "mailraftd/config.h"
-#include "raft/members/configuration.h"
 #include "raft/members/rebuild.h"
 #include "storage/archive_reader.h"
 #include "store/feature.h"
@@ -47,16 +45,11 @@ static bool publish(struct repair *repair)
 {
     char temporary[DISK_PATH_MAX + 32];
     struct mailraft_error ignored;
-    struct snapshot *head = &repair->state.head;
-    struct configuration *configuration = memory_new(sizeof *configuration);
+    const struct snapshot *head = &repair->state.head;
     snprintf(temporary, sizeof temporary, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", repair->archive.data_dir);
     disk_unlink(temporary, &ignored); /* after a power cut in a rename, it may also name the snapshot */
-    bool good = configuration_decode(head->config, configuration, repair->err);
-    head->cluster_uuid = configuration->uuid;
-    head->written_us = clock_wall_us();
-    memory_free(configuration);
-    good = good && rebuild_write(&repair->state, temporary, repair->err) &&
-           snapshot_publish(repair->archive.data_dir, temporary, head->index, head->term, repair->err);
+    bool good = rebuild_stamp(&repair->state, repair->err) && rebuild_write(&repair->state, temporary, repair->err) &&
+                snapshot_publish(repair->archive.data_dir, temporary, head->index, head->term, repair->err);
     if (!good)
         disk_unlink(temporary, &ignored); /* it may have filled the disk */
     return good;

@@ -1,5 +1,6 @@
 #include "raft/members/rebuild.h"
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/cargo/tag.h"
 #include "raft/members/configuration.h"
@@ -90,6 +91,16 @@ static bool write_portions(const struct mailraft_machine *machine, struct snapsh
     }
     machine->snapshot_end(machine->context, snapshot);
     buffer_fini(&portion);
+    return good;
+}
+
+bool rebuild_stamp(struct rebuild *rebuild, struct mailraft_error *err)
+{
+    struct configuration *configuration = memory_new(sizeof *configuration);
+    bool good = configuration_decode(rebuild->head.config, configuration, err);
+    rebuild->head.cluster_uuid = configuration->uuid;
+    rebuild->head.written_us = clock_wall_us();
+    memory_free(configuration);
     return good;
 }
 

@@ -30,6 +30,9 @@ bool rebuild_load(struct rebuild *rebuild, const struct snapshot_source *source,
 bool rebuild_apply(struct rebuild *rebuild, struct entry *entry, struct mailraft_buffer *news,
                    struct mailraft_error *err);
 
+/* Prepares the head for a snapshot that is written now, for the cluster that the state's configuration names. */
+bool rebuild_stamp(struct rebuild *rebuild, struct mailraft_error *err);
+
 /* Makes or replaces a file with a snapshot of the state, and syncs it. */
 bool rebuild_write(struct rebuild *rebuild, const char *path, struct mailraft_error *err);
 bool rebuild_send(struct rebuild *rebuild, struct snapshot_sink sink, struct mailraft_error *err);
