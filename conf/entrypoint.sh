@@ -129,6 +129,8 @@ give() { # give PATH [OPTION_OF_FIND]...
         ! -user "$MAILRAFT_RUN_AS" -execdir chown -h "$MAILRAFT_RUN_AS" {} + || true
 }
 
+is_readable_by_all() { [ -e "$1" ] && [ -n "$(PATH=/usr/bin find "$1" -maxdepth 0 -perm -o=r)" ]; }
+
 setting() { # setting KEY DEFAULT: prints a string value of the config in $json
     printf '%s\n' "$json" | sed -n "s|^ *\"$1\": *\"\(.*\)\",\?\$|\1|p" | grep . || echo "$2"
 }
@@ -139,16 +141,17 @@ path_of() { # path_of KEY DEFAULT: prints the path that a file name of the confi
     echo "$folder/${name#./}"
 }
 
-# Gives away $folder and the node's files. The files of Redis are needed only before the node has its own data.
+# Gives away $folder and the node's files. A node that has its own data only reads the dump and replaces it, and a
+# chown would make a download by redis-cli look like a restored backup. So that dump keeps its owner if it is readable.
 give_lone_files() {
     give "$data_dir"
-    set -- "$folder"/mailraft-data*.owner
-    if [ ! -e "$data_dir/identity" ]; then
-        append_folder=$(path_of appenddirname appendonlydir)
-        set -- "$@" "$(path_of dbfilename dump.rdb)" "$(path_of appendfilename appendonly.aof)" \
-            "$append_folder/$(setting appendfilename appendonly.aof)"* "$append_folder"
+    dump=$(path_of dbfilename dump.rdb)
+    if [ ! -e "$data_dir/identity" ] || ! is_readable_by_all "$dump"; then
+        give "$dump" -maxdepth 0
     fi
-    for file in "$@" "$folder"; do
+    append_folder=$(path_of appenddirname appendonlydir)
+    for file in "$folder"/mailraft-data*.owner "$(path_of appendfilename appendonly.aof)" \
+        "$append_folder/$(setting appendfilename appendonly.aof)"* "$append_folder" "$folder"; do
         give "$file" -maxdepth 0
     done
 }

@@ -270,6 +270,21 @@ def a_backup_job_gets_current_data_from_the_volume() -> None:
 
 
 @test(quick=True, needs='image')
+def the_drop_in_takes_over_the_files_of_a_node_that_ran_as_another_user() -> None:
+    for flag in '--appendonly yes', '--appendonly no':
+        run = f'docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data mailraft:drop-in {flag}'
+        do(f'rm -rf redis; {run}', WORK)
+        expect('SET color blue', 'OK')
+        expect('BGREWRITEAOF', 'Background append only file rewriting started')
+        expect('SAVE', 'OK')
+        do(f'docker stop raft; docker rm raft; chown -R 1001 redis; chmod -R go= redis; {run}', WORK)
+        expect('GET color', 'blue')
+        expect('SET color red', 'OK')
+        expect('SAVE', 'OK')
+        do('docker rm -f raft')
+
+
+@test(quick=True, needs='image')
 def the_drop_in_changes_only_the_owners_of_its_data() -> None:
     run = f'docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data -v ./other:/other mailraft:drop-in'
     do(run, WORK)  # Docker makes both folders for root

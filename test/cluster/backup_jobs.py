@@ -272,4 +272,19 @@ def appendonly_counts_although_it_was_off_at_the_first_start():
     assert_refused("but the same append-only files", *APPEND_ONLY, "--dbfilename", "cache.rdb")
 
 
+# test: NEEDS("namespaces")
+def an_unreadable_file_is_not_taken_for_a_restored_one():
+    node = start(*APPEND_ONLY)
+    assert client().set("orders", 1) and rewrite() == "ok" and client().save()
+    stop(node)
+    for path, flags in (COPY, APPEND_ONLY), (FOLDER / "appendonly.aof.manifest", APPEND_ONLY), (DUMP, ()):
+        path.chmod(0)
+        # In a user namespace, even root has only the permissions of the file's owner.
+        result = subprocess.run(["unshare", "--user", MAILRAFTD, *with_port(flags)], capture_output=True, text=True,
+                                timeout=WAIT_S)
+        assert result.returncode == 3 and re.search(f"Couldn't read .*{path} .*Permission", result.stderr), result
+        path.chmod(0o600)
+    assert orders_with(*APPEND_ONLY) == "1"
+
+
 main(globals())

@@ -482,6 +482,11 @@ static bool check_beside_node(const struct redis_dir *dir, const char *data_dir,
                            data_dir, append_data, data_dir);
     const char *restored = dir->is_standalone ? find_restored(dir, data_dir, append_data, dump) : NULL;
     const char *kind = dir->is_append_only ? "append-only data" : "dump";
+    if (restored != NULL && access(restored, R_OK) != 0 && errno == EACCES)
+        return error_raise(err, &LOCKED_ERROR,
+                           "Couldn't read %s to check that it is this node's %s: Permission denied. Make the node's "
+                           "user the owner of the file and its directory",
+                           restored, kind);
     if (restored != NULL)
         return error_raise(err, &LOCKED_ERROR,
                            "%s is not the %s that this node last imported or wrote. To load it, move the data "
