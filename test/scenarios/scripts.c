@@ -86,6 +86,31 @@ Test(scripts, a_slow_one_is_not_spoiled_by_a_late_write)
     sim_free(sim);
 }
 
+/* Other writes overtake each trial, so the next one waits for a commit. Short trials would need about 90 commits. */
+Test(scripts, get_longer_trials_among_other_writes_if_commits_are_slow)
+{
+    enum { SCRIPTS = 200 };
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim);
+    struct caller *caller = caller_open(sim, leader), *writer = caller_open(sim, leader);
+    sim_network(sim)->delay_min_us = 20 * MS;
+    sim_network(sim)->delay_max_us = 21 * MS;
+    sim->script_us = MS;
+    for (int i = 0; i < SCRIPTS; i++)
+        caller_say(caller, COUNT_SCRIPT);
+    for (int answers = 0; answers < SCRIPTS; sim_run_us(sim, 4 * MS)) {
+        caller_say(writer, "INCR other");
+        while (caller_has_answer(writer))
+            caller_take(writer);
+        while (caller_has_answer(caller))
+            cr_assert_eq(atol(caller_take(caller)), ++answers);
+    }
+    cr_assert_lt(sim_server(sim, leader)->trials.ended, 70);
+    caller_close(caller);
+    caller_close(writer);
+    sim_free(sim);
+}
+
 /* ---- Long commands ---- */
 
 /* The clock stands still in a script, so only their count of work makes these long. PFCOUNT checks that count at each

@@ -1,5 +1,7 @@
 #include "raft/machine/trials.h"
 
+#include <sys/param.h>
+
 #include "base/memory.h"
 #include "raft/server.h"
 #include "raft/machine/trial_log.h"
@@ -62,7 +64,7 @@ bool trials_are_due(const struct server *server)
 /* Among other writes, there is one trial for each commit. So slow commits need longer trials, or commands pile up. */
 static int64_t slice_us(const struct trials *trials)
 {
-    return trials->usual_commit_us / 2 > SLICE_US ? trials->usual_commit_us / 2 : SLICE_US;
+    return MAX(SLICE_US, MAX(trials->usual_commit_us, trials->usual_settle_us) / 2);
 }
 
 void trials_begin(struct server *server)
@@ -382,6 +384,7 @@ void trials_tried(struct server *server)
     struct letter *letter = server->letter;
     const struct proposer self = {.pile = server->pile};
     server->trials.ended++;
+    server->trials.ended_us = server->now_us;
     note_time(&server->trials.usual_trial_us, letter->trial.took_us);
     server->trials.look_us = 0;
     server->trials.was_slow = letter->trial.took_us >= SLOW_US || is_postponed(letter);
@@ -421,6 +424,7 @@ void trials_settle(struct server *server)
     struct trials *trials = &server->trials;
     bool holds = letter->reply.outcome != OUTCOME_NOT_EXECUTED && letter->reply.bytes.size == 0;
     trials->conflicts = holds ? 0 : trials->conflicts + 1;
+    note_time(&trials->usual_settle_us, server->now_us - trials->ended_us);
     for (struct letter *command = trials->tried.first; command != NULL; command = command->next) {
         laps_add(&command->proposer.stopwatch.laps, &letter->reply.stopwatch.laps);
         command->proposer.stopwatch.since_us = server->now_us;

@@ -62,8 +62,10 @@ struct trials {
     struct entry_id certain;    /* the effects of the newest trial that was certain to hold when it was logged */
     int64_t certain_us;         /* when these effects were logged; 0: no commit is being timed */
     int64_t usual_commit_us, usual_trial_us; /* moving averages; a commit that is overlapped is not timed */
-    int64_t look_us;                         /* when to look whether it is slow; 0: there is no need */
-    bool was_slow;                           /* the last trial was, and no other has begun since */
+    int64_t ended_us;                        /* when the applier last ended a trial */
+    int64_t usual_settle_us;   /* from then until the outcome, for trials that are not certain; a moving average */
+    int64_t look_us;           /* when to look whether it is slow; 0: there is no need */
+    bool was_slow;             /* the last trial was, and no other has begun since */
     bool exclusive;            /* no other command is logged until the running trial, or else the next, has run */
     struct letter_list held;   /* these other commands, or all after a stall, and what must stay behind them */
     struct letter_list fences; /* a LETTER_FENCE for each member that waits until earlier commands are settled */
