@@ -222,6 +222,7 @@ void quitter_check(const struct quitter *quitter, bool users_change)
     for (raft_index index = 1; index <= the_sim->chosen_count; index++) {
         const struct known *entry = check_chosen(the_sim, index)->entry;
         const char *end = entry->payload + entry->payload_size;
+        bool is_alone = ids_count(lineup_at(entry).members) == 1; /* such a cluster keeps no write from overtaking */
 
         for (const char *at = entry->payload; (at = memmem(at, (size_t)(end - at), MARK, strlen(MARK))) != NULL; at++) {
             char *rest;
@@ -237,7 +238,7 @@ void quitter_check(const struct quitter *quitter, bool users_change)
                 sim_fail("entry %" PRIu64 " has an abandoned write of attempt %ld, after one that began %" PRId64
                          " ms after its client had closed",
                          index, number, (newest_us - attempt->closed_us) / 1000);
-            if (attempt->began_us > newest_us)
+            if (attempt->began_us > newest_us && !is_alone)
                 newest_us = attempt->began_us;
         }
     }
