@@ -81,6 +81,8 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");
+    if (opened->has_moved)
+        log_warn(server->log, "All peer addresses have changed: unless this node is a clone, restart the others too");
     healing_begin(server, opened); /* if the log has lost entries, we must not vote as if we had never had them */
     lease_promise(server);         /* we may have promised a lease just before the restart */
     timer_begin(server, lease_promise_left_us(server));

@@ -65,6 +65,8 @@ def a_staging_cluster_of_clones_never_dials_production():
             end(clone)
         assert not any(":710" in line for id in (1, 2) for line in Path(f"clone{id}").read_text().splitlines()
                        if "reach" in line or "Connected" in line)
+    assert "All peer addresses have changed" in Path("clone1").read_text()
+    assert "All peer addresses have changed" not in Path("log1").read_text()
     assert member(3).get("owner") == "production" and "another process" not in Path("log3").read_text()
 
 
