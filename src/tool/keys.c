@@ -25,7 +25,7 @@ struct census {
     int64_t depth, measured_max;
     bool is_partial; /* something was not permitted */
 
-    /* Of the current database. */
+    /* These fields describe the database that is being scanned. */
     struct key_tally *tally;
     int64_t database, size, scanned, measured, denied;
     char cursor[24];

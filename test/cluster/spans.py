@@ -181,8 +181,8 @@ def expiries_are_no_writes_and_locks_stay():
         tool("lock", "job", "--", "true")
         user.set("held", "host:17:0123456789abcdef", ex=1000)
     token = user.get("job:number")
-    time.sleep(0.5)
-    wait_for("the expiries", lambda: user.set("tick", 1) and user.info("stats")["expired_subkeys"] == 1)
+    wait_for("the expiry of the field", lambda: user.set("tick", 1) and user.info("stats")["expired_subkeys"] == 1)
+    wait_for("the expiry of the key", lambda: user.set("tick", 1) and user.info("stats")["expired_keys"] >= 1)
     result = tool("undo", *options, "--db", "0", "--yes")
     assert [result["plan"][row] for row in ("changed", "deleted", "expired", "locks", "written")] == [1, 1, 1, 2, 0]
     assert user.mget("brief", "cut", "job:number", "mailraft-move:bookmark") == [None, "old", token, "new"]
@@ -234,8 +234,9 @@ def an_end_is_a_time_in_any_form_and_the_plan_can_be_repeated():
     start_alone()
     user = client()
     user.set("key", "old")
-    time.sleep(2.1)
-    began = datetime.datetime.now().astimezone() - datetime.timedelta(seconds=1)
+    # The forms below round down by up to a second, which must not reach back to the old value.
+    began = datetime.datetime.now().astimezone() + datetime.timedelta(seconds=1.1)
+    wait_for("the start of the span", lambda: time.time() > began.timestamp() + 0.1)
     user.set("key", "bad")
     for since in began.strftime("%T"), began.strftime("%F %T"), began.isoformat(), None:
         age = f"{int(time.time() - began.timestamp()) + 1}s"

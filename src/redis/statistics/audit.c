@@ -146,7 +146,7 @@ static void log_timeout(const struct exchange *exchange)
 
 /* ---- Describing a command ---- */
 
-/* Of a download in parts, only the first part of a snapshot counts. Parts of the log follow such a download. */
+/* Returns NULL for a command that is not logged. A download is logged once, with the first part of its snapshot. */
 static const struct audited *find(const struct command *command, const struct text *words, size_t count)
 {
     if (strcmp(command->name, "raft|fetch") == 0 && (count != 4 || !text_is(words[3], "0")))

@@ -66,7 +66,8 @@ static bool read_end(struct tool *tool, const char *option, int64_t now_us, stru
     const char *text = tool_option(tool, option);
     int64_t number = 0;
     if (text == NULL)
-        return error_raise(&tool->err, &CONFIG_ERROR, "a span needs both --since and --until; for now, use --until 0s");
+        return error_raise(&tool->err, &CONFIG_ERROR,
+                           "a span needs both --since and --until; --until 0s means the present");
     if (number_read(text_from(text), &number) && number > 0)
         end->index = (raft_index)number;
     else if (read_age(text, &number))
