@@ -69,6 +69,7 @@ struct scribe {
     int64_t retry_due_us;   /* when to try again to get room; CLOCK_NEVER: there is no need */
     int64_t witness_due_us; /* CLOCK_NEVER: the newest frame is a witness */
     int64_t mark_due_us;    /* when to sync the end mark, or to try again to make it; CLOCK_NEVER: there is no need */
+    bool has_old_mark;      /* the file could not be opened at the start, and a slot may be final */
 };
 
 /* ---- Mail ---- */
@@ -257,11 +258,12 @@ static bool begin_next_file(struct scribe *scribe, struct mailraft_error *err)
 
 /* ---- The end mark ---- */
 
-/* Gives up a file that could not be opened because the disk is full. The log goes on without it for a while. */
+/* Gives up a file that could not be opened because the disk is full. The log goes on without it for a while. An old
+ * mark stays until entries come, because a start without one would doubt the log. */
 static bool postpone_mark(struct scribe *scribe, struct mailraft_error *err)
 {
     scribe->mark_due_us = clock_now_us() + SCRIBE_RETRY_US;
-    return error_is(err, &FULL_ERROR) && end_mark_remove(scribe->settings.data_dir, err);
+    return error_is(err, &FULL_ERROR) && (scribe->has_old_mark || end_mark_remove(scribe->settings.data_dir, err));
 }
 
 /* Makes the file once the cluster allows it, and keeps the format in the identity up to date. If the disk is too full
@@ -293,14 +295,23 @@ static bool open_mark(struct scribe *scribe, const struct storage_opened *opened
     if (!end_mark_exists(&mark))
         return end_mark_remove(scribe->settings.data_dir, err);
     mark.is_final = mark.is_final && is_damaged;
-    return end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &opened->data_id, &mark, err) ||
-           (!is_damaged && postpone_mark(scribe, err));
+    scribe->has_old_mark = !end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &opened->data_id, &mark, err);
+    return !scribe->has_old_mark || (!is_damaged && postpone_mark(scribe, err));
 }
 
 static bool save_mark(struct scribe *scribe, bool is_final, struct mailraft_error *err)
 {
     struct end_mark mark = appender_end_mark(&scribe->appender, is_final);
     return end_mark_save(&scribe->end_mark, &mark, err);
+}
+
+/* Makes sure that no slot is final, before entries are written. */
+static bool take_back_final_mark(struct scribe *scribe, struct mailraft_error *err)
+{
+    if (!scribe->has_old_mark)
+        return !scribe->end_mark.is_final || save_mark(scribe, false, err);
+    scribe->has_old_mark = false;
+    return make_mark(scribe, err) && (scribe->end_mark.file != NULL || end_mark_remove(scribe->settings.data_dir, err));
 }
 
 /* Lets the mark name the frame that has just become durable. */
@@ -484,7 +495,7 @@ static uint64_t number_of(const struct gathered *gathered, raft_index index)
 static bool write_frame(struct scribe *scribe, struct entry *const *entries, size_t count, struct mailraft_error *err)
 {
     struct run place;
-    if (scribe->end_mark.is_final && !save_mark(scribe, false, err))
+    if (!take_back_final_mark(scribe, err))
         return false;
     int64_t began_us = clock_now_us();
     scribe->appender.tail.standing.commit_index = scribe->gathered.commit_index;

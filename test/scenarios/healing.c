@@ -616,6 +616,30 @@ Test(healing, a_mark_that_a_full_disk_has_no_room_for_is_made_later)
     hands_close(trio.sim);
 }
 
+/* On a full copy-on-write volume, even overwriting a file fails. Each round fails a later write of the start. */
+Test(healing, a_write_that_finds_no_room_at_a_start_causes_no_doubt_at_the_next)
+{
+    bool is_in_start = true;
+    for (uint64_t calls = 0; is_in_start; calls++) {
+        struct trio trio = trio_open(27, 3, with_large_files);
+        stop_all(&trio);
+        uint64_t failing_call = sim_disk_calls(trio.sim, trio.second) + calls;
+        sim_restart(trio.sim, trio.second);
+        while (sim_disk_calls(trio.sim, trio.second) < failing_call && sim_server(trio.sim, trio.second) == NULL)
+            sim_run_us(trio.sim, 1);
+        is_in_start = sim_server(trio.sim, trio.second) == NULL;
+        sim_disk_fail_write(trio.sim, trio.second, true);
+        sim_run_us(trio.sim, SCRIBE_RETRY_US / 10);
+        if (sim_lives(trio.sim, trio.second))
+            sim_kill(trio.sim, trio.second);
+        sim_disk_mend(trio.sim, trio.second);
+        restart_all(&trio);
+        expect_whole(&trio);
+        cr_assert_not(sim_log_has(trio.sim, trio.second, "end_mark is missing or damaged"));
+        hands_close(trio.sim);
+    }
+}
+
 Test(healing, a_file_that_has_grown_costs_no_entry)
 {
     for (int count = 1; count <= 3; count += 2) {
