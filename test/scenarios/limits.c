@@ -1,6 +1,7 @@
 /* Scenarios in which a limit on memory refuses one write of a script or transaction (store/atomicity.h). They try each
  * position of that write among other commands. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -255,4 +256,31 @@ Test(limits, a_transaction_that_can_never_fit_into_the_memory_has_no_effect_and_
     cr_assert_str_eq(caller_ask(caller, "CONFIG SET maxmemory-policy allkeys-lru"), "OK");
     for (int database = 0; database < DATABASES; database++)
         check_never_fits(&TOO_LARGE, database);
+}
+
+/* ---- Large collections ---- */
+
+/* These are changed in place while the memory is sure to suffice (store_open_in_place). */
+Test(limits, a_refused_command_leaves_a_large_collection_as_it_was)
+{
+    enum { AT_ONCE = 10, STOCK = 600 };
+    static const struct {
+        const char *add, *count;
+        int words; /* of one element */
+    } TYPES[] = {{"SADD", "SCARD", 1}, {"ZADD", "ZCARD", 2}, {"HSET", "HLEN", 2}};
+    for (size_t type = 0; type < COUNT(TYPES); type++) {
+        caller_ask(caller, "FLUSHALL");
+        cr_assert_not(is_refusal(caller_ask(caller, "SETRANGE ballast %d x", CAPACITY * 3 / 4)));
+        int count = 0;
+        for (;; count += AT_ONCE) {
+            char elements[AT_ONCE * 2 * 12] = "", *at = elements;
+            for (int i = 0; i < AT_ONCE * TYPES[type].words; i++)
+                at += sprintf(at, " %d.5", count + i / TYPES[type].words);
+            if (is_refusal(caller_ask(caller, "%s large%s", TYPES[type].add, elements)))
+                break;
+        }
+        cr_assert_gt(count, STOCK);
+        cr_assert_eq(atoi(caller_ask(caller, "%s large", TYPES[type].count)), count,
+                     "a refused %s has changed its collection", TYPES[type].add);
+    }
 }
