@@ -335,12 +335,14 @@ static void finish(struct clients *clients, struct connection **at)
 /* Sends all replies. all: also closes all connections. */
 static void end_round(struct clients *clients, bool all)
 {
+    const struct sessions *sessions = clients->calls.context;
     struct connection **at = &clients->first;
 
     clients->calls.gathered(clients->calls.context);
     if (clients->unchecked_rounds-- == 0)
         clients->unchecked_rounds = check_sessions(clients->calls.context) / CHECKED_ITEMS;
-    if (((const struct sessions *)clients->calls.context)->outage.lasts)
+    the_sim->life->pooled_letters = sessions->letter_pool.count;
+    if (sessions->outage.lasts)
         the_sim->life->machine->ghost.outage_us = the_sim->now_us;
     while (*at != NULL) {
         struct connection *connection = *at;
