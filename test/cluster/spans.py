@@ -168,18 +168,18 @@ def a_write_between_the_plan_and_its_confirmation_stays():
 def expiries_are_no_writes_and_locks_stay():
     start_alone()
     user = client()
-    user.set("brief", "old", px=400)
     user.mset({"cut": "old", "mailraft-move:bookmark": "old"})
     user.hset("fields", mapping={"a": "old"})
     tool("lock", "job", "--", "true")
+    user.set("brief", "old", px=1000)
     with span(user) as options:
         user.set("brief", "bad")
-        user.set("cut", "bad", px=300)
-        user.set("mailraft-move:bookmark", "new")
-        user.hset("fields", mapping={"a": "bad", "b": "bad"})
-        user.execute_command("HPEXPIRE", "fields", 300, "FIELDS", 1, "b")
         tool("lock", "job", "--", "true")
         user.set("held", "host:17:0123456789abcdef", ex=1000)
+        user.set("mailraft-move:bookmark", "new")
+        user.hset("fields", mapping={"a": "bad", "b": "bad"})
+        user.set("cut", "bad", px=1000)
+        user.execute_command("HPEXPIRE", "fields", 1000, "FIELDS", 1, "b")  # the last of the three to expire
     token = user.get("job:number")
     wait_for("the expiry of the field", lambda: user.set("tick", 1) and user.info("stats")["expired_subkeys"] == 1)
     wait_for("the expiry of the key", lambda: user.set("tick", 1) and user.info("stats")["expired_keys"] >= 1)

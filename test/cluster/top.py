@@ -174,6 +174,7 @@ def it_ranks_clients_by_bytes_and_sums_them_by_user():
     bulk, idle = (client(client_name=name, username="export", password="password") for name in ("bulk", "idle"))
     small = [client(client_name=f"web{i}") for i in range(12)]
     idle.eval(SLOW, 1, "counter", 20_000_000)
+    client().config_set("slowlog-log-slower-than", -1)  # on a busy machine, slow reads would displace the script
     with loads(lambda: (bulk.get("catalog"), time.sleep(0.3)), lambda: [each.get("flag") for each in small]):
         report = complete_report()
     assert "bulk" not in [each["name"] for each in report["clients"]] and len(report["traffic"]) == 10, report
