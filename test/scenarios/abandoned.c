@@ -178,6 +178,27 @@ Test(abandoned, a_write_that_waits_behind_an_unanswered_one_is_dropped_and_that_
     sim_free(sim);
 }
 
+Test(abandoned, a_leader_whose_applier_waits_for_the_disk_does_not_count_as_busy)
+{
+    begin_steady();
+    struct caller *admin = connect_to(leader), *gone = connect_to(follower);
+    sim_disk_hang(sim, leader, true);
+    caller_say(admin, "ACL SETUSER billing"); /* the followers commit it, and the applier writes the users' file */
+    sim_run_us(sim, 100 * MS);
+    sim_disk_hang(sim, follower, true);
+    sim_disk_hang(sim, other, true);
+    caller_say(gone, "INCR n");
+    sim_run_us(sim, 10 * MS);
+    caller_say(gone, SCRIPT);
+    caller_shut(gone);
+    sim_run_us(sim, 2 * SECOND);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_hang(sim, id, false);
+    ASSERT_REPLIES(gone, "1", DROPPED);
+    ASSERT_REPLIES(admin, "OK");
+    sim_free(sim);
+}
+
 static void abandon_behind_timed_out_requests(void)
 {
     client_timeout_us = 200 * MS;

@@ -4,10 +4,18 @@
 
 #define INTERVAL_US_MAX (SERVICE_GAP_US / 10) /* so that slow heartbeats do not make a busy leader seem silent */
 
+/* A machine may write a file in a call. If its steps stop while the disk hangs, it is taken to wait for that disk. */
+static bool does_machine_await_disk(const struct server *server)
+{
+    return server_disk_hangs(server) && server_machine_is_busy(server) &&
+           server->now_us - server->machine.alive_us >= SERVICE_GAP_US;
+}
+
 /* Returns whether the applier has worked without a break since the last look. */
 static bool is_applier_busy(const struct server *server, const struct backlog *before)
 {
-    return before->rests == server->backlog.rests && before->rests % 2 == 0 && !server_machine_hangs(server);
+    return before->rests == server->backlog.rests && before->rests % 2 == 0 && !server_machine_hangs(server) &&
+           !does_machine_await_disk(server);
 }
 
 /* Returns whether large entries may still be on their way to disks and followers, which shows no progress until it

@@ -4,7 +4,7 @@
  * A leader reports progress to its own clients, and to each member whose requests it has not answered yet. Such a
  * report travels like an answer. So none arrives if the requests or the answers cannot get through. A follower reports
  * progress while its clients wait for its own log (tags.h). Nobody reports progress if entries take longer to commit
- * than their size explains, or if the state machine hangs.
+ * than their size explains, or if the state machine hangs or waits for a disk that does.
  *
  * A node whose machine counts its steps also reports that its own applier is busy, with a LETTER_BUSY or a
  * LETTER_APPLYING. These count only for clients that wait for this applier, because they say nothing of the
