@@ -77,22 +77,41 @@ static bool looks_torn(struct machine *machine, uint64_t file, uint64_t offset)
            (newest->count > 0 || count < log->frame_count || !durable_can_read(machine, newest - 1));
 }
 
-/* Returns whether a file has two valid copies of its header, which both say that it has aligned frames. */
-static bool has_both_headers(struct machine *machine, uint64_t file)
+/* Returns how many copies of a file's header are valid, and say that it has aligned frames. */
+static int count_headers(struct machine *machine, uint64_t file)
 {
     char path[DISK_PATH_MAX];
     struct segment_header header;
     struct mailraft_error ignored;
+    int count = 0;
 
     for (uint64_t offset = 0; offset < SEGMENT_DATA_OFFSET; offset += SEGMENT_HEADER_COPY) {
         uint8_t bytes[SEGMENT_HEADER_BYTES] = {0};
 
         disk_peek(&machine->disk, segment_path(machine->settings.data_dir, file, path), true, offset, bytes,
                   sizeof bytes);
-        if (!segment_header_decode(bytes, &header, &ignored) || !header.is_aligned)
-            return false;
+        count += segment_header_decode(bytes, &header, &ignored) && header.is_aligned;
     }
-    return true;
+    return count;
+}
+
+static bool has_both_headers(struct machine *machine, uint64_t file)
+{
+    return count_headers(machine, file) == 2;
+}
+
+/* Returns whether an earlier fault has left a log file without any header. */
+static bool has_headless_file(struct machine *machine)
+{
+    char path[DISK_PATH_MAX];
+
+    for (uint64_t file = 1; file <= machine->ghost.log.file + 1; file++) {
+        const struct inode *inode = name_lookup(&machine->disk, segment_path(machine->settings.data_dir, file, path));
+
+        if (inode != NULL && inode->synced_size >= SEGMENT_DATA_OFFSET && count_headers(machine, file) == 0)
+            return true;
+    }
+    return false;
 }
 
 static bool is_in_a_call(const struct machine *machine)
@@ -156,7 +175,8 @@ static void wipe_end(struct sim *sim, struct machine *machine, const char *path,
     uint64_t begin = end > size ? end - size : 0;
     char mark_path[MARK_PATH_BYTES];
 
-    if (begin >= SEGMENT_DATA_OFFSET && check_mark_is_expected(machine) && sim_chance(sim, 0.4)) {
+    if (begin >= SEGMENT_DATA_OFFSET && check_mark_is_expected(machine) && sim_chance(sim, 0.4) &&
+        !has_headless_file(machine)) {
         names_remove(&machine->disk, check_mark_path(machine, mark_path));
         sim_trace(sim, "%s of node %d is gone", mark_path, machine->id);
         machine->ghost.log.has_lost_mark = true;
