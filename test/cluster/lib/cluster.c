@@ -217,6 +217,9 @@ static void note_candidate_gave_up(struct cluster_node *node, const char *line)
 static void note_line(struct cluster *cluster, struct cluster_node *node, const char *line)
 {
     uint64_t term = line_number(line, "term");
+    node->is_starting = node->is_starting && term == 0 && after_event(line, "Started ") == NULL;
+    if (node->is_starting)
+        return;
     cr_assert(term >= node->term, "the term of node %d went back: %s", node->id, line);
     node->term = term;
     const char *leader = after_event(line, EVENT_FOLLOWING_LEADER);
@@ -412,6 +415,7 @@ void cluster_start_node(struct cluster *cluster, int id, const char *const *envi
     node->asked = 0;
     node->follows = 0;
     node->told_term = 0;
+    node->is_starting = true;
     const char *arguments[2 * CLUSTER_NODES_MAX + 4] = {program, path}, **next = arguments + 2;
     for (int i = 0; i < cluster->count; i++)
         if (node->reach[i][0] != '\0') {

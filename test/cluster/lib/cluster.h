@@ -47,6 +47,7 @@ struct cluster_node {
     char reach[CLUSTER_NODES_MAX][64]; /* the value of --reach for each other node; "": none */
     uint64_t asked;                    /* lines written to its standard input since its start */
     /* Read from its state log. */
+    bool is_starting; /* it has not read its term yet, but may already log what clients do */
     uint64_t term;
     int follows;           /* the leader that it follows, or itself; 0: none */
     uint64_t follows_term; /* the term in which this is true */
