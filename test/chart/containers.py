@@ -277,7 +277,7 @@ def the_drop_in_takes_over_the_files_of_a_node_that_ran_as_another_user() -> Non
         expect('SET color blue', 'OK')
         expect('BGREWRITEAOF', 'Background append only file rewriting started')
         expect('SAVE', 'OK')
-        do(f'docker stop raft; docker rm raft; chown -R 1001 redis; chmod -R go= redis; {run}', WORK)
+        do(f'docker stop raft; docker rm -f raft; chown -R 1001 redis; chmod -R go= redis; {run}', WORK)
         expect('GET color', 'blue')
         expect('SET color red', 'OK')
         expect('SAVE', 'OK')
@@ -374,9 +374,8 @@ def a_service_of_redis_goes_on_with_its_data() -> None:
     expect('SET color red', 'OK', 'sesame')
     do('docker compose down; docker compose up --wait', WORK)
     expect('GET color', 'red', 'sesame')
-    endings = {'dump.rdb': '.kept-1', 'appendonly.aof.manifest': '.before-mailraft'}  # the node replaces these two
-    assert files and all(Path(f'{path}{endings.get(path.name, "")}').read_bytes() == content
-                         for path, content in files.items())
+    assert files and all(Path(f'{path}{".kept-1" if path.name == "dump.rdb" else ".before-mailraft"}').read_bytes()
+                         == content for path, content in files.items())
 
 
 @test(quick=True, needs='image')
