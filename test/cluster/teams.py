@@ -2,6 +2,7 @@
 import hashlib
 import random
 import shlex
+import socket
 import subprocess
 from pathlib import Path
 
@@ -22,9 +23,8 @@ class Raw:
     """A connection that returns replies and errors as they are."""
 
     def __init__(self, port=6379, *login):
-        self.connection = redis.Connection(host="127.0.0.1", port=port_of(port), socket_timeout=WAIT_S)
-        self.connection.connect()
-        self.file = self.connection._sock.makefile("rb")
+        self.socket = socket.create_connection(("127.0.0.1", port_of(port)), WAIT_S)  # redis-py 5 sends a greeting
+        self.file = self.socket.makefile("rb")
         self.greeting = self("AUTH", *login) if login else None
 
     def read(self):
@@ -36,7 +36,7 @@ class Raw:
         return line[1:] if line else "closed"
 
     def send(self, *words):
-        self.connection.send_packed_command(self.connection.pack_command(*words))
+        self.socket.sendall(b"".join(redis.Connection().pack_command(*words)))
 
     def __call__(self, *words):
         self.send(*words)

@@ -136,12 +136,30 @@ Test(line, a_line_without_an_event_is_still_a_line)
     cr_assert_str_eq(line, "2026-11-23T06:31:12.345678Z node=1 term=3 role=CANDIDATE \n");
 }
 
+static bool parses(const char *text, size_t size, int flags)
+{
+    struct json_tokener *tokener = json_tokener_new();
+    json_tokener_set_flags(tokener, flags);
+    struct json_object *object = json_tokener_parse_ex(tokener, text, (int)size);
+    bool is_parsed = object != NULL;
+    json_object_put(object);
+    json_tokener_free(tokener);
+    return is_parsed;
+}
+
+/* In its strict mode, json-c 0.18 rejects all bytes beyond ASCII. So the grammar is checked without them. */
+static bool is_valid_json(const char *text, size_t size)
+{
+    char ascii[LINE_MAX_BYTES];
+    for (size_t i = 0; i < size; i++)
+        ascii[i] = (char)((unsigned char)text[i] < 0x80 ? text[i] : '?');
+    return parses(text, size, JSON_TOKENER_VALIDATE_UTF8) && parses(ascii, size, JSON_TOKENER_STRICT);
+}
+
 Test(line, any_bytes_make_one_valid_json_object)
 {
     static const char *const PIECES[] = {"\"",       "\\", "\n", "\xff",     "\xed\xa0\x80",
                                          "\xc0\x80", "é",  "😀", "\xe2\x82", "a"};
-    struct json_tokener *tokener = json_tokener_new();
-    json_tokener_set_flags(tokener, JSON_TOKENER_STRICT | JSON_TOKENER_VALIDATE_UTF8);
     head.format = LOG_JSON;
     format("Hello name=\"%s\"", "a\"b");
     cr_assert_str_eq(line, "{\"time\":\"2026-11-23T06:31:12.345678Z\",\"level\":\"info\",\"node\":1,\"term\":3,"
@@ -152,10 +170,7 @@ Test(line, any_bytes_make_one_valid_json_object)
         for (int count = rand_r(&seed) % 1000; count > 0; count--)
             end = stpcpy(end, PIECES[(size_t)rand_r(&seed) % (sizeof PIECES / sizeof *PIECES)]);
         size_t size = round % 2 == 0 ? format("Event %s", text) : format("Event name=\"%s\" count=1", text);
-        json_tokener_reset(tokener);
-        struct json_object *object = json_tokener_parse_ex(tokener, line, (int)size);
-        cr_assert(object != NULL && size <= LINE_MAX_BYTES && strchr(line, '\n') == line + size - 1, "%s", line);
-        json_object_put(object);
+        cr_assert(size <= LINE_MAX_BYTES && is_valid_json(line, size), "%s", line);
+        cr_assert_eq(strchr(line, '\n'), line + size - 1, "%s", line);
     }
-    json_tokener_free(tokener);
 }
