@@ -133,7 +133,8 @@ static void check_verdict(struct hello *ours, const struct hello *theirs, struct
         verdict[i] ^= damage[i];
         is_right = is_right && damage[i] == 0;
     }
-    bool fits = !ours->needs_tls && !theirs->needs_tls && ours->has_secret == theirs->has_secret;
+    bool fits = !ours->needs_tls && !theirs->needs_tls && ours->has_secret == theirs->has_secret &&
+                !(theirs->has_secret && theirs->is_secret_drawn);
     bool admitted = admits(ours, theirs, flags & WE_CALL, verdict, size);
     assert(admitted == (fits && (is_right || !ours->has_secret)));
     if (fits && ours->has_secret)

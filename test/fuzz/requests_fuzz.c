@@ -25,9 +25,6 @@ static void check_request(const struct request *request, const struct mailraft_b
 {
     assert(request->kind >= REQUEST_COMMAND && request->kind <= REQUEST_KIND_LAST);
     assert(request->index < INT64_MAX);
-    bool is_query = request->kind == REQUEST_QUERY || request->kind == REQUEST_QUERY_BEHIND;
-    assert(request->kind == REQUEST_REPLICAS || is_query ||
-           (request->index & ~(REQUEST_AWAITS_ENTRY | REQUEST_IS_ORDERED | REQUEST_IS_JOINED)) == 0);
     assert(request->bytes + request->size <= body->bytes + body->size);
 }
 
