@@ -56,10 +56,10 @@ def fill(megabytes, prefix="key"):
 
 
 def age(seconds):
-    """Dates the dump of a stopped node back, and its record with it."""
-    then = int(time.time()) - seconds
-    RECORD.write_bytes(RECORD.read_bytes().replace(b" %d " % DUMP.stat().st_mtime, b" %d " % then))
+    """Dates the dump of a stopped node back. The record changes last, or the dump would look like a restore."""
+    written, then = DUMP.stat().st_mtime_ns // 10**9, int(time.time()) - seconds
     os.utime(DUMP, (then, then))
+    RECORD.write_bytes(RECORD.read_bytes().replace(b" %d " % written, b" %d " % then))
 
 
 def findings():
