@@ -27,7 +27,10 @@ static void check_written(const struct given_directive *given)
         buffer_print(&line, "\\x%02x", (unsigned char)*at);
     mailraft_buffer_put(&line, "\"", sizeof "\"");
     bool is_taken = redis_conf_read_text(&again, NAME, (const char *)line.bytes, line.size - 1, &err);
-    assert(is_taken || strstr(err.message, "the line is longer") != NULL);
+    /* In one pair of quotes, all words of a user whose name begins with > become a single password. */
+    bool is_one_password = strcmp(names, "user") == 0 && given->value[0] == '>';
+    assert(is_taken || strstr(err.message, "the line is longer") != NULL ||
+           (is_one_password && strstr(err.message, "a password that contains a space") != NULL));
     assert(!is_taken || strcmp(again.first->value, given->value) == 0);
     redis_conf_fini(&again);
     buffer_fini(&line);
