@@ -129,7 +129,9 @@ give() { # give PATH [OPTION_OF_FIND]...
         ! -user "$MAILRAFT_RUN_AS" -execdir chown -h "$MAILRAFT_RUN_AS" {} + || true
 }
 
-is_readable_by_all() { [ -e "$1" ] && [ -n "$(PATH=/usr/bin find "$1" -maxdepth 0 -perm -o=r)" ]; }
+can_our_user_read() {
+    setpriv --reuid "$MAILRAFT_RUN_AS" --regid "$(id -g "$MAILRAFT_RUN_AS")" --init-groups test -r "$1" 2>/dev/null
+}
 
 setting() { # setting KEY DEFAULT: prints a string value of the config in $json
     printf '%s\n' "$json" | sed -n "s|^ *\"$1\": *\"\(.*\)\",\?\$|\1|p" | grep . || echo "$2"
@@ -145,15 +147,15 @@ path_of() { # path_of KEY DEFAULT: prints the path that a file name of the confi
 # chown would make a download by redis-cli look like a restored backup. So that dump keeps its owner if it is readable.
 give_lone_files() {
     give "$data_dir"
-    dump=$(path_of dbfilename dump.rdb)
-    if [ ! -e "$data_dir/identity" ] || ! is_readable_by_all "$dump"; then
-        give "$dump" -maxdepth 0
-    fi
     append_folder=$(path_of appenddirname appendonlydir)
     for file in "$folder"/mailraft-data*.owner "$(path_of appendfilename appendonly.aof)" \
         "$append_folder/$(setting appendfilename appendonly.aof)"* "$append_folder" "$folder"; do
         give "$file" -maxdepth 0
     done
+    dump=$(path_of dbfilename dump.rdb)
+    if [ ! -e "$data_dir/identity" ] || ! can_our_user_read "$dump"; then
+        give "$dump" -maxdepth 0
+    fi
 }
 
 # ---- The variables of Bitnami's images ----

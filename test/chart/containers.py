@@ -285,6 +285,17 @@ def the_drop_in_takes_over_the_files_of_a_node_that_ran_as_another_user() -> Non
 
 
 @test(quick=True, needs='image')
+def the_drop_in_keeps_the_owner_of_a_dump_that_its_group_can_read() -> None:
+    run = f'docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data mailraft:drop-in'
+    do(run, WORK)
+    expect('SET color blue', 'OK')
+    expect('SAVE', 'OK')
+    do(f'docker rm -f raft; chown 0:999 redis/dump.rdb; chmod 640 redis/dump.rdb; {run}', WORK)
+    expect('GET color', 'blue')
+    assert do('stat -c %u redis/dump.rdb', WORK).strip() == '0'
+
+
+@test(quick=True, needs='image')
 def the_drop_in_changes_only_the_owners_of_its_data() -> None:
     run = f'docker run -d --name raft -p 6379:6379 {OPEN} -v ./redis:/data -v ./other:/other mailraft:drop-in'
     do(run, WORK)  # Docker makes both folders for root
