@@ -485,7 +485,7 @@ static bool check_beside_node(const struct redis_dir *dir, const char *data_dir,
     if (restored != NULL && access(restored, R_OK) != 0 && errno == EACCES)
         return error_raise(err, &LOCKED_ERROR,
                            "Couldn't read %s to check that it is this node's %s: Permission denied. Make the node's "
-                           "user the owner of the file and its directory",
+                           "user the owner of the file and its directory, or move the file elsewhere",
                            restored, kind);
     if (restored != NULL)
         return error_raise(err, &LOCKED_ERROR,
