@@ -123,12 +123,18 @@ def fill_the_disk():
                 assert error.errno == errno.ENOSPC, error
 
 
+def is_file_maker_idle():
+    """Until then, it may remove a file that it has just made, to leave room for a snapshot."""
+    threads = Path(f"/proc/{nodes[1].pid}/task").iterdir()
+    return any("file maker" in (thread / "comm").read_text() and "futex" in (thread / "wchan").read_text()
+               for thread in threads)
+
+
 def a_full_disk_rejects_writes_and_fails_no_frame():
     acknowledged = []
     with file_system():
         current = enter_a_reserved_part()
-        wait_for("the next file", lambda: max(Path("disk/data/log").glob("*.seg")) > current and
-                 not any(Path("disk/data/log").glob("*.tmp")))
+        wait_for("the next file", lambda: max(Path("disk/data/log").glob("*.seg")) > current and is_file_maker_idle())
         before = holes()
         fill_the_disk()
         assert "MISCONF" in write_until_error(acknowledged)
