@@ -34,7 +34,7 @@ SET_PIPELINED = Row('`SET`, 50 clients, 16 at once', 'set', 50, 16, 256000, 2560
 GET_PIPELINED = Row('`GET`, 50 clients, 16 at once', 'get', 50, 16, 160000, 120000, 8000)
 MIXED = Row('ioredis, 50 callers on one connection', 'mixed', 0, 0, 12000, 6000)
 JOBS = Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000)
-SET_BESIDE_IDLE = SET_50._replace(name='`SET`, 50 clients, beside idle workers', etcd_requests=0, beside_idle=True)
+SET_BESIDE_IDLE = SET_50._replace(name='`SET`, 50 clients, with idle workers', etcd_requests=0, beside_idle=True)
 WRITES = (SET_1, SET_50, SET_BESIDE_IDLE, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 3840), SET_PIPELINED,
           Row('`ZADD`, 50 clients', 'zadd', 50, 1, 20000, 10000),
           JOBS, MIXED)

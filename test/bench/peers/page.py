@@ -130,7 +130,7 @@ def markdown(parts, machine, versions, missing, relay_ms, quick):
         'reply, except in the rows marked "16 at once", which use pipelines of 16 requests. For etcd, `h2load` sends '
         'what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add jobs, and 2 workers with '
         'a concurrency of 20 each. A job is timed from when it is added until it is completed. The calls through '
-        'ioredis use 10,000 keys, and are 80% `GET`, 10% `MULTI` with two writes, and 10% scripts. In the row "beside '
+        'ioredis use 10,000 keys, and are 80% `GET`, 10% `MULTI` with two writes, and 10% scripts. In the row "with '
         'idle workers", each node also has a subscriber and a client that waits in `BRPOP`. Redis\'s workers all wait '
         'on its primary.',
         'The servers take short turns, in an order that rotates with each round. A turn begins only after the previous '
